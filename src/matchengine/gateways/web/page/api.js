@@ -14,17 +14,16 @@ const [BUSY, TOO_OLD] = [-1003, -1021];
 /** The code for what is beyond the retention of the journal. */
 export const NOT_KEPT = -1127;
 
-/** An answer that is an error: what is wrong, and then the gateway's own code and text. */
+/** A request has failed.  Without a `status` there was no answer, and it is not known what has become of it. */
 export class RequestError extends Error {
   constructor({ code, msg, detail, data }, status) {
-    const coded = code ? `${code}: ${msg}` : msg;
-    super(detail ? `${detail} (${coded})` : coded);
-    Object.assign(this, { code, detail, data, status });
+    // The `msg` is Binance's, for programs.
+    super(detail ?? msg);
+    Object.assign(this, { code, data, status });
   }
 }
 
-/** There is no answer, and so it is not known what has become of the request. */
-export class SilenceError extends Error {}
+export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** Whether the cluster is known to execute a repeated request once.  The list of its nodes tells. */
 export const cluster = { executesOnce: false };
@@ -34,7 +33,7 @@ async function ask(address, options = {}) {
   const response = await fetch(address, { ...options, signal }).catch(() => null);
   const body = await response?.json().catch(() => null);
   if (response && !response.ok) throw new RequestError(body ?? { msg: response.statusText }, response.status);
-  if (!body) throw new SilenceError("The gateway does not answer.");
+  if (!body) throw new RequestError({ msg: "the gateway does not answer" });
   return body;
 }
 
@@ -50,7 +49,7 @@ export function noneKept(error) {
 /** Signs requests with a key.  The secret is imported so that it cannot be read back from here. */
 export class Signer {
   static async create(key, secret) {
-    if (!crypto.subtle) throw new RequestError({ msg: "The browser signs only over https, or on this machine." });
+    if (!crypto.subtle) throw new RequestError({ msg: "a browser signs only over https, or on localhost" });
     const algorithm = { name: "HMAC", hash: "SHA-256" };
     const bytes = new TextEncoder().encode(secret);
     return new Signer(key, await crypto.subtle.importKey("raw", bytes, algorithm, false, ["sign"]));
@@ -59,6 +58,8 @@ export class Signer {
   constructor(key, secret) {
     this.key = key;
     this.secret = secret;
+    /** Called with the error if a read is refused for its key. */
+    this.onRefused = () => {};
   }
 
   async signature(text) {
@@ -71,20 +72,24 @@ export class Signer {
     // The gateway's clock counts, and that of this machine may be wrong.
     const { serverTime } = await get("/api/v3/time");
     const query = new URLSearchParams({ ...values, recvWindow: WINDOW_MS, timestamp: serverTime }).toString();
-    const address = `/api/v3/${path}?${query}&signature=${await this.signature(query)}`;
+    const address = `${path}?${query}&signature=${await this.signature(query)}`;
     return () => ask(address, { method, headers: { "X-MBX-APIKEY": this.key } });
   }
 
   async read(path, values = {}) {
-    return (await this.signed("GET", path, values))();
+    const send = await this.signed("GET", path, values);
+    return send().catch((error) => {
+      if (error.status === 401) this.onRefused(error);
+      throw error;
+    });
   }
 
   /**
-   * Make or change an order, and repeat the request until its outcome is known; `onRepeat()` is called before each
+   * Change something, and repeat the request until its outcome is known; `onRepeat()` is called before each
    * repetition.  Returns null if the outcome stays unknown.  After an error the request has had no effect.
    */
   async change(method, path, values, onRepeat) {
-    const send = await this.signed(method, path, { ...values, explain: true });
+    const send = await this.signed(method, path, values);
     const endMs = Date.now() + WINDOW_MS;
     for (let isRepeated = false; ; isRepeated = true) {
       try {
@@ -96,7 +101,7 @@ export class Signer {
       }
       if (!cluster.executesOnce || Date.now() > endMs) return null;
       onRepeat();
-      await new Promise((resolve) => setTimeout(resolve, REPEAT_MS));
+      await sleep(REPEAT_MS);
     }
   }
 

@@ -2,6 +2,7 @@
 
 import { Depth } from "./depth.js";
 import { byId, drawing, row } from "./dom.js";
+import { decimalsOf, grouped } from "./figures.js";
 
 /** Levels of each side in the ladder, and in the curve. */
 const SHOWN = 12;
@@ -58,7 +59,7 @@ export class Book {
 
   fill(line, level, most) {
     const { price, quantity, total } = level ?? { price: "", quantity: "", total: 0 };
-    const texts = [price || "\u00a0", quantity, total ? String(total) : ""];
+    const texts = level ? [price, quantity, total.toFixed(decimalsOf(quantity))].map(grouped) : ["\u00a0", "", ""];
     texts.forEach((text, place) => {
       const { firstChild } = line.cells[place];
       if (firstChild.data !== text) firstChild.data = text;
@@ -71,6 +72,5 @@ export class Book {
 
 function spread([bid], [ask]) {
   if (!bid || !ask) return `no orders on ${bid || ask ? "one side" : "either side"}`;
-  const decimals = (ask.price.split(".")[1] ?? "").length;
-  return `spread ${(ask.price - bid.price).toFixed(decimals)}`;
+  return `spread ${grouped((ask.price - bid.price).toFixed(decimalsOf(ask.price)))}`;
 }

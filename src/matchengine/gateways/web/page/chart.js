@@ -1,11 +1,12 @@
 // Candles and volumes.  Falling candles are filled, so they differ in more than their colour.
 
 import { byId, drawing } from "./dom.js";
+import { inFull } from "./figures.js";
 import { Plot, axis, colour, exactly } from "./plot.js";
 import uPlot from "./uplot/uPlot.esm.js";
 
 const CANDLE_PX = 9;
-const AXIS_PX = 64;
+const AXIS_PX = 80;
 const LABEL_PX = 60;
 const VOLUME_SHARE = 0.16;
 const [MINUTE_MS, DAY_MS] = [60_000, 86_400_000];
@@ -140,7 +141,8 @@ export class Chart {
   }
 }
 
-function inWords([start, open, high, low, close, volume]) {
+function inWords([start, ...figures]) {
+  const [open, high, low, close, volume] = figures.map(inFull);
   const time = new Date(start).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium", hourCycle: "h23" });
   return `${time}  open ${open}  high ${high}  low ${low}  close ${close}  volume ${volume}`;
 }

@@ -1,10 +1,21 @@
 // The nodes of the cluster, and who has led it.
 
 import { Socket, cluster } from "./api.js";
-import { byId, row, timeOf } from "./dom.js";
+import { byId, element, timeOf } from "./dom.js";
 import { showRates } from "./rates.js";
+import { Table } from "./table.js";
 
 const LEADERS = 8;
+
+const table = new Table("nodes", {
+  Node: ({ id, address }) => element("span", { title: id || address }, id || address),
+  Role: ({ role }) => (role === "no answer" ? ["does not answer", "gone"] : [role, role === "leader" ? "leads" : ""]),
+  Term: ({ term }) => term || "",
+  Behind: ({ lag }) => (Number.isInteger(lag) ? `${lag} ${lag === 1 ? "entry" : "entries"}` : ""),
+  Sync: ({ syncMicroseconds }) => (syncMicroseconds ? `${(syncMicroseconds / 1000).toFixed(1)} ms` : ""),
+  Memory: ({ residentBytes }) => (residentBytes ? `${Math.round(residentBytes / 2 ** 20)} MiB` : ""),
+  State: state,
+});
 
 export function watchCluster() {
   let socket = null;
@@ -29,26 +40,16 @@ function render({ nodes, mayFail, agree, hashIndex, leaders, totals, executesOnc
   byId("health").textContent = leader
     ? `${mayFail} more ${mayFail === 1 ? "node" : "nodes"} may fail.`
     : "There is no leader. Orders wait.";
-  byId("nodes").replaceChildren(...nodes.map((each) => node(each, agree, hashIndex)));
+  table.show(nodes.map((node) => ({ ...node, agree, hashIndex })));
   const now = Date.now();
   const shown = leaders.slice(-LEADERS);
   byId("leaders").replaceChildren(...shown.map((each, place) => term(each, shown[place + 1]?.since ?? now)));
 }
 
-function node({ id, address, role, term, lag, syncMicroseconds, residentBytes, stateHash }, agree, hashIndex) {
-  if (role === "no answer") return row([id || address, ["does not answer", "gone"], "", "", "", "", ""]);
-  const cells = [
-    id || address,
-    role,
-    term,
-    lag === null ? "" : `${lag} ${lag === 1 ? "entry" : "entries"}`,
-    syncMicroseconds ? `${(syncMicroseconds / 1000).toFixed(1)} ms` : "",
-    residentBytes ? `${Math.round(residentBytes / 2 ** 20)} MiB` : "",
-    stateHash ? [`${agree ? "✓" : "✗ differs"} ${stateHash.slice(0, 8)}`, agree ? "" : "gone"] : "",
-  ];
-  const line = row(cells, role === "leader" ? "leads" : "");
-  if (stateHash) line.lastChild.title = `Hash of the whole state after entry ${hashIndex}`;
-  return line;
+function state({ stateHash, agree, hashIndex }) {
+  if (!stateHash) return "";
+  const hash = `${agree ? "✓" : "✗ differs"} ${stateHash.slice(0, 8)}`;
+  return [element("span", { title: `Hash of the whole state after entry ${hashIndex}` }, hash), agree ? "" : "gone"];
 }
 
 function term({ id, term, since }, until) {

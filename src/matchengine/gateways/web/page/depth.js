@@ -17,7 +17,7 @@ export class Depth {
       series: [{}, stairs("buy", -1), stairs("sell", 1)],
       scales: { x: { time: false }, y: { range: (_plot, _least, most) => (most ? [0, most] : [null, null]) } },
       axes: [
-        axis({ size: 22, space: 64, grid: { show: false }, values: exactly }),
+        axis({ size: 22, space: 80, grid: { show: false }, values: exactly }),
         axis({ size: 44, space: 28, values: (_plot, totals) => totals.map(briefly) }),
       ],
     };

@@ -1,102 +1,96 @@
-// Begins everything, and has the keys.
+// Begins everything, chooses the market and the view, and has the keys.
 
 import { get } from "./api.js";
-import { Account } from "./account.js";
 import { watchCluster } from "./cluster.js";
-import { byId } from "./dom.js";
-import { Market, tellFailure } from "./market.js";
+import { byId, setOptions, setText } from "./dom.js";
+import { notify } from "./forms.js";
+import { offerLogin } from "./login.js";
+import { Market, showTerms, tell, tellFailure } from "./market.js";
+import { Operator } from "./operator.js";
+import { Poll } from "./poll.js";
+import { offerThemes } from "./theme.js";
+import { Trader } from "./trader.js";
 
-const THEME = "matchengine-theme";
-const RETRY_MS = 2000;
+const MARKETS_MS = 1500;
 
 const market = new Market();
-const account = new Account(market);
 const symbols = byId("symbol");
+let markets = [];
+let trader, operator, pressedPrice;
 
-/** The markets, as soon as there is one. */
-async function readSymbols() {
-  for (;;) {
-    try {
-      const found = await get("/api/v3/ticker/price");
-      if (found.length) return found.map(({ symbol }) => symbol);
-      byId("connection").textContent = "There is no market yet. Add one with: matchengine instrument add ACME";
-    } catch (error) {
-      tellFailure(error);
-    }
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
-  }
+async function readMarkets() {
+  const found = await get("/markets");
+  markets = found.markets;
+  byId("to-ranking").hidden = !found.hasRanking;
+  setOptions(symbols, markets.map(({ symbol }) => symbol));
+  if (!markets.length) tell("There is no market yet. An operator can list one here, or with: matchengine instrument add");
+  show();
 }
 
-function show(symbol) {
-  history.replaceState(null, "", `#${encodeURIComponent(symbol)}`);
-  if (symbol === market.symbol) return;
-  // A price or a quantity of another market could be far from any that is meant for this one.
-  const { quantity, price, stopPrice } = byId("order-form").elements;
-  quantity.value = price.value = stopPrice.value = "";
-  symbols.value = symbol;
-  market.show(symbol);
-  account.clear();
-  account.adapt();
-  account.readSoon();
+function tellUnknownPhase(error) {
+  setText("phase", "Phase unknown");
+  byId("phase").className = "phase";
+  // Otherwise its streams tell.
+  if (!market.symbol) tellFailure(error);
 }
 
-/** The market that the address of the page names, or else the first one. */
-function wanted(symbols) {
+/** Show the market that the address of the page names, or else the first one. */
+function show() {
+  operator?.show(markets);
   // Not decoded, because not every text can be.
-  const text = location.hash.slice(1);
-  return symbols.find((symbol) => [symbol, encodeURIComponent(symbol)].includes(text)) ?? symbols[0];
+  const named = location.hash.slice(1);
+  const chosen = markets.find(({ symbol }) => [symbol, encodeURIComponent(symbol)].includes(named)) ?? markets[0];
+  if (!chosen) return;
+  if (chosen.symbol !== market.symbol) {
+    symbols.value = chosen.symbol;
+    choose(chosen.symbol);
+    market.show(chosen.symbol);
+  }
+  showTerms(chosen);
+  trader?.show(chosen);
 }
 
-let pressedPrice = "";
-
-function notePrice(event) {
-  pressedPrice = event.target.closest("tr")?.dataset.price;
+function choose(symbol) {
+  history.replaceState(null, "", `#${encodeURIComponent(symbol)}`);
 }
 
-function takePrice() {
-  if (pressedPrice) byId("order-form").elements.price.value = pressedPrice;
-}
-
-function setTheme(theme) {
-  document.documentElement.style.colorScheme = theme;
-  market.chart.draw();
-  market.book.draw();
+function showView(view) {
+  document.body.dataset.view = view;
+  for (const name of ["market", "operator"]) byId(`to-${name}`).ariaCurrent = name === view ? "page" : null;
 }
 
 function press(event) {
+  if (event.target.closest("dialog")) return;
   if (event.key === "Escape") document.activeElement.blur();
-  if (event.ctrlKey || event.altKey || event.metaKey || event.target.matches("input, select")) return;
+  if (event.ctrlKey || event.altKey || event.metaKey || event.target.matches("input:not([type=radio]), select")) return;
   const side = { b: "BUY", s: "SELL" }[event.key];
-  const form = byId("order-form");
-  if (side && !form.hidden) {
-    event.preventDefault();
-    form.elements.side.value = side;
-    account.adapt();
-    form.elements.quantity.focus();
-    form.elements.quantity.select();
-  } else if (event.key === "m") {
-    event.preventDefault();
-    symbols.focus();
-  }
+  if (side && trader) trader.ticket.begin(side);
+  else if (event.key === "m") symbols.focus();
+  else return;
+  event.preventDefault();
 }
 
 // The price that is there when the button goes down: the book may move before it comes up.  A finger that scrolls the
 // page goes down as well, but does not click.
-byId("asks").onpointerdown = byId("bids").onpointerdown = notePrice;
-byId("asks").onclick = byId("bids").onclick = takePrice;
-byId("theme").onclick = () => {
-  const isDark = getComputedStyle(document.documentElement).colorScheme === "dark";
-  const isDarkNow = isDark || (!localStorage.getItem(THEME) && matchMedia("(prefers-color-scheme: dark)").matches);
-  const theme = isDarkNow ? "light" : "dark";
-  localStorage.setItem(THEME, theme);
-  setTheme(theme);
+for (const side of [byId("asks"), byId("bids")]) {
+  side.onpointerdown = ({ target }) => (pressedPrice = target.closest("tr")?.dataset.price);
+  side.onclick = () => pressedPrice && trader?.ticket.takePrice(pressedPrice);
+}
+symbols.onchange = () => {
+  choose(symbols.value);
+  show();
 };
+for (const view of ["market", "operator"]) byId(`to-${view}`).onclick = () => showView(view);
+byId("dismiss").onclick = () => notify("");
 document.addEventListener("keydown", press);
-symbols.onchange = () => show(symbols.value);
-setTheme(localStorage.getItem(THEME) ?? "");
-watchCluster();
+addEventListener("hashchange", show);
 
-const found = await readSymbols();
-symbols.replaceChildren(...found.map((symbol) => new Option(symbol)));
-show(wanted(found));
-addEventListener("hashchange", () => show(wanted(found)));
+offerThemes(() => [market.chart, market.book].forEach((part) => part.draw()));
+watchCluster();
+const listing = new Poll(readMarkets, MARKETS_MS, tellUnknownPhase);
+offerLogin((signer, role) => {
+  if (role === "trader") trader = new Trader(signer, market.book);
+  else operator = new Operator(signer, listing);
+  showView(trader ? "market" : "operator");
+  show();
+});

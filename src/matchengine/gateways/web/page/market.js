@@ -3,7 +3,8 @@
 import { NOT_KEPT, RequestError, Socket, get, noneKept } from "./api.js";
 import { Book, LEVELS, STREAM } from "./book.js";
 import { Chart, MOST } from "./chart.js";
-import { byId, drawing, row, timeOf } from "./dom.js";
+import { byId, drawing, element, inWords, row, setText, timeOf } from "./dom.js";
+import { grouped } from "./figures.js";
 
 /** Names the request for streams. */
 const SUBSCRIBED = 1;
@@ -18,11 +19,8 @@ export class Market {
     this.trades = null;
     this.draw = drawing(() => this.render());
     for (const interval of INTERVALS) {
-      const button = document.createElement("button");
-      button.type = "button";
-      button.textContent = interval;
-      button.onclick = () => this.show(this.symbol, interval);
-      byId("intervals").append(button);
+      const onclick = () => this.symbol && this.show(this.symbol, interval);
+      byId("intervals").append(element("button", { onclick }, interval));
     }
   }
 
@@ -45,7 +43,7 @@ export class Market {
         else if (error && error.code !== NOT_KEPT) this.fail(new RequestError(error));
         else if (id === SUBSCRIBED) this.begin();
       },
-      onClose: () => tell("The gateway does not answer. Trying again …"),
+      onClose: () => tellFailure({ message: "the gateway does not answer" }),
     });
   }
 
@@ -56,7 +54,7 @@ export class Market {
     this.book.own = new Set();
     this.book.draw();
     this.tellDay({ n: 0 });
-    tell("connecting …");
+    tell("");
     this.draw();
   }
 
@@ -74,7 +72,7 @@ export class Market {
       if (socket !== this.socket.socket) return;
       this.book.take(book);
       this.chart.show(candles);
-      tell("live");
+      tell("");
     } catch (error) {
       // Otherwise the visitor has chosen something else meanwhile, or there is another connection.
       if (socket === this.socket.socket) this.fail(error);
@@ -98,27 +96,34 @@ export class Market {
   }
 
   tellDay({ P, v, n }) {
-    byId("change").textContent = n ? `${P > 0 ? "+" : ""}${Number(P).toFixed(2)} % in 24 h` : "";
-    byId("change").className = P < 0 ? "sell" : "buy";
-    byId("volume").textContent = n ? `volume ${v}` : "";
+    byId("change").textContent = n ? `${P > 0 ? "+" : ""}${Number(P).toFixed(2)} %` : "–";
+    byId("change").className = { 1: "buy", "-1": "sell" }[Math.sign(P)] ?? "";
+    byId("volume").textContent = grouped(n ? v : null);
   }
 
   render() {
     const rows = (this.trades ?? []).map(({ price, qty, time, isBuyerMaker }) => {
-      return row([[price, isBuyerMaker ? "sell" : "buy"], qty, [timeOf(time), "quiet"]]);
+      return row([[grouped(price), isBuyerMaker ? "sell" : "buy"], grouped(qty), [timeOf(time), "quiet"]]);
     });
     const none = this.completeSince ? "Earlier trades are no longer kept." : "No trades yet.";
-    if (this.trades?.length === 0) rows.push(row([[none, "quiet"]]));
+    setText("trades-empty", this.trades?.length === 0 ? none : "");
     byId("trades").replaceChildren(...rows);
-    byId("last").textContent = this.trades?.[0]?.price ?? "";
+    byId("last").textContent = grouped(this.trades?.[0]?.price);
   }
 }
 
-/** Without the code, for which the head of the page has no room. */
-export function tellFailure({ detail, message }) {
-  tell(`${detail ? `Not live: ${detail}.` : message} Trying again …`);
+/** Show the phase and the steps of a row of `/markets`. */
+export function showTerms({ phase, phaseEnds, auctionPrice, auctionQty, tick, lot }) {
+  const until = phaseEnds ? ` until ${timeOf(phaseEnds)}` : "";
+  setText("phase", `${phaseInWords(phase)}${until}`);
+  byId("phase").className = `phase ${phase}`;
+  setText("auction", auctionPrice ? `would match ${grouped(auctionQty)} at ${grouped(auctionPrice)}` : "");
+  setText("tick", tick);
+  setText("lot", lot);
 }
 
-function tell(text) {
-  byId("connection").textContent = text;
-}
+export const phaseInWords = (phase) => ({ continuous: "Trading", "pre-open": "Pre-open" })[phase] ?? inWords(phase);
+
+export const tellFailure = ({ message }) => tell(`Not live: ${message}. Trying again …`);
+
+export const tell = (text) => setText("connection", text);

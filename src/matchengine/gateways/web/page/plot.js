@@ -1,5 +1,6 @@
 // What the charts share: a plot of uPlot that fills its element, in the colours of the page.
 
+import { inFull } from "./figures.js";
 import uPlot from "./uplot/uPlot.esm.js";
 
 /** A colour of the page as it is now, so that a plot follows the change between light and dark. */
@@ -13,7 +14,7 @@ export function axis(options) {
 }
 
 /** All digits that a number has.  uPlot would round to three decimals. */
-export const exactly = (_plot, numbers) => numbers.map((number) => String(Number(number.toPrecision(12))));
+export const exactly = (_plot, numbers) => numbers.map(inFull);
 
 export class Plot {
   /** `draw()` is called when the size of the element or the colours of the system change. */

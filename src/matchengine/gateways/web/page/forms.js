@@ -1,0 +1,96 @@
+// Forms and dialogs that send something, and tell what has become of it.
+
+import { RequestError } from "./api.js";
+import { byId } from "./dom.js";
+
+const NOTICE_MS = 8000;
+export const REPEATING = "No answer yet. Asking again; it takes effect once at most …";
+
+let noticeTimer;
+
+/** Show a sentence at the foot of the window: a failure until it is dismissed, anything else for a while. */
+export function notify(text, isFailure = false) {
+  clearTimeout(noticeTimer);
+  byId("notice-text").textContent = text;
+  byId("notice").className = isFailure ? "failure" : "";
+  if (text && !isFailure) noticeTimer = setTimeout(() => notify(""), NOTICE_MS);
+}
+
+/** The outcome of a change is not known; the message says how to find out. */
+export class UnknownOutcome extends Error {}
+
+/** Run `action(tell)`, and `tell` the sentence that it returns, or `failed` and why.  Returns whether it has succeeded. */
+export async function attempt(action, failed, tell = notify) {
+  try {
+    tell(await action(tell));
+    return true;
+  } catch (error) {
+    if (error instanceof UnknownOutcome) tell(`No answer. ${error.message}`, true);
+    else if (error instanceof RequestError) tell(`${failed}: ${error.message.replace(/\.$/, "")}.`, true);
+    else throw error;
+    return false;
+  }
+}
+
+export class Form {
+  /** `send(values, tell)` gets the fields that are filled in, and is an action as for `attempt`. */
+  constructor(id, failed, send) {
+    this.form = byId(id);
+    this.fields = this.form.elements;
+    this.form.onsubmit = async (event) => {
+      event.preventDefault();
+      // While the cluster elects a leader, an answer takes seconds.  Another click must not be another request.
+      if (this.isSending) return;
+      this.isSending = true;
+      this.tell("Sending …");
+      const action = (tell) => send(this.values(), tell);
+      if (await attempt(action, failed, (...told) => this.tell(...told)).finally(() => (this.isSending = false))) {
+        this.onDone?.();
+      }
+    };
+  }
+
+  values() {
+    const entered = [...new FormData(this.form)].map(([name, value]) => [name, value.trim()]);
+    return Object.fromEntries(entered.filter(([, value]) => value));
+  }
+
+  tell(text, isFailure = false) {
+    Object.assign(this.fields.answer, { textContent: text, className: isFailure ? "failure" : "" });
+  }
+
+  /** Show a field and send it, or neither. */
+  offer(name, isOffered) {
+    this.fields[name].disabled = this.fields[name].closest("label").hidden = !isOffered;
+  }
+}
+
+/** A form in a dialog, which closes when it has succeeded. */
+export class Dialog extends Form {
+  constructor(id, failed, send) {
+    super(id, failed, send);
+    this.dialog = this.form.closest("dialog");
+    this.fields.close.onclick = () => this.dialog.close();
+  }
+
+  /** Begin with these values in the fields and outputs. */
+  open(values = {}) {
+    // The answer that is still to come would be taken for that to the new values.
+    if (!this.isSending) {
+      this.form.reset();
+      this.tell("");
+      for (const [name, value] of Object.entries(values)) this.fields[name].value = value;
+    }
+    this.dialog.showModal();
+  }
+
+  tell(text, isFailure) {
+    super.tell(text, isFailure);
+    if (!this.dialog.open && this.isSending) notify(text, isFailure);
+  }
+
+  onDone() {
+    this.dialog.close();
+    notify(this.fields.answer.textContent);
+  }
+}

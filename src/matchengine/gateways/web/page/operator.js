@@ -1,0 +1,200 @@
+// What an operator's key can do with markets, accounts and trades.
+
+import { Actions } from "./actions.js";
+import { byId, element, setOptions, timeOf } from "./dom.js";
+import { grouped, trimmed } from "./figures.js";
+import { Dialog, REPEATING, UnknownOutcome, attempt } from "./forms.js";
+import { phaseInWords } from "./market.js";
+import { Poll } from "./poll.js";
+import { Table } from "./table.js";
+
+const ROWS = 10;
+const ACCOUNTS_MS = 5000;
+/** Slowly enough to find a trade and click on it. */
+const TRADES_MS = 5000;
+const FAILED = "Not done";
+
+const MARKET = {
+  Market: ({ symbol }) => [symbol, "leads"],
+  Assets: ({ base, quote }) => `${base} / ${quote}`,
+  Phase: ({ phase }) => element("span", { className: `phase ${phase}` }, phaseInWords(phase)),
+  Tick: ({ tick }) => tick,
+  Lot: ({ lot }) => lot,
+  "Last price": ({ lastPrice }) => grouped(lastPrice),
+};
+const ACCOUNT = {
+  Account: ({ account }) => account,
+  Name: ({ name }) => name || ["–", "quiet"],
+  State: ({ blocked }) => (blocked ? element("span", { className: "phase halted" }, "Blocked") : ["Active", "quiet"]),
+  Keys: ({ keys }) => keys,
+  Balances: ({ balances }) => balances.map(balance).join("\n") || ["–", "quiet"],
+};
+const TRADE = {
+  Trade: ({ id }) => id,
+  Time: ({ time, busted }) => [busted ? "busted" : timeOf(time), busted ? "gone" : "quiet"],
+  Price: ({ price }) => grouped(price),
+  Quantity: ({ qty }) => grouped(qty),
+  Buyer: ({ buyer }) => buyer,
+  Seller: ({ seller }) => seller,
+};
+
+function balance({ asset, free, locked }) {
+  return `${trimmed(free)}${Number(locked) ? ` + ${trimmed(locked)} locked` : ""} ${asset}`;
+}
+
+export class Operator {
+  /** `listing` is the poll that brings the markets. */
+  constructor(signer, listing) {
+    this.signer = signer;
+    /** The first account of each page up to the one that is shown. */
+    this.pages = [0];
+    this.makeDialogs();
+    this.makeTables();
+    const accounts = new Poll(() => this.readAccounts(), ACCOUNTS_MS);
+    this.tradesPoll = new Poll(() => this.readTrades(), TRADES_MS);
+    this.polls = [listing, accounts, this.tradesPoll, new Actions(signer).poll];
+    for (const [id, turn] of [["next", () => this.pages.push(this.next)], ["previous", () => this.pages.pop()]]) {
+      byId(`${id}-accounts`).onclick = () => {
+        turn();
+        byId("next-accounts").disabled = byId("previous-accounts").disabled = true;
+        accounts.soon();
+      };
+    }
+    byId("trades-symbol").onchange = () => {
+      this.trades.clear();
+      this.tradesPoll.soon();
+    };
+  }
+
+  makeDialogs() {
+    const sends = {
+      asset: (values, tell) => this.say("asset", values, tell),
+      instrument: (values, tell) => this.say("instrument", values, tell),
+      deposit: (values, tell) => this.deposit(values, tell),
+      key: (values, tell) => this.makeKey(values, tell),
+      block: (values, tell) => this.say("block", { ...values, blocked: true }, tell),
+      bust: (values, tell) => this.say("bust", values, tell),
+    };
+    this.dialogs = {};
+    for (const [name, send] of Object.entries(sends)) {
+      this.dialogs[name] = new Dialog(`new-${name}`, FAILED, send);
+      if (name !== "block") byId(`open-${name}`).onclick = () => this.dialogs[name].open();
+    }
+    const { tradeId, about } = this.dialogs.bust.fields;
+    tradeId.oninput = () => (about.value = "");
+    // The secret is shown once, and is not kept in the document.
+    byId("secret").onclose = () => byId("secret-form").reset();
+    byId("secret-close").onclick = () => byId("secret").close();
+  }
+
+  makeTables() {
+    const { deposit, key, block, bust } = this.dialogs;
+    const atOnce = (path, values) => attempt((tell) => this.say(path, values, tell), FAILED);
+    this.markets = new Table("markets", MARKET, {
+      key: ({ symbol }) => symbol,
+      name: ({ symbol }) => symbol,
+      none: "No market yet. Add two assets, and list one.",
+      offers: ({ phase }) => [phase === "halted" ? "Resume" : "Halt"],
+      actions: {
+        Halt: ({ symbol }) => atOnce("phase", { symbol, phase: "halted" }),
+        Resume: ({ symbol }) => atOnce("phase", { symbol, phase: "continuous" }),
+      },
+    });
+    this.accounts = new Table("accounts", ACCOUNT, {
+      key: ({ account }) => account,
+      name: ({ account }) => `account ${account}`,
+      none: "No account yet. Funds or a key make one.",
+      offers: ({ blocked }) => ["Fund", "New key", blocked ? "Unblock" : "Block"],
+      actions: {
+        Fund: ({ account }) => deposit.open({ account }),
+        "New key": ({ account, name }) => key.open({ account, name }),
+        Block: ({ account, name }) => block.open({ account, about: `Account ${account} ${name}` }),
+        Unblock: ({ account }) => atOnce("block", { account, blocked: false }),
+      },
+    });
+    this.trades = new Table("all-trades", TRADE, {
+      key: ({ id }) => id,
+      name: ({ id }) => `trade ${id}`,
+      none: "No trades in this market yet.",
+      offers: ({ busted }) => (busted ? [] : ["Bust"]),
+      actions: {
+        Bust: ({ id, qty, price, buyer, seller }) => {
+          const about = `Trade ${id}: account ${buyer} bought ${qty} at ${price} from account ${seller}`;
+          bust.open({ tradeId: id, about });
+        },
+      },
+    });
+  }
+
+  /** Show the rows of `/markets`. */
+  show(markets) {
+    const select = byId("trades-symbol");
+    const before = select.value;
+    this.markets.show(markets);
+    setOptions(select, markets.map(({ symbol }) => symbol));
+    if (select.value !== before) select.onchange();
+  }
+
+  async readAccounts() {
+    const fromAccount = this.pages.at(-1);
+    const { accounts, nextAccount, assets } = await this.signer.read("/operator/accounts", { fromAccount, limit: ROWS });
+    if (fromAccount !== this.pages.at(-1)) return;
+    this.accounts.show(accounts);
+    this.next = nextAccount;
+    byId("next-accounts").disabled = nextAccount === null;
+    byId("previous-accounts").disabled = this.pages.length === 1;
+    const { deposit, instrument } = this.dialogs;
+    for (const select of [deposit.fields.asset, instrument.fields.base, instrument.fields.quote]) {
+      // None is chosen at first, so that none is taken by mistake.
+      setOptions(select, ["", ...assets.map(({ asset }) => asset)]);
+    }
+  }
+
+  async readTrades() {
+    const { value: symbol } = byId("trades-symbol");
+    const trades = symbol ? await this.signer.read("/operator/trades", { symbol, limit: ROWS }) : [];
+    if (symbol === byId("trades-symbol").value) this.trades.show(trades.reverse());
+  }
+
+  // --- changes -----------------------------------------------------------------------------
+
+  async change(path, values, tell) {
+    const answer = await this.signer.change("POST", `/operator/${path}`, values, () => tell(REPEATING));
+    for (const poll of this.polls) poll.soon();
+    if (!answer) throw new UnknownOutcome("Send it again as it is: it takes effect once at most.");
+    return answer;
+  }
+
+  async say(path, values, tell) {
+    return sentence(await this.change(path, values, tell));
+  }
+
+  async deposit(values, tell) {
+    this.number ??= (await this.signer.read("/operator/accounts", { limit: 1 })).nextDeposit;
+    return sentence(await this.changeOnce("number", "deposit", values, tell));
+  }
+
+  async makeKey(values, tell) {
+    this.requestId ??= crypto.randomUUID();
+    const answer = await this.changeOnce("requestId", "key", values, tell);
+    const { elements } = byId("secret-form");
+    for (const name of ["apiKey", "secret"]) elements[name].value = answer[name];
+    elements.about.value = `Account ${answer.account} ${answer.name}`;
+    byId("secret").showModal();
+    return sentence(answer);
+  }
+
+  /** A change with the parameter `name` that makes it take effect once.  This is kept until there is an answer. */
+  async changeOnce(name, path, values, tell) {
+    try {
+      const answer = await this.change(path, { ...values, [name]: this[name] }, tell);
+      this[name] = null;
+      return answer;
+    } catch (error) {
+      if (error.status < 500) this[name] = null;
+      throw error;
+    }
+  }
+}
+
+const sentence = ({ text }) => `${text[0].toUpperCase()}${text.slice(1)}.`;

@@ -1,0 +1,168 @@
+// The account of a trader's key: its balances and positions, and its orders and fills in the market that is shown.
+
+import { Socket, noneKept } from "./api.js";
+import { byId, inWords, timeOf } from "./dom.js";
+import { grouped, inFull, profitOf, trimmed } from "./figures.js";
+import { Dialog, REPEATING, UnknownOutcome, attempt } from "./forms.js";
+import { Poll } from "./poll.js";
+import { Table } from "./table.js";
+import { Ticket } from "./ticket.js";
+
+const ROWS = 50;
+/** Events tell of changes.  Without one, the lists are read again after this time. */
+const LISTS_MS = 30_000;
+/** A profit changes with the market's price. */
+const POSITIONS_MS = 2000;
+const TYPES = { LIMIT_MAKER: "Post-only", STOP_LOSS: "Stop", STOP_LOSS_LIMIT: "Stop-limit" };
+const STATUSES = { NEW: "Open", PARTIALLY_FILLED: "Partly filled", CANCELED: "Cancelled", EXPIRED_IN_MATCH: "Expired" };
+
+const side = (isBuy) => (isBuy ? ["Buy", "buy"] : ["Sell", "sell"]);
+const mean = (price) => (price === null ? "–" : inFull(Number(price).toPrecision(8)));
+
+const ORDER = {
+  Order: ({ orderId }) => orderId,
+  Time: ({ time }) => [timeOf(time), "quiet"],
+  Side: (order) => side(order.side === "BUY"),
+  Type: ({ type, timeInForce }) => `${TYPES[type] ?? inWords(type)} ${timeInForce === "GTC" ? "" : timeInForce}`,
+  Price: ({ price, stopPrice }) => {
+    const prices = [Number(price) && grouped(price), Number(stopPrice) && `stop ${grouped(stopPrice)}`];
+    return prices.filter(Boolean).join("\n") || "–";
+  },
+  Quantity: ({ origQty }) => grouped(origQty),
+  Filled: ({ executedQty }) => grouped(executedQty),
+};
+const FILL = {
+  Trade: ({ id }) => id,
+  Time: ({ time }) => [timeOf(time), "quiet"],
+  Side: ({ isBuyer, isBusted }) => (isBusted ? [`${side(isBuyer)[0]}, busted`, "quiet"] : side(isBuyer)),
+  Order: ({ orderId }) => orderId,
+  Price: ({ price }) => grouped(price),
+  Quantity: ({ qty }) => grouped(qty),
+  Fee: ({ commission, commissionAsset }) => `${trimmed(commission)} ${commissionAsset}`,
+};
+const BALANCE = { Asset: ({ asset }) => asset, Free: ({ free }) => trimmed(free), Locked: ({ locked }) => trimmed(locked) };
+const POSITION = {
+  Market: ({ symbol }) => symbol,
+  Position: ({ quantity }) => grouped(quantity),
+  "Bought at": ({ avgBuyPrice }) => mean(avgBuyPrice),
+  "Sold at": ({ avgSellPrice }) => mean(avgSellPrice),
+  "Last price": ({ lastPrice }) => grouped(lastPrice),
+  Profit: ({ profit, asset }) => {
+    const [text, colour] = profitOf(profit);
+    return [`${text} ${asset}`, colour];
+  },
+};
+
+export class Trader {
+  /** `book` marks the prices of the open orders. */
+  constructor(signer, book) {
+    this.signer = signer;
+    this.book = book;
+    this.ticket = new Ticket(signer, () => this.lists.soon());
+    this.amendment = new Dialog("amend-form", "Not amended", (values, tell) => this.amend(values, tell));
+    this.makeTables();
+    this.lists = new Poll(() => this.read(), LISTS_MS);
+    new Poll(async () => this.positions.show(await signer.read("/positions")), POSITIONS_MS);
+    const events = new Socket("/ws-api/v3", {
+      onOpen: (socket) => subscribe(socket, signer),
+      // Also the answer to the subscription: what has happened before it is read then.
+      onMessage: ({ error, event }) => {
+        if (error || event?.e === "eventStreamTerminated") events.restart();
+        this.lists.soon();
+      },
+      isQuiet: true,
+    });
+    byId("lists").onchange = () => this.lists.soon();
+    byId("cancel-all").onclick = () => attempt((tell) => this.cancelAll(tell), "Not cancelled");
+  }
+
+  makeTables() {
+    const key = ({ orderId }) => orderId;
+    const actions = {
+      Amend: (order) => this.offerAmendment(order),
+      Cancel: (order) => attempt((tell) => this.cancel(order, tell), "Not cancelled"),
+    };
+    const name = ({ orderId }) => `order ${orderId}`;
+    const status = { Status: ({ status }) => STATUSES[status] ?? inWords(status) };
+    this.orders = new Table("orders", ORDER, { key, actions, name, none: "No open orders in this market." });
+    this.history = new Table("history", { ...ORDER, ...status }, { key, none: "No orders in this market yet." });
+    this.fills = new Table("fills", FILL, { none: "No fills in this market yet." });
+    this.balances = new Table("balances", BALANCE, { none: "No funds yet. An operator can deposit some." });
+    this.positions = new Table("positions", POSITION, { none: "No position. Your first fill opens one." });
+  }
+
+  /** Be for this row of `/markets`. */
+  show(market) {
+    this.ticket.show(market);
+    if (market.symbol === this.symbol) return;
+    this.symbol = market.symbol;
+    for (const table of [this.orders, this.history, this.fills]) table.clear();
+    byId("cancel-all").disabled = true;
+    this.lists.soon();
+  }
+
+  async read() {
+    const { signer, symbol } = this;
+    if (!symbol) return;
+    // The past is dear, so only the list that is shown is read.
+    const chosen = byId("lists").elements.list.value;
+    const path = { history: "/api/v3/allOrders", fills: "/api/v3/myTrades" }[chosen];
+    const [{ balances, canTrade }, orders, past] = await Promise.all([
+      signer.read("/api/v3/account", { omitZeroBalances: true }),
+      signer.read("/api/v3/openOrders", { symbol }),
+      path && signer.read(path, { symbol, limit: ROWS }).catch(noneKept),
+    ]);
+    if (symbol !== this.symbol) return;
+    this.balances.show(balances);
+    this.orders.show(orders.sort((one, other) => other.orderId - one.orderId));
+    if (past) this[chosen].show(past.reverse());
+    byId("blocked").hidden = canTrade;
+    byId("cancel-all").disabled = !orders.length;
+    this.ticket.balances = balances;
+    this.ticket.adapt();
+    this.book.own = new Set(orders.map((order) => Number(order.price)));
+    this.book.draw();
+  }
+
+  // --- changes of open orders --------------------------------------------------------------
+
+  async change(method, path, values, tell) {
+    const answer = await this.signer.change(method, path, { ...values, explain: true }, () => tell(REPEATING));
+    this.lists.soon();
+    if (!answer) throw new UnknownOutcome("Your open orders show whether it has taken effect.");
+    return answer;
+  }
+
+  async cancel({ symbol, orderId }, tell) {
+    await this.change("DELETE", "/api/v3/order", { symbol, orderId }, tell);
+    return `Order ${orderId} is cancelled.`;
+  }
+
+  async cancelAll(tell) {
+    const { symbol } = this;
+    byId("cancel-all").disabled = true;
+    await this.change("DELETE", "/api/v3/openOrders", { symbol }, tell);
+    return `All your orders in ${symbol} are cancelled.`;
+  }
+
+  offerAmendment({ symbol, orderId, side, origQty: quantity, price, stopPrice, isWorking }) {
+    const about = `Order ${orderId}: ${side.toLowerCase()} ${symbol}`;
+    this.amendment.offer("price", Number(price) > 0);
+    this.amendment.offer("stopPrice", !isWorking && Number(stopPrice) > 0);
+    this.amendment.open({ about, symbol, orderId, quantity, price, stopPrice });
+  }
+
+  async amend(values, tell) {
+    await this.change("PUT", "/order", values, tell);
+    return `Order ${values.orderId} is amended.`;
+  }
+}
+
+/** Ask for the events of the account, as soon as the gateway tells the time for the signature. */
+async function subscribe(events, signer) {
+  const { socket } = events;
+  const params = await signer.parameters().catch(() => null);
+  if (socket !== events.socket) return;
+  if (params) events.send({ id: "events", method: "userDataStream.subscribe.signature", params });
+  else events.restart();
+}
