@@ -1,21 +1,22 @@
-"""The page in a real browser: trades, orders, the death of the leader, and that of the gateway."""
+"""The page in a real browser, for a trader, an operator and an audience, on a desk and on a phone.
+
+It is one test, since a browser and a cluster are dear.  Each step begins with what those before it have left.
+"""
 
 import asyncio
-import os
-import shutil
-from contextlib import asynccontextmanager, closing, suppress
+from pathlib import Path
 
 import pytest
+from page_browser import DESK, PHONE, Relay, chromium, has, log_in, open_browser
 from running_gateway import kill_leader, require_package, running_market
 
+from matchengine.gateways.web.keys import issue_key, remove_key
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 
 pytestmark = pytest.mark.integration
 
-#: The browser must not look for anything outside.
-FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-         "--disable-component-update", "--disable-sync"]  # fmt: skip
-TIMEOUT_MS = 120_000
+#: Markup, and the separator in the names of streams.
+SYMBOL = "<i>A@B"
 #: Whether a plot has a point in a colour that the page has now.  Points that are partly transparent have it roughly.
 HAS_COLOUR = """([plot, name]) => {
   const canvas = document.querySelector(`#${plot} .uplot canvas`);
@@ -23,208 +24,226 @@ HAS_COLOUR = """([plot, name]) => {
   const wanted = getComputedStyle(canvas).getPropertyValue(`--${name}`).match(/[0-9]+/g);
   return data.some((_, at) => at % 4 === 0 && wanted.every((value, part) => Math.abs(data[at + part] - value) < 4));
 }"""
-
 RUNS_INLINE_SCRIPTS = """() => {
   document.head.append(Object.assign(document.createElement("script"), { textContent: "window.hasRun = true" }));
   return "hasRun" in window;
 }"""
+#: What is wider than its room, with a long id for a node; what has no label; and text that has become markup.
+FLAWS = """() => {
+  const shown = (selector) => [...document.querySelectorAll(selector)].filter((each) => each.checkVisibility());
+  shown("#nodes td:first-child span")[0]?.append("-of-the-rack-by-the-window".repeat(4));
+  return [
+    ...shown("html, section, .scrolls, dialog, li").filter((each) => !each.matches("#leaders *") && each.scrollWidth > each.clientWidth),
+    ...shown("input, select, button").filter((each) => !(each.labels.length || each.ariaLabel || each.matches("button:not(:empty)"))),
+    ...shown("i"),
+  ].map((each) => each.outerHTML.slice(0, 60));
+}"""
 
 
-def chromium():
-    """The browser's path; without one, the test is skipped, or fails where there has to be one."""
-    found = shutil.which("chromium") or shutil.which("google-chrome")
-    if found is None:
-        reason = "there is no Chromium in PATH"
-        if os.environ.get("MATCHENGINE_REQUIRE_WEB_CLIENTS") == "1":
-            pytest.fail(reason)
-        pytest.skip(reason)
-    return found
+async def click(page, name):
+    await page.get_by_role("button", name=name, exact=True).click()
 
 
-@asynccontextmanager
-async def open_page(path, address):
-    """The page, and what its console has said about errors."""
-    from playwright.async_api import async_playwright
-
-    async with async_playwright() as tools:
-        browser = await tools.chromium.launch(executable_path=path, args=FLAGS)
-        page = await browser.new_page(viewport={"width": 390, "height": 844})
-        page.set_default_timeout(TIMEOUT_MS)
-        errors = []
-        page.on("console", lambda message: errors.append(message.text) if message.type == "error" else None)
-        page.on("pageerror", lambda error: errors.append(str(error)))
-        await page.goto(address)
-        yield page, errors
-        await browser.close()
+async def send(page, opener, button, **values):
+    """Open a dialog, fill it in, and send it."""
+    await click(page, opener)
+    dialog = page.locator("dialog[open]")
+    for name, value in values.items():
+        field = dialog.locator(f"[name={name}]")
+        await (field.select_option if await field.evaluate("field => field.matches('select')") else field.fill)(value)
+    assert await page.evaluate(FLAWS) == []
+    await click(dialog, button)
 
 
-async def has(page, selector, text):
-    await page.locator(selector, has_text=text).first.wait_for(state="attached")
-
-
-async def trade_by_hand(page, key):
-    """Use a key, take a price from the book, buy, and cancel the rest."""
-    await page.fill("#api-key", key.key)
-    await page.fill("#api-secret", key.secret)
+async def place(page, quantity, price):
+    """Buy, with the keyboard alone."""
+    for key in ("Escape", "b"):
+        await page.keyboard.press(key)
+    await page.keyboard.insert_text(quantity)
+    await page.keyboard.press("Tab")
+    await page.keyboard.insert_text(price)
     await page.keyboard.press("Enter")
-    # On a busy machine the cluster may not answer in time.  The page says so, and a visitor tries again.
-    while await page.locator("#order-form").is_hidden():
-        await page.wait_for_timeout(5_000)
-        await page.evaluate("document.querySelector('#key-form:not([hidden])')?.requestSubmit()")
-    await page.keyboard.press("Escape")
-    await page.keyboard.press("b")
-    await page.keyboard.type("7")
-    for event in ("pointerdown", "click"):
-        await page.locator("#asks tr", has_text="101.00").dispatch_event(event)
-    await page.click("#send")
-    await has(page, "#answer", "filled 5 of 7 at 101.")
-    await has(page, "#fills tr", "101.00")
-    await has(page, "#balances tr", "-505.00")
-    await has(page, "#bids tr.mine", "101.00")
-    await page.click("#orders button")
-    await has(page, "#answer", "is cancelled")
-    await has(page, "#orders", "none")
 
 
-async def see_depth_and_rates(page, client):
-    await page.get_by_role("img", name="no bids, 5 offered up to 101.00").wait_for()
-    # There are no candles while those of another length are read.
-    await page.get_by_role("button", name="5m", exact=True).click()
-    for theme in ("light", "dark"):
+async def open_a_market(operator, relay):
+    """Returns the key and the secret of account 7, which has 1,000 USDT."""
+    for asset in ("BTC", "USDT"):
+        await send(operator, "Add an asset", "Add", asset=asset)
+        await has(operator, "#notice", f"{asset} has 8 decimals")
+    terms = {"base": "BTC", "quote": "USDT", "lot": "0.00001", "takerFee": "1000", "feeAccount": "9"}
+    await send(operator, "List a market", "List", symbol=SYMBOL, **terms)
+    await has(operator, "#markets tr", f"{SYMBOL}BTC / USDTTrading0.010.00001")
+
+    await send(operator, "Fund an account", "Deposit", account="7", asset="USDT", amount="many")
+    await has(operator, "dialog[open]", "Not done: amount")
+    await operator.locator("dialog[open] [name=amount]").fill("1000")
+    relay.lose_an_answer()
+    await operator.keyboard.press("Enter")
+    await has(operator, "#notice", "nothing moves: deposited 1000 USDT in account 7")
+    assert relay.has_seen_one_request_repeated()
+    await has(operator, "#accounts tr", "1,000.00 USDT")
+
+    await send(operator, "New key account 7", "Make the key", name="alice")
+    await has(operator, "#secret", "Account 7 alice")
+    key, secret = await operator.locator("#secret label output").all_text_contents()
+    await click(operator, "I have copied them")
+    await operator.wait_for_function("secret => !document.body.innerHTML.includes(secret)", arg=secret)
+    return key, secret
+
+
+async def buy_on_a_phone(trader):
+    await has(trader, "#who", "alice · account 7")
+    await has(trader, "#available", "1,000.00 USDT")
+    button = await trader.locator("#send").bounding_box()
+    assert await trader.evaluate("scrollY") + button["y"] + button["height"] < PHONE["height"]
+    await place(trader, "0.00012", "60000.005")
+    await has(trader, "#order-form", "Not placed: price 60000.005 is not a multiple of the tick 0.01.")
+    await trader.locator("#asks tr", has_text="60,000.01").click()
+    await has(trader, "#value", "7.2000012 USDT")
+    await trader.click("#send")
+    await has(trader, "#order-form", "filled 0.00012 of 0.00012 at 60,000.01.")
+    await has(trader, "#balances tr", "USDT992.79279879")
+    await has(trader, "#positions tr", f"{SYMBOL}0.0001260,000.01–60,000.01-0.00720 USDT")  # noqa: RUF001
+
+
+async def manage_orders(trader):
+    await trader.get_by_label("Open orders").first.check()
+    await trader.get_by_label("Time in force").select_option("DAY")
+    for price in ("59000", "58000", "57000"):
+        await place(trader, "0.001", price)
+        await has(trader, "#orders tr", f"BuyLimit DAY{price[:2]},000.000.00100")
+    await has(trader, "#bids tr.mine", "59,000.00")
+    newest, middle, _ = await trader.locator("#orders td:first-child").all_text_contents()
+    await send(trader, f"Amend order {newest}", "Amend", price="57500.5", quantity="0.002")
+    await has(trader, "#orders tr", "57,500.500.00200")
+    assert await trader.evaluate(FLAWS) == []
+    await click(trader, f"Cancel order {middle}")
+    await has(trader, "#notice", f"Order {middle} is cancelled")
+    await click(trader, "Cancel all")
+    await has(trader, "#orders", "No open orders")
+    for name, text in (("History", "57,500.500.002000.00000Cancelled"), ("Fills", "60,000.010.000120.00720001 USDT")):
+        await trader.get_by_role("radio", name=name).check()
+        await has(trader, "#orders-panel tr", text)
+        assert await trader.evaluate(FLAWS) == []
+
+
+async def halt_and_block(operator, trader):
+    await click(operator, f"Halt {SYMBOL}")
+    await has(trader, "#phase", "Halted")
+    await place(trader, "0.001", "59000")
+    await has(trader, "#order-form", "does not accept this order in the phase halted")
+    await click(operator, f"Resume {SYMBOL}")
+    await has(trader, "#phase", "Trading")
+    await send(operator, "Block account 7", "Block")
+    await has(operator, "#accounts tr", "aliceBlocked")
+    await place(trader, "0.001", "59000")
+    await has(trader, "#blocked", "This account is blocked")
+    await click(operator, "Unblock account 7")
+    await has(operator, "#accounts tr", "aliceActive")
+    await has(operator, "#actions tr", f"operator teacherhalt {SYMBOL}")
+    assert await operator.evaluate(FLAWS) == []
+
+
+async def see_the_ranking(page):
+    await page.get_by_role("link", name="Ranking").click()
+    await has(page, "#ranking li:first-child", "1alice+0.113")
+    await has(page, "#ranking li:last-child", "Account 8-0.")
+    for size in (DESK, PHONE):
+        await page.set_viewport_size(size)
+        assert await page.evaluate(FLAWS) == []
+    async with page.expect_download() as download:
+        await page.get_by_role("link", name="Download CSV").click()
+    assert ",alice,0.11" in await asyncio.to_thread(Path(await (await download.value).path()).read_text)
+    await page.get_by_role("link", name="Market").click()
+
+
+async def bust(operator, trader):
+    await operator.get_by_label("Market of the trades").select_option(SYMBOL)
+    await operator.locator("#all-trades tr", has_text="60,000.010.0001278").get_by_role("button").click()
+    await has(operator, "dialog[open]", "account 7 bought 0.00012 at 60000.01 from account 8")
+    await click(operator.locator("dialog[open]"), "Bust")
+    await has(operator, "#all-trades tr", "busted")
+    await has(trader, "#fills tr", "Buy, busted")
+    await has(trader, "#balances tr", "USDT1,000.00")
+
+
+async def see_the_market(page, client):
+    await has(page, "#trades tr", "61,000.000.00001")
+    await has(page, "#candle", "close 61,000 ")
+    await page.get_by_role("img", name="no bids, 0.00099 offered up to 61000.00").wait_for()
+    for theme in ("dark", "light"):
         await page.emulate_media(color_scheme=theme)
         await page.wait_for_function(HAS_COLOUR, arg=["depth", "sell"])
         await page.wait_for_function(HAS_COLOUR, arg=["chart", "buy"])
-    await client.market_order("BTCUSD", BUY, "1", cl_ord_id=8)
-    await client.new_order("ACME", SELL, "0", "101.00", cl_ord_id=9)
+    await client.new_order("ACME", SELL, "0", "101.00", cl_ord_id="nothing")
     await has(page, "#rates tr", "QUANTITY_ZERO")
-    totals = await page.locator("#rates td:last-child").all_text_contents()
-    assert totals == ["3", "1", "1", "1"], "the order that found nothing to buy is not a reject"
 
 
-async def buy_at_market(page, client):
-    """The new fill comes beside the one from before."""
-    await client.new_order("ACME", SELL, "2", "102.00", cl_ord_id=5)
-    await page.select_option("[name=type]", "MARKET")
-    await page.fill("[name=quantity]", "2")
-    await page.click("#send")
-    for price in ("102.00", "101.00"):
-        await has(page, "#fills tr", price)
+async def buy_once_through_failures(trader, relay, cluster, gateway):
+    await trader.get_by_label("Type").select_option("MARKET")
+    await trader.locator("#order-form [name=quantity]").fill("0.0003")
+    await has(trader, "#value", "≈ 18.30 USDT")
+    await has(trader, "#nodes tr", "leader")
+    await kill_leader(cluster)
+    await has(trader, "#nodes tr", "does not answer")
+    await trader.locator("#leaders li:not(.gone)", has_text=" since ").nth(1).wait_for()
+
+    relay.lose_an_answer(gateway.kill)
+    await trader.click("#send")
+    await has(trader, "#order-form", "Asking again")
+    await has(trader, "#connection", "Not live: the gateway does not answer")
+    await has(trader, "#phase", "Phase unknown")
+    gateway.start()
+    await has(trader, "#order-form", "filled 0.00030 of 0.00030")
+    assert relay.has_seen_one_request_repeated()
+    await has(trader, "#asks tr", "61,000.000.00069")
+    await has(trader, "#balances tr", "BTC0.00030.00")
+    await trader.locator("#connection").wait_for(state="hidden")
 
 
 async def use(directory, path):
     async with (
-        running_market(directory) as (cluster, gateway),
-        ExchangeClient(cluster.addresses, account=1) as client,
-        open_page(path, gateway.base) as (page, errors),
+        running_market(directory, options=["--ranking", "6-8", "--ranking-asset", "USDT"]) as (cluster, gateway),
+        ExchangeClient(cluster.addresses, account=8) as seller,
+        await asyncio.start_server((relay := Relay(gateway)).serve, "127.0.0.1", 0) as server,
+        open_browser(path) as (open_tab, errors),
     ):
-        await client.new_order("ACME", SELL, "9", "101.00", cl_ord_id=1)
-        await has(page, "#asks tr", "101.00")
-        await client.market_order("ACME", BUY, "4", cl_ord_id=2)
-        await has(page, "#trades tr", "101.00")
-        await has(page, "#candle", "close 101 ")
-        await see_depth_and_rates(page, client)
-        await trade_by_hand(page, gateway.key(7))
-        assert await page.evaluate("document.documentElement.scrollWidth") == 390
+        address = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/"
+        operator, teacher = await open_tab(address), issue_key(directory / "keys", operator="teacher")
+        await log_in(operator, teacher.key, teacher.secret)
+        key, secret = await open_a_market(operator, relay)
+        await seller.deposit(8, "BTC", "1")
+        await seller.deposit(8, "USDT", "100")
+        await seller.new_order(SYMBOL, SELL, "0.00012", "60000.01", cl_ord_id=1)
+        await seller.new_order(SYMBOL, SELL, "0.001", "61000", cl_ord_id=2)
 
-        await has(page, "#nodes tr.leads", "node1")
-        victim = await kill_leader(cluster)
-        await client.new_order("ACME", BUY, "3", "99.00", cl_ord_id=3)
-        await has(page, "#bids tr", "99.00")
-        await buy_at_market(page, client)
-        await has(page, "#nodes tr", "does not answer")
-        await page.locator("#leaders li:not(.gone)", has_text=" since ").nth(1).wait_for()
-        await has(page, "#nodes tr", "✓")
-        assert await page.locator("#cluster-panel").evaluate("panel => panel.scrollWidth") == 390
-        assert await page.locator("#nodes td", has_text="MiB").first.is_visible()
-        await page.set_viewport_size({"width": 1280, "height": 800})
-        await page.wait_for_function("() => document.documentElement.scrollWidth === 1280")
+        trader = await open_tab(f"{address}#{SYMBOL}")
+        await trader.set_viewport_size(PHONE)
+        await log_in(trader, key, secret)
+        await buy_on_a_phone(trader)
+        await seller.market_order(SYMBOL, BUY, "0.00001", cl_ord_id=3)
+        for size in (PHONE, DESK):
+            for page in (trader, operator):
+                await page.set_viewport_size(size)
+            await manage_orders(trader)
+            await halt_and_block(operator, trader)
+        await see_the_market(trader, seller)
+        await see_the_ranking(operator)
+        await bust(operator, trader)
+        remove_key(directory / "keys", teacher.key)
+        await has(operator, "#key-form", "Logged out")
+        await operator.close()
+
+        await buy_once_through_failures(trader, relay, cluster, gateway)
+        await click(trader, "Log out")
+        await has(trader, "#key-panel", "Log in")
+        assert secret not in await trader.evaluate("JSON.stringify([sessionStorage, localStorage, document.cookie])")
         assert errors == []
-
-        gateway.kill()
-        await has(page, "#connection", "does not answer")
-        gateway.start()
-        victim.start()
-        await has(page, "#connection", "live")
-        await client.new_order("ACME", BUY, "3", "98.00", cl_ord_id=4)
-        await has(page, "#bids tr", "98.00")
-        assert [error for error in errors if "ERR_" not in error] == []
-        assert await page.evaluate(RUNS_INLINE_SCRIPTS) is False
-
-
-@pytest.mark.timeout(300)
-def test_the_page_goes_on_when_the_leader_and_its_gateway_are_killed(tmp_path):
-    require_package("playwright")
-    asyncio.run(use(tmp_path, chromium()))
-
-
-class Relay:
-    """Stands before the gateway.  If there is a ``mishap``, it takes the place of the next answer to an order."""
-
-    def __init__(self, gateway):
-        self._gateway = gateway
-        self.mishap = None
-        self.orders = []
-
-    async def serve(self, from_browser, to_browser):
-        host, port = self._gateway.address.split(":")
-        asked = [b""]
-
-        async def pass_requests(to_gateway):
-            with closing(to_gateway), suppress(OSError):
-                while data := await from_browser.read(65_536):
-                    asked.append(data.partition(b"\r\n")[0])
-                    self.orders += [asked[-1]] if data.startswith(b"POST") else []
-                    to_gateway.write(data)
-
-        with closing(to_browser), suppress(OSError):
-            from_gateway, to_gateway = await asyncio.open_connection(host, port)
-            passing = asyncio.create_task(pass_requests(to_gateway))
-            while data := await from_gateway.read(65_536):
-                if self.mishap and asked[-1].startswith(b"POST"):
-                    mishap, self.mishap = self.mishap, None
-                    mishap()
-                    break
-                to_browser.write(data)
-            passing.cancel()
-
-
-async def click_once(directory, path):
-    async with running_market(directory, nodes=1) as (cluster, gateway), ExchangeClient(cluster.addresses) as client:
-        await client.add_instrument("A@B", "0.01", "1")
-        await client.set_rules("A@B", positions=True)
-        await client.new_order("A@B", SELL, "10", "100.00", cl_ord_id=1)
-        relay, key = Relay(gateway), gateway.key(7)
-        async with (
-            await asyncio.start_server(relay.serve, "127.0.0.1", 0) as server,
-            open_page(path, f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/#A@B") as (page, _),
-        ):
-            await has(page, "#asks tr", "100.00")
-            await has(page, "#nodes tr.leads", "node1")
-            assert await page.text_content("#connection") == "live"
-            await page.fill("#api-key", key.key)
-            await page.fill("#api-secret", key.secret)
-            await page.keyboard.press("Enter")
-            await page.fill("[name=quantity]", "3")
-            await page.fill("[name=price]", "100.005")
-            await page.click("#send")
-            await has(page, "#answer", "price 100.005 is not a multiple of the tick 0.01 (-1111: ")
-            assert await page.evaluate("document.documentElement.scrollWidth") == 390
-
-            await page.select_option("[name=type]", "MARKET")
-            for number, mishap in ((2, lambda: None), (3, gateway.kill)):
-                relay.mishap, relay.orders = mishap, []
-                await page.click("#send")
-                if mishap == gateway.kill:
-                    await has(page, "#answer", "Asking again")
-                    gateway.start()
-                await has(page, "#answer", f"Order {number}: filled 3 of 3")
-                assert len(relay.orders) > len(set(relay.orders)) == 1
-        balances = gateway.signed("GET", "/api/v3/account", key)["balances"]
-        assert {"asset": "A@B", "free": "6", "locked": "0"} in balances
+        assert await trader.evaluate(RUNS_INLINE_SCRIPTS) is False
 
 
 @pytest.mark.long
-@pytest.mark.timeout(300)
-def test_one_click_buys_once_when_its_answer_is_lost(tmp_path):
+@pytest.mark.timeout(600)
+def test_a_trader_and_an_operator_use_the_page_on_a_desk_and_on_a_phone(tmp_path):
     require_package("playwright")
-    asyncio.run(click_once(tmp_path, chromium()))
+    asyncio.run(use(tmp_path, chromium()))

@@ -5,11 +5,16 @@ class Element {
   dataset = {};
   style = { setProperty() {} };
   value = "";
+  /** As a form, it has every field that is asked for. */
+  elements = new Proxy({}, { get: (fields, name) => (fields[name] ??= new Element()) });
 
   get rows() {
     return this.children;
   }
   get cells() {
+    return this.children;
+  }
+  get options() {
     return this.children;
   }
   get firstChild() {
@@ -28,9 +33,9 @@ class Element {
     this.children = [];
     this.append(...children);
   }
-  insertCell() {
-    this.append(new Element());
-    return this.children.at(-1);
+  insertBefore(child, next) {
+    child.remove = () => this.children.splice(this.children.indexOf(child), 1);
+    this.children.splice(next ? this.children.indexOf(next) : Infinity, 0, child);
   }
   addEventListener(kind, listener) {
     this[`on${kind}`] = listener;
@@ -40,12 +45,12 @@ class Element {
   }
   setAttribute() {}
   reset() {}
+  close() {}
+  showModal() {}
 }
 
 const elements = {};
 export const byId = (id) => (elements[id] ??= new Element());
-export const form = byId("order-form");
-form.elements = Object.fromEntries(["side", "type", "quantity", "price", "stopPrice"].map((n) => [n, new Element()]));
 
 /** All sockets of the page, newest last. */
 export const sockets = [];
@@ -80,7 +85,7 @@ export async function turns() {
 /** Answer the requests whose path begins so; returns how many there were. */
 export async function answer(path, body, status = 200) {
   await turns();
-  const found = requests.filter(([wanted]) => wanted.startsWith(`/api/v3/${path}`));
+  const found = requests.filter(([wanted]) => wanted.replace(/^\/(api\/v3\/)?/, "").startsWith(path));
   for (const each of found) {
     requests.splice(requests.indexOf(each), 1);
     each[2](Response.json(body, { status }));
@@ -95,9 +100,10 @@ Object.assign(globalThis, {
     getElementById: byId,
     createElement: () => new Element(),
     documentElement: new Element(),
+    body: new Element(),
   }),
   location: { protocol: "http:", host: "gateway", hash: "" },
-  history: { replaceState() {} },
+  history: { replaceState: (_state, _title, hash) => (location.hash = hash) },
   sessionStorage: storage(),
   // No element gets a size, so nothing is plotted.
   ResizeObserver: class {

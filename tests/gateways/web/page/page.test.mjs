@@ -3,12 +3,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { answer, byId, form, requests, sockets, turns } from "./browser.mjs";
+import { answer, byId, requests, sockets, turns } from "./browser.mjs";
 
 const PAGE = process.env.PAGE;
 const { Market } = await import(`${PAGE}/market.js`);
-const { Signer, cluster } = await import(`${PAGE}/api.js`);
-const { Account } = await import(`${PAGE}/account.js`);
+const { RequestError, Signer, Socket, cluster } = await import(`${PAGE}/api.js`);
+const { grouped, product, profitOf, trimmed } = await import(`${PAGE}/figures.js`);
+const { Operator } = await import(`${PAGE}/operator.js`);
+const { Ticket } = await import(`${PAGE}/ticket.js`);
 
 const trade = (id, price) => ({ id, price, qty: "1", time: 0, isBuyerMaker: true });
 const depth = (lastUpdateId, bid) => ({ lastUpdateId, bids: [[bid, "2"]], asks: [] });
@@ -44,9 +46,9 @@ test("nothing of a market is shown below the name of another one", async () => {
   assert.equal(byId("last").textContent, "98.00");
   await show(market, "BTCUSD");
   const shown = ["bids", "trades", "last", "spread"].map((id) => byId(id).textContent);
-  assert.deepEqual(shown, ["", "", "", ""]);
+  assert.deepEqual(shown, ["", "", "–", ""]);
   await answerAll("60000");
-  assert.match(byId("bids").textContent, /^60000 2/);
+  assert.match(byId("bids").textContent, /^60,000 2/);
 });
 
 test("the trades are those of the latest event, the newest first", async () => {
@@ -76,90 +78,124 @@ test("a connection whose network is gone is replaced", async (context) => {
   requests.length = 0;
 });
 
-const account = new Account(market);
-
-test("a key that is refused is told with what is wrong", async () => {
-  for (const [code, advice] of [[-1022, /secret does not belong/], [-2015, /directory in which the gateway/]]) {
-    account.use("key", "secret");
-    await answer("time", { serverTime: 1 });
-    await answer("account", { code, msg: "Invalid" }, 401);
-    assert.match(byId("answer").textContent, advice);
-  }
-});
-
-test("the events of an account are asked for signs of life", async (context) => {
+test("a quiet socket asks for signs of life", (context) => {
   const pass = clockOf(context);
-  account.use("key", "secret");
-  await answer("time", { serverTime: 1 });
-  await answer("account", {});
+  const quiet = new Socket("/ws-api/v3", { onMessage: assert.fail, isQuiet: true });
   const events = sockets.at(-1);
-  events.onopen();
-  await answer("time", { serverTime: 1 });
   pass(7);
-  assert.deepEqual(events.sent.map(({ method }) => method).slice(0, 2), ["userDataStream.subscribe.signature", "ping"]);
+  assert.equal(events.sent[0].method, "ping");
   events.hear({ id: "ping", result: {} });
   pass(14);
   assert.equal(sockets.at(-1), events);
   pass(3);
   assert.notEqual(sockets.at(-1), events);
-  account.events.end();
-  requests.length = 0;
+  quiet.end();
 });
 
+test("numbers keep their digits", () => {
+  assert.deepEqual(["60000.01", "0.00012", "-1234567.1234", null].map(grouped), ["60,000.01", "0.00012", "-1,234,567.1234", "–"]);
+  assert.deepEqual(["1000.00000000", "0.10200", "100", "0.5"].map(trimmed), ["1,000.00", "0.102", "100", "0.5"]);
+  assert.equal(product("0.00000001", "0.1"), "0.000000001");
+  assert.equal(product("9007199254740993", "3"), "27021597764222979");
+  assert.deepEqual([product("1e3", "1"), product("1", undefined)], [null, null]);
+  assert.deepEqual([profitOf("1234.567"), profitOf("-0.00012345")], [["+1,234.57", "buy"], ["-0.000123", "sell"]]);
+  assert.deepEqual([profitOf("-0.001", 50), profitOf("0")], [["0.00", ""], ["0.00", ""]]);
+});
+
+/** Fill in a form and send it; returns where it tells the answer. */
+function submit(id, values = {}) {
+  const form = byId(id);
+  for (const [name, value] of Object.entries(values)) form.elements[name].value = value;
+  form.onsubmit({ preventDefault() {} });
+  return form.elements.answer;
+}
+
+const tellTime = () => answer("time", { serverTime: 1 });
+const signer = await Signer.create("key", "secret");
+const ACME = { symbol: "ACME", base: "ACME", quote: "USD", tick: "0.01", lot: "1", phase: "continuous" };
+const PLACED = { orderId: 3, status: "NEW", executedQty: "0" };
+byId("order-form").elements.type.value = "LIMIT";
+byId("order-form").elements.side.value = "BUY";
+new Ticket(signer, () => {}).show(ACME);
+
 test("a second click while an order is in flight is not another order", async () => {
-  const { side, type, quantity, price } = form.elements;
-  [side.value, type.value, quantity.value, price.value] = ["BUY", "LIMIT", "5", "99.00"];
-  const click = () => form.onsubmit({ preventDefault() {} });
-  click();
-  click();
-  await answer("time", { serverTime: 1 });
+  const told = submit("order-form", { quantity: "5", price: "99.00" });
+  submit("order-form");
+  await tellTime();
   assert.equal(await answer("order", { code: -1007, msg: "Timeout" }, 503), 1);
-  assert.match(byId("answer").textContent, /may have been placed/);
-  click();
-  await answer("time", { serverTime: 1 });
-  assert.equal(await answer("order", { orderId: 3, executedQty: "0" }), 1);
-  assert.match(byId("answer").textContent, /^Order 3/);
-  // Its reads would come in the middle of the next test.
-  clearTimeout(account.timer);
-  account.forget();
-  requests.length = 0;
+  assert.match(told.textContent, /may have been placed/);
+  submit("order-form");
+  await tellTime();
+  assert.equal(await answer("order", PLACED), 1);
+  assert.match(told.textContent, /^Order 3/);
 });
 
 test("an order is repeated with the same bytes until its outcome is known", async (context) => {
   const pass = clockOf(context);
   cluster.executesOnce = true;
-  account.signer = await Signer.create("key", "secret");
-  account.readSoon = () => {};
   const busy = [[{ code: -1007 }, 503], [null, 502], [{ code: -1003 }, 429]];
-  for (const [last, status, told] of [
-    [{ orderId: 4, executedQty: "0" }, 200, /^Order 4/],
-    [{ code: -1013, msg: "Filter failure", detail: "too low" }, 400, /^too low \(-1013: Filter failure\)$/],
+  for (const [last, status, words] of [
+    [PLACED, 200, /^Order 3/],
+    [{ code: -1013, msg: "Filter failure", detail: "too low" }, 400, /^Not placed: too low.$/],
     [{ code: -1021 }, 400, /may have been placed/],
     [{ code: -2015 }, 401, /may have been placed/],
   ]) {
-    form.onsubmit({ preventDefault() {} });
-    await answer("time", { serverTime: 1 });
+    const told = submit("order-form");
+    await tellTime();
     const [[first]] = requests;
     for (const failure of busy) {
       await answer("order", ...failure);
-      assert.match(byId("answer").textContent, /Asking again/);
+      assert.match(told.textContent, /Asking again/);
       pass(1);
       await turns();
       assert.deepEqual(requests.map(([path]) => path), [first]);
     }
     await answer("order", last, status);
-    assert.match(byId("answer").textContent, told);
+    assert.match(told.textContent, words);
   }
-  account.signer = null;
 });
 
-test("the page begins whatever its address names, and takes a price only by a click", async () => {
+test("a deposit keeps its number until it has an answer", async (context) => {
+  clockOf(context);
+  const outcomes = [null, null, { text: "deposited" }, new RequestError({ msg: "refused" }, 400), { text: "deposited" }];
+  const numbers = [];
+  const gateway = {
+    read: async () => ({ nextDeposit: numbers.length + 1, accounts: [], assets: [], actions: [] }),
+    async change(_method, _path, { number }) {
+      const outcome = outcomes[numbers.push(number) - 1];
+      if (outcome instanceof Error) throw outcome;
+      return outcome;
+    },
+  };
+  new Operator(gateway, { soon() {} });
+  for (const _ of outcomes) {
+    submit("new-deposit");
+    await turns();
+  }
+  assert.deepEqual(numbers, [1, 1, 1, 4, 5]);
+});
+
+test("the page begins whatever its address names, and tells what is wrong with a key", async (context) => {
+  clockOf(context);
   location.hash = "#%";
-  const beginning = import(`${PAGE}/main.js`);
-  await answer("ticker/price", [{ symbol: "ACME" }, { symbol: "BTCUSD" }]);
-  await beginning;
+  await import(`${PAGE}/main.js`);
+  await answer("markets", { hasRanking: false, markets: [ACME, { ...ACME, symbol: "BTCUSD" }] });
   assert.match(document.title, /^ACME/);
-  const { price } = form.elements;
+  assert.equal(byId("to-ranking").hidden, true);
+  for (const [code, advice] of [[-1022, /secret does not belong/], [-2015, /another directory/]]) {
+    const told = submit("key-form", { key: "key", secret: "secret" });
+    await tellTime();
+    await answer("whoami", { code, msg: "Invalid" }, 401);
+    assert.match(told.textContent, advice);
+  }
+});
+
+test("a price is taken only by a click, and not into another market", async (context) => {
+  clockOf(context);
+  submit("key-form");
+  await tellTime();
+  await answer("whoami", { role: "trader", account: 7, name: "" });
+  const { price } = byId("order-form").elements;
   price.value = "1.00";
   byId("bids").onpointerdown({ target: { closest: () => ({ dataset: { price: "99.00" } }) } });
   assert.equal(price.value, "1.00", "a finger may only scroll the page");

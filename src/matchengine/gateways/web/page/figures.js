@@ -22,10 +22,10 @@ export function product(price, quantity) {
   return decimals ? `${digits.slice(0, -decimals)}.${digits.slice(-decimals)}` : digits;
 }
 
-/** A profit with its sign, and the class for its colour.  It is in cents, or finer if the `largest` beside it is tiny. */
+/** A profit with its sign, and the class for its colour.  In cents, or finer until the `largest` has three digits. */
 export function profitOf(text, largest = Math.abs(text)) {
   if (text === null) return [NONE, "quiet"];
-  const decimals = largest > 0 && largest < 0.01 ? 8 : 2;
+  const decimals = largest > 0 && largest < 1 ? Math.min(2 - Math.floor(Math.log10(largest)), 18) : 2;
   const digits = { minimumFractionDigits: decimals, maximumFractionDigits: decimals, signDisplay: "exceptZero" };
   const shown = new Intl.NumberFormat("en", digits).format(text);
   return [shown, { "+": "buy", "-": "sell" }[shown[0]] ?? ""];

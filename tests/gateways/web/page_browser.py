@@ -1,0 +1,100 @@
+"""Chromium with the page in it, and a relay that loses answers."""
+
+import asyncio
+import os
+import shutil
+from contextlib import asynccontextmanager, closing, suppress
+
+import pytest
+
+#: The browser must not look for anything outside.
+FLAGS = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
+         "--disable-component-update", "--disable-sync"]  # fmt: skip
+TIMEOUT_MS = 120_000
+DESK, PHONE = {"width": 1280, "height": 800}, {"width": 390, "height": 844}
+
+
+def chromium():
+    """The browser's path; without one, the test is skipped, or fails where there has to be one."""
+    found = shutil.which("chromium") or shutil.which("google-chrome")
+    if found is None:
+        reason = "there is no Chromium in PATH"
+        if os.environ.get("MATCHENGINE_REQUIRE_WEB_CLIENTS") == "1":
+            pytest.fail(reason)
+        pytest.skip(reason)
+    return found
+
+
+@asynccontextmanager
+async def open_browser(path):
+    """A function that opens a tab, and what the consoles have said about errors other than those of requests."""
+    from playwright.async_api import async_playwright
+
+    errors = []
+
+    def note(message):
+        if message.type == "error" and not message.text.startswith(("Failed to load resource", "WebSocket conn")):
+            errors.append(message.text)
+
+    async def open_tab(address):
+        page = await context.new_page()
+        await page.goto(address)
+        return page
+
+    async with async_playwright() as tools:
+        browser = await tools.chromium.launch(executable_path=path, args=FLAGS)
+        context = await browser.new_context(viewport=DESK)
+        context.set_default_timeout(TIMEOUT_MS)
+        context.on("console", note)
+        context.on("weberror", lambda error: errors.append(error.error.stack))
+        yield open_tab, errors
+        await browser.close()
+
+
+async def has(page, selector, text):
+    """Wait until a visible element has the text."""
+    await page.locator(selector, has_text=text).first.wait_for()
+
+
+async def log_in(page, key, secret):
+    await page.get_by_label("API key").first.fill(key)
+    await page.get_by_label("Secret").first.fill(secret)
+    await page.keyboard.press("Enter")
+    await page.locator("#log-out").wait_for()
+
+
+class Relay:
+    """Stands before the gateway.  If there is a ``mishap``, it takes the place of the next answer to a POST."""
+
+    def __init__(self, gateway):
+        self._gateway = gateway
+        self.mishap = None
+        self.posts = []
+
+    async def serve(self, from_browser, to_browser):
+        host, port = self._gateway.address.split(":")
+        asked = [b""]
+
+        async def pass_requests(to_gateway):
+            with closing(to_gateway), suppress(OSError):
+                while data := await from_browser.read(65_536):
+                    asked.append(data.partition(b"\r\n")[0])
+                    self.posts += [asked[-1]] if data.startswith(b"POST") else []
+                    to_gateway.write(data)
+
+        with closing(to_browser), suppress(OSError):
+            from_gateway, to_gateway = await asyncio.open_connection(host, port)
+            passing = asyncio.create_task(pass_requests(to_gateway))
+            while data := await from_gateway.read(65_536):
+                if self.mishap and asked[-1].startswith(b"POST"):
+                    mishap, self.mishap = self.mishap, None
+                    mishap()
+                    break
+                to_browser.write(data)
+            passing.cancel()
+
+    def lose_an_answer(self, mishap=lambda: None):
+        self.mishap, self.posts = mishap, []
+
+    def has_seen_one_request_repeated(self):
+        return len(self.posts) > len(set(self.posts)) == 1
