@@ -1,58 +1,74 @@
 """Takes the picture of the page for the README: ``make screenshot``.
 
-A market is open for a while, its leader is killed, and a visitor has an order in the book.
+On the market of ``matchengine up``, the leader has been killed, and a trader has bought and has orders in the book.
 """
 
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import re
 import signal
 import sys
+import tempfile
+from contextlib import asynccontextmanager
 from pathlib import Path
 
+from page_browser import chromium, has, log_in, open_browser
 from running_gateway import ENVIRONMENT
-from test_page import chromium, open_page
 
-from matchengine.cluster.processes import free_addresses
+from matchengine.tools.venue_file.reading import EXAMPLES
 
 PICTURE = Path(__file__).resolve().parents[3] / "docs" / "page.png"
-#: Half of it before the leader is killed.
-OPEN_MS = 60_000
 
 
-async def take(page, output):
-    """Let time pass, trade, and take the picture."""
-    await page.set_viewport_size({"width": 1280, "height": 1000})
-    await page.get_by_role("button", name="1s", exact=True).click()
-    await page.fill("#api-key", re.search(r"API key (\w+)", output)[1])
-    await page.fill("#api-secret", re.search(r"secret +(\w+)", output)[1])
-    await page.keyboard.press("Enter")
-    await page.wait_for_timeout(OPEN_MS / 2)
-    os.kill(int(re.search(r"kill -9 (\d+)", output)[1]), signal.SIGKILL)
-    await page.wait_for_timeout(OPEN_MS / 2)
-    await page.fill("[name=quantity]", "40")
-    for selector in ("#asks tr:nth-last-child(2)", "#bids tr:nth-child(4)"):
-        for event in ("pointerdown", "click"):
-            await page.locator(selector).dispatch_event(event)
+@asynccontextmanager
+async def running_example(name):
+    """What ``matchengine up --json`` says when an example is ready, on free ports."""
+    with tempfile.TemporaryDirectory() as directory:
+        file = Path(directory) / "venue.toml"
+        file.write_text(
+            re.sub(r"127.0.0.1:\d+", "127.0.0.1:0", EXAMPLES[name].read_text()).replace(
+                "[venue]", "[venue]\nport = 0", 1
+            )
+        )
+        command = [sys.executable, "-m", "matchengine.cli.main", "up", file, "--json"]
+        venue = await asyncio.create_subprocess_exec(*command, env=ENVIRONMENT, stdout=asyncio.subprocess.PIPE)
+        try:
+            yield json.loads(await venue.stdout.readline())
+        finally:
+            venue.terminate()
+            await venue.communicate()
+
+
+async def trade(page):
+    await page.get_by_role("button", name="15m", exact=True).click()
+    for side, quantity, level in (
+        ("b", "0.05", "#asks tr:nth-child(6)"),
+        ("s", "0.02", "#asks tr:first-child"),
+        ("b", "0.025", "#bids tr:nth-child(8)"),
+    ):
+        await page.keyboard.press("Escape")
+        await page.keyboard.press(side)
+        await page.keyboard.type(quantity)
+        await page.click(level)
         await page.click("#send")
-        await page.wait_for_timeout(1000)
-    await page.screenshot(path=PICTURE, full_page=True)
+        await has(page, "#order-form [name=answer]", "Order")
 
 
 async def main():
-    (address,) = free_addresses(1)
-    command = [sys.executable, "-m", "matchengine.cli.main", "demo", "--web", address]
-    market = await asyncio.create_subprocess_exec(*command, env=ENVIRONMENT, stdout=asyncio.subprocess.PIPE)
-    try:
-        # The key, and how to kill the first node, which leads.
-        output = (await market.stdout.readuntil(b"# node1\n")).decode()
-        async with open_page(chromium(), f"http://{address}/") as (page, _):
-            await take(page, output)
-    finally:
-        market.terminate()
-        await market.communicate()
+    async with running_example("crypto") as ready, open_browser(chromium()) as (open_tab, _):
+        page = await open_tab(f"http://{ready['web']}/")
+        await log_in(page, *next((key["key"], key["secret"]) for key in ready["keys"] if key["account"]))
+        await has(page, "#leaders", "node1")
+        os.kill(ready["pids"]["node1"], signal.SIGKILL)
+        await page.locator("#leaders li:not(.gone)").nth(1).wait_for()
+        await page.locator("#nodes tr", has_text="✓").nth(2).wait_for()
+        await trade(page)
+        await has(page, "#positions tbody", "BTCUSDT")
+        await has(page, "#orders tbody", "0.025")
+        await page.screenshot(path=PICTURE, full_page=True)
 
 
 if __name__ == "__main__":

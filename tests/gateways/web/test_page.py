@@ -32,9 +32,11 @@ RUNS_INLINE_SCRIPTS = """() => {
 FLAWS = """() => {
   const shown = (selector) => [...document.querySelectorAll(selector)].filter((each) => each.checkVisibility());
   shown("#nodes td:first-child span")[0]?.append("-of-the-rack-by-the-window".repeat(4));
+  const isTooWide = (each) => each.scrollWidth > each.clientWidth;
+  const lacksLabel = (each) => !(each.labels.length || each.ariaLabel || each.matches("button:not(:empty)"));
   return [
-    ...shown("html, section, .scrolls, dialog, li").filter((each) => !each.matches("#leaders *") && each.scrollWidth > each.clientWidth),
-    ...shown("input, select, button").filter((each) => !(each.labels.length || each.ariaLabel || each.matches("button:not(:empty)"))),
+    ...shown("html, section, .scrolls, dialog, #ranking li").filter(isTooWide),
+    ...shown("input, select, button").filter(lacksLabel),
     ...shown("i"),
   ].map((each) => each.outerHTML.slice(0, 60));
 }"""

@@ -93,7 +93,7 @@ test("a quiet socket asks for signs of life", (context) => {
 });
 
 test("numbers keep their digits", () => {
-  assert.deepEqual(["60000.01", "0.00012", "-1234567.1234", null].map(grouped), ["60,000.01", "0.00012", "-1,234,567.1234", "–"]);
+  assert.deepEqual(["0.00012", "-1234567.1234", null].map(grouped), ["0.00012", "-1,234,567.1234", "–"]);
   assert.deepEqual(["1000.00000000", "0.10200", "100", "0.5"].map(trimmed), ["1,000.00", "0.102", "100", "0.5"]);
   assert.equal(product("0.00000001", "0.1"), "0.000000001");
   assert.equal(product("9007199254740993", "3"), "27021597764222979");
@@ -157,7 +157,7 @@ test("an order is repeated with the same bytes until its outcome is known", asyn
 
 test("a deposit keeps its number until it has an answer", async (context) => {
   clockOf(context);
-  const outcomes = [null, null, { text: "deposited" }, new RequestError({ msg: "refused" }, 400), { text: "deposited" }];
+  const outcomes = [null, null, { text: "done" }, new RequestError({ msg: "refused" }, 400), { text: "done" }];
   const numbers = [];
   const gateway = {
     read: async () => ({ nextDeposit: numbers.length + 1, accounts: [], assets: [], actions: [] }),

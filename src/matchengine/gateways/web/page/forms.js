@@ -19,7 +19,7 @@ export function notify(text, isFailure = false) {
 /** The outcome of a change is not known; the message says how to find out. */
 export class UnknownOutcome extends Error {}
 
-/** Run `action(tell)`, and `tell` the sentence that it returns, or `failed` and why.  Returns whether it has succeeded. */
+/** Run `action(tell)`, and `tell` the sentence that it returns, or `failed` and why.  True if it has succeeded. */
 export async function attempt(action, failed, tell = notify) {
   try {
     tell(await action(tell));

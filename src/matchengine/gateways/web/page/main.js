@@ -23,7 +23,7 @@ async function readMarkets() {
   markets = found.markets;
   byId("to-ranking").hidden = !found.hasRanking;
   setOptions(symbols, markets.map(({ symbol }) => symbol));
-  if (!markets.length) tell("There is no market yet. An operator can list one here, or with: matchengine instrument add");
+  if (!markets.length) tell("There is no market yet. List one as an operator, or with: matchengine instrument add");
   show();
 }
 

@@ -137,7 +137,8 @@ export class Operator {
 
   async readAccounts() {
     const fromAccount = this.pages.at(-1);
-    const { accounts, nextAccount, assets } = await this.signer.read("/operator/accounts", { fromAccount, limit: ROWS });
+    const page = { fromAccount, limit: ROWS };
+    const { accounts, nextAccount, assets } = await this.signer.read("/operator/accounts", page);
     if (fromAccount !== this.pages.at(-1)) return;
     this.accounts.show(accounts);
     this.next = nextAccount;

@@ -17,7 +17,7 @@ async function read() {
   byId("ranking").style.setProperty("--rows", Math.ceil(rows.length / columns) || 1);
   byId("ranking").style.setProperty("--columns", columns);
   byId("ranking").replaceChildren(...rows.map((each) => place(each, largest)));
-  setText("about", rows.length ? `Profit${asset ? ` in ${asset}` : ""} at the last prices · ${timeOf(time)}` : "No account is ranked.");
+  setText("about", `Profit${asset ? ` in ${asset}` : ""} at the last prices · ${timeOf(time)}`);
   setText("left-out", leftOut.map((why) => `Not counted: ${why}.`).join("\n"));
   setText("connection", "");
   byId("csv").hidden = false;

@@ -9,8 +9,8 @@ export function offerThemes(onChange = () => {}) {
   const { style } = document.documentElement;
   style.colorScheme = localStorage.getItem(STORED) ?? "";
   byId("theme").onclick = () => {
-    const isDark = style.colorScheme ? style.colorScheme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
-    style.colorScheme = isDark ? "light" : "dark";
+    const shown = style.colorScheme || (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light");
+    style.colorScheme = shown === "dark" ? "light" : "dark";
     localStorage.setItem(STORED, style.colorScheme);
     onChange();
   };

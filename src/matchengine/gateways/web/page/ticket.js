@@ -89,7 +89,8 @@ export class Ticket extends Form {
     if (values.goodTillDate) values.goodTillDate = Date.parse(values.goodTillDate);
     // A browser repeats a request by itself if its connection dies.  With an id, the order is executed once.
     const newClientOrderId = crypto.randomUUID();
-    const request = { ...values, symbol: this.market.symbol, newClientOrderId, newOrderRespType: "RESULT", explain: true };
+    const { symbol } = this.market;
+    const request = { ...values, symbol, newClientOrderId, newOrderRespType: "RESULT", explain: true };
     const order = await this.signer.change("POST", "/api/v3/order", request, () => tell(REPEATING));
     if (!order) throw new UnknownOutcome("The order may have been placed: look at your orders before you repeat it.");
     return `Order ${order.orderId}: ${outcome(order)}.`;

@@ -40,7 +40,11 @@ const FILL = {
   Quantity: ({ qty }) => grouped(qty),
   Fee: ({ commission, commissionAsset }) => `${trimmed(commission)} ${commissionAsset}`,
 };
-const BALANCE = { Asset: ({ asset }) => asset, Free: ({ free }) => trimmed(free), Locked: ({ locked }) => trimmed(locked) };
+const BALANCE = {
+  Asset: ({ asset }) => asset,
+  Free: ({ free }) => trimmed(free),
+  Locked: ({ locked }) => trimmed(locked),
+};
 const POSITION = {
   Market: ({ symbol }) => symbol,
   Position: ({ quantity }) => grouped(quantity),
