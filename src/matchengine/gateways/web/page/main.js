@@ -37,9 +37,9 @@ function tellUnknownPhase(error) {
 /** Show the market that the address of the page names, or else the first one. */
 function show() {
   operator?.show(markets);
-  // Not decoded, because not every text can be.
-  const named = location.hash.slice(1);
-  const chosen = markets.find(({ symbol }) => [symbol, encodeURIComponent(symbol)].includes(named)) ?? markets[0];
+  // Not with decodeURIComponent, which refuses a single "%".  A symbol is ASCII.
+  const named = location.hash.slice(1).replace(/%([0-9a-f]{2})/gi, (_, code) => String.fromCharCode(`0x${code}`));
+  const chosen = markets.find(({ symbol }) => symbol === named) ?? markets[0];
   if (!chosen) return;
   if (chosen.symbol !== market.symbol) {
     symbols.value = chosen.symbol;
