@@ -94,7 +94,7 @@ async def open_a_market(operator, relay):
 
 
 async def buy_on_a_phone(trader):
-    await has(trader, "#who", "alice · account 7")
+    await has(trader, "#who", "alice")
     await has(trader, "#available", "1,000.00 USDT")
     button = await trader.locator("#send").bounding_box()
     assert await trader.evaluate("scrollY") + button["y"] + button["height"] < PHONE["height"]

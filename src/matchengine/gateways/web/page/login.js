@@ -25,7 +25,8 @@ export function offerLogin(onLogin) {
     sessionStorage.setItem(STORED, JSON.stringify({ key, secret }));
     signer.onRefused = ({ message }) => logOut({ why: `Logged out: ${message}` });
     form.form.reset();
-    byId("who").textContent = [name, role === "trader" ? `account ${account}` : role].filter(Boolean).join(" · ");
+    byId("name").textContent = name;
+    byId("role").textContent = role === "trader" ? `account ${account}` : role;
     document.body.dataset.role = role;
     onLogin(signer, role);
     return "";

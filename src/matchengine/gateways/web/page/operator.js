@@ -27,7 +27,7 @@ const ACCOUNT = {
   Name: ({ name }) => name || ["–", "quiet"],
   State: ({ blocked }) => (blocked ? element("span", { className: "phase halted" }, "Blocked") : ["Active", "quiet"]),
   Keys: ({ keys }) => keys,
-  Balances: ({ balances }) => balances.map(balance).join("\n") || ["–", "quiet"],
+  Balances: ({ balances }) => element("ul", {}, ...balances.map(balance)),
 };
 const TRADE = {
   Trade: ({ id }) => id,
@@ -39,7 +39,8 @@ const TRADE = {
 };
 
 function balance({ asset, free, locked }) {
-  return `${trimmed(free)}${Number(locked) ? ` + ${trimmed(locked)} locked` : ""} ${asset}`;
+  const more = Number(locked) ? ` + ${trimmed(locked)} locked` : "";
+  return element("li", {}, trimmed(free), element("span", { className: "quiet" }, ` ${asset}${more}`));
 }
 
 export class Operator {

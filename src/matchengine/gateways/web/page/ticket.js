@@ -73,8 +73,8 @@ export class Ticket extends Form {
     const { side, quantity, price, stopPrice } = this.values();
     this.fields.quantity.placeholder = `lot ${lot}`;
     this.fields.price.placeholder = this.fields.stopPrice.placeholder = `tick ${tick}`;
-    setText("base", base);
-    for (const id of ["quote", "stop-quote"]) setText(id, quote);
+    setText("quantity-label", `Quantity in ${base}`);
+    setText("price-label", `Price in ${quote}`);
     const isLimited = !this.fields.price.disabled;
     const value = product(isLimited ? price : (stopPrice ?? lastPrice), quantity);
     setText("value", value ? `${isLimited ? "" : "≈ "}${trimmed(value)} ${quote}` : "–");
