@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from page_browser import DESK, PHONE, Relay, chromium, has, log_in, open_browser
-from running_gateway import kill_leader, require_package, running_market
+from running_gateway import require_package, running_market
 
 from matchengine.gateways.web.keys import issue_key, remove_key
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
@@ -44,6 +44,14 @@ FLAWS = """() => {
 
 async def click(page, name):
     await page.get_by_role("button", name=name, exact=True).click()
+
+
+async def flaws_at_both_widths(page):
+    found, before = await page.evaluate(FLAWS), page.viewport_size
+    await page.set_viewport_size(PHONE if before == DESK else DESK)
+    found += await page.evaluate(FLAWS)
+    await page.set_viewport_size(before)
+    return found
 
 
 async def send(page, opener, button, **values):
@@ -106,27 +114,29 @@ async def buy_on_a_phone(trader):
     await has(trader, "#order-form", "filled 0.00012 of 0.00012 at 60,000.01.")
     await has(trader, "#balances tr", "USDT992.79279879")
     await has(trader, "#positions tr", f"{SYMBOL}0.0001260,000.01–60,000.01-0.00720 USDT")  # noqa: RUF001
+    await trader.get_by_role("radio", name="Fills").check()
+    await has(trader, "#fills tr", "60,000.010.000120.00720001 USDT")
+    assert await flaws_at_both_widths(trader) == []
 
 
 async def manage_orders(trader):
-    await trader.get_by_label("Open orders").first.check()
+    await trader.get_by_role("radio", name="Open orders").check()
     await trader.get_by_label("Time in force").select_option("DAY")
-    for price in ("59000", "58000", "57000"):
+    for price in ("59000", "58000"):
         await place(trader, "0.001", price)
         await has(trader, "#orders tr", f"BuyLimit DAY{price[:2]},000.000.00100")
     await has(trader, "#bids tr.mine", "59,000.00")
-    newest, middle, _ = await trader.locator("#orders td:first-child").all_text_contents()
-    await send(trader, f"Amend order {newest}", "Amend", price="57500.5", quantity="0.002")
+    newer, older = await trader.locator("#orders td:first-child").all_text_contents()
+    await send(trader, f"Amend order {newer}", "Amend", price="57500.5", quantity="0.002")
     await has(trader, "#orders tr", "57,500.500.00200")
-    assert await trader.evaluate(FLAWS) == []
-    await click(trader, f"Cancel order {middle}")
-    await has(trader, "#notice", f"Order {middle} is cancelled")
+    assert await flaws_at_both_widths(trader) == []
+    await click(trader, f"Cancel order {older}")
+    await has(trader, "#notice", f"Order {older} is cancelled")
     await click(trader, "Cancel all")
     await has(trader, "#orders", "No open orders")
-    for name, text in (("History", "57,500.500.002000.00000Cancelled"), ("Fills", "60,000.010.000120.00720001 USDT")):
-        await trader.get_by_role("radio", name=name).check()
-        await has(trader, "#orders-panel tr", text)
-        assert await trader.evaluate(FLAWS) == []
+    await trader.get_by_role("radio", name="History").check()
+    await has(trader, "#history tr", "57,500.500.002000.00000Cancelled")
+    assert await flaws_at_both_widths(trader) == []
 
 
 async def halt_and_block(operator, trader):
@@ -143,16 +153,14 @@ async def halt_and_block(operator, trader):
     await click(operator, "Unblock account 7")
     await has(operator, "#accounts tr", "aliceActive")
     await has(operator, "#actions tr", f"operator teacherhalt {SYMBOL}")
-    assert await operator.evaluate(FLAWS) == []
+    assert await flaws_at_both_widths(operator) == []
 
 
 async def see_the_ranking(page):
     await page.get_by_role("link", name="Ranking").click()
     await has(page, "#ranking li:first-child", "1alice+0.113")
     await has(page, "#ranking li:last-child", "Account 8-0.")
-    for size in (DESK, PHONE):
-        await page.set_viewport_size(size)
-        assert await page.evaluate(FLAWS) == []
+    assert await flaws_at_both_widths(page) == []
     async with page.expect_download() as download:
         await page.get_by_role("link", name="Download CSV").click()
     assert ",alice,0.11" in await asyncio.to_thread(Path(await (await download.value).path()).read_text)
@@ -181,15 +189,11 @@ async def see_the_market(page, client):
     await has(page, "#rates tr", "QUANTITY_ZERO")
 
 
-async def buy_once_through_failures(trader, relay, cluster, gateway):
+async def buy_once_while_the_gateway_is_killed(trader, relay, gateway):
     await trader.get_by_label("Type").select_option("MARKET")
     await trader.locator("#order-form [name=quantity]").fill("0.0003")
     await has(trader, "#value", "≈ 18.30 USDT")
     await has(trader, "#nodes tr", "leader")
-    await kill_leader(cluster)
-    await has(trader, "#nodes tr", "does not answer")
-    await trader.locator("#leaders li:not(.gone)", has_text=" since ").nth(1).wait_for()
-
     relay.lose_an_answer(gateway.kill)
     await trader.click("#send")
     await has(trader, "#order-form", "Asking again")
@@ -205,7 +209,7 @@ async def buy_once_through_failures(trader, relay, cluster, gateway):
 
 async def use(directory, path):
     async with (
-        running_market(directory, options=["--ranking", "6-8", "--ranking-asset", "USDT"]) as (cluster, gateway),
+        running_market(directory, 1, ["--ranking", "6-8", "--ranking-asset", "USDT"]) as (cluster, gateway),
         ExchangeClient(cluster.addresses, account=8) as seller,
         await asyncio.start_server((relay := Relay(gateway)).serve, "127.0.0.1", 0) as server,
         open_browser(path) as (open_tab, errors),
@@ -224,19 +228,18 @@ async def use(directory, path):
         await log_in(trader, key, secret)
         await buy_on_a_phone(trader)
         await seller.market_order(SYMBOL, BUY, "0.00001", cl_ord_id=3)
-        for size in (PHONE, DESK):
-            for page in (trader, operator):
-                await page.set_viewport_size(size)
-            await manage_orders(trader)
-            await halt_and_block(operator, trader)
-        await see_the_market(trader, seller)
+        await operator.set_viewport_size(PHONE)
+        await halt_and_block(operator, trader)
         await see_the_ranking(operator)
         await bust(operator, trader)
         remove_key(directory / "keys", teacher.key)
         await has(operator, "#key-form", "Logged out")
         await operator.close()
 
-        await buy_once_through_failures(trader, relay, cluster, gateway)
+        await trader.set_viewport_size(DESK)
+        await see_the_market(trader, seller)
+        await manage_orders(trader)
+        await buy_once_while_the_gateway_is_killed(trader, relay, gateway)
         await click(trader, "Log out")
         await has(trader, "#key-panel", "Log in")
         assert secret not in await trader.evaluate("JSON.stringify([sessionStorage, localStorage, document.cookie])")

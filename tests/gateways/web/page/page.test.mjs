@@ -215,6 +215,15 @@ test("a page in the background is not told the nodes", () => {
   }
 });
 
+test("the cluster shows a node that is gone, and who has led", () => {
+  const nodes = [{ id: "a", role: "no answer" }, { id: "b", role: "leader", term: 3, lag: 0, stateHash: "0123456789" }];
+  const leaders = [{ id: "a", term: 2, since: 0 }, { id: "", since: 1000 }, { id: "b", term: 3, since: 2000 }];
+  sockets.findLast(({ address }) => address.endsWith("/cluster")).hear({ nodes, leaders, mayFail: 0, agree: true });
+  assert.match(byId("nodes").textContent, /a does not answer +b leader 3 0 entries +✓ 01234567$/);
+  assert.match(byId("leaders").textContent, /^a since .+ no leader since .+ b since /);
+  assert.equal(byId("health").textContent, "No node may fail.");
+});
+
 test("rates compare the readings of one leader", async () => {
   const { showRates } = await import(`${process.env.PAGE}/rates.js`);
   showRates({ time: 1000, term: 1, orders: 10, trades: 1, rejects: {} });

@@ -38,7 +38,7 @@ function render({ nodes, mayFail, agree, hashIndex, leaders, totals, executesOnc
   showRates(totals);
   const leader = nodes.some((node) => node.role === "leader");
   byId("health").textContent = leader
-    ? `${mayFail || "No"} more ${mayFail > 1 ? "nodes" : "node"} may fail.`
+    ? `${mayFail ? `${mayFail} more` : "No"} ${mayFail > 1 ? "nodes" : "node"} may fail.`
     : "There is no leader. Orders wait.";
   table.show(nodes.map((node) => ({ ...node, agree, hashIndex })));
   const now = Date.now();
