@@ -171,4 +171,4 @@ def routes():
     if make_application := find("matchengine.web.application:make_application"):
         for route in make_application(mock.Mock()).routes:
             yield route.path, sorted(getattr(route, "methods", ["WebSocket"]))
-        yield "/ws-api/v3", [operation.name for operation in find("matchengine.web.operations:OPERATIONS")]
+        yield "/ws-api/v3", [each.name for each in find("matchengine.web.operations:OPERATIONS") if each.name]
