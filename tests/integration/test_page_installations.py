@@ -57,11 +57,15 @@ def content_of(address):
         return answer.read()
 
 
-def test_the_demonstrations_run(reader):
+def test_the_demonstration_runs(reader):
     demo, shown = run_by(__file__, "README.md")
     lines = printed(reader, demo.text)
     assert set(re.findall("[a-z]+", shown.text)) <= set(re.findall("[a-z]+", lines))
     assert lines.splitlines()[-1] == shown.text.splitlines()[-1]
+
+
+@pytest.mark.exhaustive
+def test_the_notebook_opens(reader):
     notebook, _ = run_by(__file__, "docs/data.md")
     with subprocess.Popen(["bash", "-c", notebook.text], **reader, stderr=subprocess.PIPE, process_group=0) as shell:
         try:
