@@ -4,6 +4,7 @@ It is one test, since a browser and a cluster are dear.  Each step begins with w
 """
 
 import asyncio
+import re
 from pathlib import Path
 
 import pytest
@@ -73,6 +74,7 @@ async def place(page, quantity, price):
     await page.keyboard.press("Tab")
     await page.keyboard.insert_text(price)
     await page.keyboard.press("Enter")
+    await has(page, "#order-form output", re.compile("^Order|^Not placed"))
 
 
 async def open_a_market(operator, relay):
@@ -87,6 +89,7 @@ async def open_a_market(operator, relay):
     await send(operator, "Fund an account", "Deposit", account="7", asset="USDT", amount="many")
     await has(operator, "dialog[open]", "Not done: amount")
     await operator.locator("dialog[open] [name=amount]").fill("1000")
+    await has(operator, "#nodes tr", "leader")  # with the nodes, the page hears that it may repeat requests
     relay.lose_an_answer()
     await operator.keyboard.press("Enter")
     await has(operator, "#notice", "nothing moves: deposited 1000 USDT in account 7")
@@ -103,6 +106,7 @@ async def open_a_market(operator, relay):
 
 async def buy_on_a_phone(trader):
     await has(trader, "#who", "alice")
+    await has(trader, "#nodes tr", "leader")
     await has(trader, "#available", "1,000.00 USDT")
     button = await trader.locator("#send").bounding_box()
     assert await trader.evaluate("scrollY") + button["y"] + button["height"] < PHONE["height"]
@@ -193,7 +197,6 @@ async def buy_once_while_the_gateway_is_killed(trader, relay, gateway):
     await trader.get_by_label("Type").select_option("MARKET")
     await trader.locator("#order-form [name=quantity]").fill("0.0003")
     await has(trader, "#value", "≈ 18.30 USDT")
-    await has(trader, "#nodes tr", "leader")
     relay.lose_an_answer(gateway.kill)
     await trader.click("#send")
     await has(trader, "#order-form", "Asking again")

@@ -13,8 +13,12 @@ export function notify(text, isFailure = false) {
   clearTimeout(noticeTimer);
   byId("notice-text").textContent = text;
   byId("notice").className = isFailure ? "failure" : "";
-  if (text && !isFailure) noticeTimer = setTimeout(() => notify(""), NOTICE_MS);
+  if (!text) dismiss();
+  else if (!isFailure) noticeTimer = setTimeout(dismiss, NOTICE_MS);
 }
+
+/** Only from the eye: a screen reader would not tell of a notice in an element that appears with it. */
+export const dismiss = () => (byId("notice").className = "hidden");
 
 /** The outcome of a change is not known; the message says how to find out. */
 export class UnknownOutcome extends Error {}

@@ -3,7 +3,7 @@
 import { get } from "./api.js";
 import { watchCluster } from "./cluster.js";
 import { byId, setOptions, setText } from "./dom.js";
-import { notify } from "./forms.js";
+import { dismiss } from "./forms.js";
 import { offerLogin } from "./login.js";
 import { Market, showTerms, tell, tellFailure } from "./market.js";
 import { Operator } from "./operator.js";
@@ -81,7 +81,7 @@ symbols.onchange = () => {
   show();
 };
 for (const view of ["market", "operator"]) byId(`to-${view}`).onclick = () => showView(view);
-byId("dismiss").onclick = () => notify("");
+byId("dismiss").onclick = dismiss;
 document.addEventListener("keydown", press);
 addEventListener("hashchange", show);
 

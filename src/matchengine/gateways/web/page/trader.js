@@ -153,12 +153,16 @@ export class Trader {
     const about = `Order ${orderId}: ${side.toLowerCase()} ${symbol}`;
     this.amendment.offer("price", Number(price) > 0);
     this.amendment.offer("stopPrice", !isWorking && Number(stopPrice) > 0);
-    this.amendment.open({ about, symbol, orderId, quantity, price, stopPrice });
+    this.terms = { quantity, price, stopPrice };
+    this.amendment.open({ about, symbol, orderId, ...this.terms });
   }
 
-  async amend(values, tell) {
-    await this.change("PUT", "/order", values, tell);
-    return `Order ${values.orderId} is amended.`;
+  async amend({ symbol, orderId, ...terms }, tell) {
+    // A trailing stop or a peg moves by itself, and would be refused its own price.
+    const changed = Object.entries(terms).filter(([name, value]) => value !== this.terms[name]);
+    if (!changed.length) return `Order ${orderId} stays as it is.`;
+    await this.change("PUT", "/order", { symbol, orderId, ...Object.fromEntries(changed) }, tell);
+    return `Order ${orderId} is amended.`;
   }
 }
 
