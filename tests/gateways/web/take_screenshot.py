@@ -64,7 +64,7 @@ async def main():
         await has(page, "#leaders", "node1")
         os.kill(ready["pids"]["node1"], signal.SIGKILL)
         await page.locator("#leaders li:not(.gone)").nth(1).wait_for()
-        await page.locator("#nodes tr", has_text="✓").nth(2).wait_for()
+        await page.get_by_role("cell", name="0 entries", exact=True).nth(2).wait_for()
         await trade(page)
         await has(page, "#positions tbody", "BTCUSDT")
         await has(page, "#orders tbody", "0.025")
