@@ -233,18 +233,6 @@ class LocalCluster:
         await self.until(what, done)
 
     async def _join(self, node: NodeProcess) -> None:
-        """Make a started node a voter, and retry while the leader is busy with the previous change."""
-
-        async def added() -> bool:
-            try:
-                leader = await self._finder.find(STEP_S)
-                await self.admin.add_voter(leader, node.id, node.address)
-            except grpc.aio.AioRpcError:
-                return False
-            return True
-
+        """Make a started node a voter.  While it executes a long log, the leader may lose its majority for a moment."""
         await self.until(f"{node.id} answers", lambda: self._answers(node))
-        try:
-            await self.until(f"{node.id} is a voter", added)
-        except MatchEngineError as error:
-            raise ClusterError(f"{node.id} could not be added: {error}") from error
+        await self._changed(f"{node.id} is a voter", lambda leader: self.admin.add_voter(leader, node.id, node.address))

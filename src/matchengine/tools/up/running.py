@@ -113,6 +113,8 @@ class RunningVenue:
             await found_in_the_past(founder, with_past, lambda: self._apply([founder.address]), self._on_event)
         self._on_event(VenueEvent("starting", "starting the nodes and gateways ..."))
         await self.cluster.start()
+        for node in self.cluster.nodes:
+            await self.cluster.caught_up(node)
         addresses = self.cluster.addresses
         await self._apply(addresses)
         self.keys = {key.operator or key.trader: key for key in keys_of(self.file, self.file.up.keys)}
@@ -120,8 +122,6 @@ class RunningVenue:
         for gateway in self._gateways.values():
             gateway.start()
         self._tasks = [asyncio.create_task(flow.run(addresses)) for flow in self._flows.values()]
-        for node in self.cluster.nodes:
-            await self.cluster.caught_up(node)
         await self.cluster.until("the gateways listen, and orders flow", self._is_open)
         self._tasks.append(asyncio.create_task(self._watch()))
 
