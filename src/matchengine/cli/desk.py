@@ -13,28 +13,15 @@ from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.past import Csv, From, To, paging, require_one_format, row_printer
 from matchengine.cli.rows import TableRows
 from matchengine.errors import GapError
-from matchengine.exchange.grants import account_range
-from matchengine.gateways.web.profit import MAX_RANKED, Contest, Ranking
+from matchengine.gateways.web.profit import Contest, Ranking
 from matchengine.util.printable import json_line
 from matchengine.venue.client.actions import Action, actions_in
-from matchengine.venue.client.arguments import time_ns
+from matchengine.venue.client.arguments import ranked_accounts, time_ns
 from matchengine.venue.client.columns import CellType, Column
 from matchengine.venue.client.journal_queries import NEVER, no_longer_kept
 from matchengine.venue.client.reader import ExchangeReader
 
 _ACTIONS: Final = [Column("time", CellType.TIME), Column("who", CellType.TEXT), Column("what", CellType.TEXT)]
-
-
-def ranked_accounts(name: str, text: str) -> list[int]:
-    """The accounts of a text such as ``1-30,40``, in rising order; ``name`` is for the error."""
-    found: set[int] = set()
-    for part in text.split(","):
-        first, last = account_range(part.strip()) or (1, 0)
-        if 0 <= last - first < MAX_RANKED:
-            found.update(range(first, last + 1))
-        if not 0 <= last - first < MAX_RANKED or len(found) > MAX_RANKED:
-            raise ValueError(f"{name} {text[:40]!r} is not 1 to {MAX_RANKED} accounts, written as 1-30 or 7,9,20-29")
-    return sorted(found)
 
 
 def ranking(

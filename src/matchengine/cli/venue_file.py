@@ -11,9 +11,10 @@ from cyclopts import Parameter
 
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Flag, Json, Tls
+from matchengine.cli.options import DEFAULT_WEB_KEYS, Addresses, Flag, Json, Tls
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.signatures import ApiKey
+from matchengine.tools.up.directory import running_nodes
 from matchengine.tools.venue_file import plan as planning
 from matchengine.tools.venue_file.model import VenueFile
 from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
@@ -66,9 +67,10 @@ def apply(
     Example: `matchengine apply venue.toml --dry-run`
 
     It is safe to repeat and to interrupt, never funds twice, and removes nothing. Without `--addresses`, the cluster is
-    the one that `matchengine up` starts for this file. See docs/venue.md.
+    the one that `matchengine up` runs for this file. See docs/venue.md.
 
-    Exit code 1: something cannot be changed, or the answer was no; 2: a mistake in the file, or nobody to ask.
+    Exit code 1: something cannot be changed, or the answer was no; 2: a mistake in the file, no venue, or nobody
+    to ask.
 
     Parameters
     ----------
@@ -114,10 +116,11 @@ def apply(
 
 
 def _addresses_of(venue: VenueFile) -> str:
-    if not venue.up.port:
-        raise ValueError(f"{venue.path} has port = 0; give --addresses, as `matchengine up` has printed them")
-    host = DEFAULT_ADDRESSES.rpartition(":")[0]
-    return ",".join(f"{host}:{venue.up.port + place}" for place in range(venue.up.nodes))
+    """Not the file's ports: the venue of another file may have them, and a deposit is never taken back."""
+    if not (nodes := running_nodes(venue.up.directory)):
+        remedy = f"`matchengine up {venue.path}` starts it, and --addresses names another cluster"
+        raise ValueError(f"{venue.path}: no venue runs in {venue.up.directory}; {remedy}")
+    return ",".join(nodes)
 
 
 def _show(plan: planning.VenuePlan) -> None:

@@ -6,7 +6,6 @@ from typing import Annotated, Literal
 
 from cyclopts import Parameter
 
-from matchengine.cli.desk import ranked_accounts
 from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import run, stop_at_eof
@@ -15,6 +14,7 @@ from matchengine.gateways.web.keys import KeyFile, read_keys
 from matchengine.gateways.web.limits import CLIENT_SHARE, DEFAULT_LIMITS, WebLimits
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.config import check_address, is_loopback
+from matchengine.venue.client.arguments import ranked_accounts
 
 
 def web(

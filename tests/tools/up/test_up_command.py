@@ -65,6 +65,7 @@ def test_the_bot_of_the_readme_buys_and_the_venue_outlasts_every_kill(tmp_path):
         FixClient(first["fix"], "BOB").log_on((141, "Y")).disconnect()
         second = run_here("up", tmp_path / "crypto.toml")
         assert (second.code, "another `matchengine up` runs there" in second.err) == (1, True)
+        assert run_here("apply", tmp_path / "crypto.toml").out == "nothing to do\n"
 
         os.kill(first["pids"]["node1"], signal.SIGKILL)
         restarted = next(event for event in map(json.loads, up.stdout) if event["event"] == "restarted")

@@ -49,6 +49,16 @@ def test_a_mistake_is_found_without_a_cluster():
     assert (done.code, done.err) == (2, f"matchengine: {MISTAKE.text}")
 
 
+def test_whatever_has_the_ports_of_a_venue_that_does_not_run_is_left_alone():
+    Path("venue.toml").write_text(FILE.text + "[venue]\nport = 1\n")
+    never_started = run_here("apply", "--yes")
+    Path("venue-data").mkdir()
+    Path("venue-data/children.lock").touch()
+    Path("venue-data/addresses.json").write_text('{"nodes": ["127.0.0.1:1"], "web": "", "fix": ""}')
+    for done in never_started, run_here("apply", "--yes"):
+        assert (done.code, "no venue runs in venue-data; `matchengine up venue.toml` starts" in done.err) == (2, True)
+
+
 def test_the_reference_has_every_key():
     page = (ROOT / "docs" / "venue.md").read_text()
     keys = [*get_type_hints(RuleArguments), *get_type_hints(LimitArguments), *ASSET_OPTIONS, *TradingDays.FIELDS]
@@ -59,12 +69,12 @@ def test_the_reference_has_every_key():
 @pytest.mark.integration
 def test_it_shows_asks_and_then_has_nothing_to_do(start_node, monkeypatch):  # noqa: F811
     node = start_node("nodeA", "--bootstrap").leads()
-    text = FILE.text + f"[venue]\nnodes = 1\nport = {node.address.rpartition(':')[2]}\n"
+    text = FILE.text
     Path("venue.toml").write_text(text)
 
     def apply(*options, stdin=io.StringIO, typed="y\n"):
         monkeypatch.setattr(sys, "stdin", stdin(typed))
-        return run_here("apply", *options)
+        return run_here("apply", *options, "--addresses", node.address)
 
     for options, stdin, typed, code in (
         (COMMAND.text.split()[2:], Terminal, "y\n", 0),

@@ -75,7 +75,11 @@ MISTAKES = [
     (ALICE + 'fix.start_time = "08:00"', "9: accounts.alice.fix: end_time is missing; start_time needs it"),
     ('[venue]\nweb = "8080"', "8: venue.web: '8080' is not of the form host:port"),
     ('[venue]\nweb = "0.0.0.0:80"', '8: venue.web: "0.0.0.0:80" can be reached from other machines'),
-    ('[venue]\nranking = "9-1"', '8: venue.ranking: "9-1" is not a list of accounts and rising ranges'),
+    ('[venue]\nranking = "9-1"', "8: venue.ranking: '9-1' is not 1 to 1000 accounts, written as 1-30"),
+    ('[venue]\nranking = "1-2000"', "8: venue.ranking: '1-2000' is not 1 to 1000 accounts"),
+    ('[venue]\nranking_asset = "USD"', '8: venue.ranking_asset: "USD" is that of a ranking; add one'),
+    ("[instruments.AMCE.flow]\nprice = 5", "7: instruments.AMCE: has nothing but a flow; correct the symbol"),
+    (ALICE + "[operators.alice]", "9: operators.alice: alice is the name of account 1 already"),
 ]
 
 
@@ -97,6 +101,10 @@ def test_a_mistake_is_named_with_its_line_and_without_secrets(path):
         assert said.startswith(f"line {error}") and "hush" not in said, said
 
 
+def test_the_tick_is_no_remedy_for_a_duration(path):
+    assert "tick" not in mistake_in(path, HEAD + 'flow.past = "3 days"')
+
+
 def test_what_only_looks_like_a_key_does_not_move_the_line(path):
     text = '[venue]\ndirectory = """\n[assets.A]\ndecimals = 1\n"""\n# decimals = 2\n["assets" . A]\n decimals = 19'
     assert mistake_in(path, text).startswith("line 8: assets.A.decimals: 19 is not")
@@ -106,6 +114,7 @@ def test_files_that_are_no_venue(path):
     assert mistake_in(path, "# nothing").startswith("declares nothing")
     assert "line 8" in mistake_in(path, HEAD + "lot = 1\nlot = 2\n")
     assert "(at line 7, column 7); that is LEFT DOUBLE QUOTATION MARK" in mistake_in(path, HEAD + "lot = “1”")
+    assert mistake_in(path, "[accounts.Zoë]").endswith("E WITH DIAERESIS, and only ASCII can stand there")
     assert mistake_in(path, "#" * 1_000_001).startswith("has more than 1,000,000 characters")
     assets = "".join(f"assets.A{n}.decimals = 0\naccounts.s.funds.A{n} = 1\n" for n in range(5))
     assert "4096 sources" in mistake_in(path, assets + "accounts.s.number = 1\naccounts.s.count = 820")

@@ -13,12 +13,7 @@ from matchengine.gateways.web.markets import market_of
 from matchengine.gateways.web.numbers import milliseconds, plain
 from matchengine.gateways.web.operations import ApiOperation
 from matchengine.gateways.web.profit import Ranking, UnknownProfitError, traded
-from matchengine.v1 import exchange_pb2 as pb
-
-
-def _phase_name(phase: int) -> str:
-    """As ``matchengine instrument set --phase`` takes it."""
-    return pb.Phase.Name(phase).removeprefix("PHASE_").lower().replace("_", "-")
+from matchengine.venue.client.arguments import phase_name
 
 
 async def markets(gateway: WebGateway, call: Call) -> dict[str, Any]:
@@ -32,7 +27,7 @@ async def markets(gateway: WebGateway, call: Call) -> dict[str, Any]:
             "quote": market.quote,
             "tick": market.tick_size,
             "lot": market.lot_size,
-            "phase": _phase_name(status.rules.phase),
+            "phase": phase_name(status.rules.phase),
             "phaseEnds": milliseconds(status.phase_ends) or None,
             "lastPrice": status.last_price or None,
             "auctionPrice": status.auction_price or None,

@@ -25,8 +25,6 @@ from matchengine.util.printable import spreadsheet_text
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.reader import ExchangeReader
 
-#: Each costs a read.
-MAX_RANKED: Final = 1000
 _AT_ONCE: Final = 8
 #: Viewers share a ranking for so long, and for so many times as long as it took to compute.
 _SHARED_S: Final = 1.0

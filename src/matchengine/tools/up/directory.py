@@ -8,7 +8,7 @@ import fcntl
 import io
 import os
 from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import IO, Final
 
@@ -22,6 +22,8 @@ from matchengine.tools.venue_file.model import VenueFile
 from matchengine.util.bind_errors import reserve
 
 _POLL_S: Final = 0.1
+_CHILDREN_LOCK: Final = "children.lock"
+_ADDRESSES: Final = "addresses.json"
 
 
 class VenueAddresses(msgspec.Struct, frozen=True):
@@ -39,7 +41,7 @@ async def locked(directory: Path, on_event: OnEvent) -> AsyncIterator[int]:
     The children of an ``up`` that was killed need a moment to stop.  Until then they hold that second lock.
     """
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)  # noqa: ASYNC240 - nothing else runs yet
-    with (directory / "up.lock").open("a") as own, (directory / "children.lock").open("a") as children:
+    with (directory / "up.lock").open("a") as own, (directory / _CHILDREN_LOCK).open("a") as children:
         if not _lock(own):
             raise RefusedError(
                 f"{directory}: another `matchengine up` runs there; stop it, or change it with `matchengine apply`"
@@ -59,13 +61,21 @@ def _lock(file: IO[str]) -> bool:
     return True
 
 
+def running_nodes(directory: Path) -> list[str]:
+    """The addresses of the nodes that run in a directory.  When none does, another venue may have their ports."""
+    with suppress(FileNotFoundError), (directory / _CHILDREN_LOCK).open() as children:
+        if not _lock(children):
+            return msgspec.json.decode((directory / _ADDRESSES).read_bytes(), type=VenueAddresses).nodes
+    return []
+
+
 def settle_addresses(file: VenueFile) -> VenueAddresses:
     """The addresses of this start, where port 0 is the port of the last one, or a free one.
 
     ValueError if the cluster was founded with other nodes, and RefusedError if an address cannot be bound.
     """
     settings = file.up
-    path = settings.directory / "addresses.json"
+    path = settings.directory / _ADDRESSES
     before = VenueAddresses([], "", "")
     if (settings.directory / "node1").exists() and path.exists():
         before = msgspec.json.decode(path.read_bytes(), type=VenueAddresses)

@@ -129,6 +129,8 @@ class RunningVenue:
         planned = await plan(self.file, ",".join(addresses), self.file.up.keys)
         for note in planned.notes:
             self._on_event(VenueEvent("starting", note))
+        if planned.obstacles:  # their remedies are commands, which need the nodes
+            planned.obstacles.append("to start the venue, undo that in the file; `matchengine apply` changes it then")
         await apply(planned)
 
     async def _is_open(self) -> bool:

@@ -24,7 +24,7 @@ from matchengine.tools.venue_file.funds import deposited, difference, source_of
 from matchengine.tools.venue_file.model import AccountEntry, InstrumentEntry, VenueFile
 from matchengine.tools.venue_file.rehearsal import limits_of, rule_of
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.arguments import assets_of
+from matchengine.venue.client.arguments import assets_of, phase_name
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.rejections import explain_listing
 
@@ -217,7 +217,8 @@ class _Planner:
         """Look at the book; the exchange itself refuses the change for orders that the book does not show."""
         book = await self._reader.depth(symbol, 1)
         if book.bids or book.asks:
-            remedy = f"`matchengine instrument set {symbol} --phase halted --cancel-orders` cancels them"
+            halt = f"matchengine instrument set {symbol} --phase halted --cancel-orders"
+            remedy = f"`{halt}` cancels them, and after the change `--phase continuous` resumes"
             self._plan.obstacles.append(f"instrument {symbol}: {change}: not while orders are open; {remedy}")
 
     # --- accounts ----------------------------------------------------------------------------
@@ -294,7 +295,7 @@ def _described(wanted: Mapping[str, Any], present: Mapping[str, Any]) -> str:
 def _spelt(name: str, value: Any) -> str:
     """A value as the file has it."""
     if name == "phase":
-        return str(pb.Phase.Name(value)).removeprefix("PHASE_").lower().replace("_", "-")
+        return phase_name(value)
     if name.endswith("_at"):
         seconds = value // _SECOND_NS
         return f"{seconds // 3600:02}:{seconds // 60 % 60:02}:{seconds % 60:02}" if value else "never"

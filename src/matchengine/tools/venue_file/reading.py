@@ -11,7 +11,7 @@ from typing import Any, Final, get_args, get_type_hints
 from matchengine.errors import InputError
 from matchengine.exchange.calendars import MAX_CALENDARS, MAX_NAME_BYTES, is_name
 from matchengine.exchange.funding import MAX_SOURCES
-from matchengine.exchange.grants import LAST_ACCOUNT, account_range
+from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.exchange.layout import MAX_DECIMALS
 from matchengine.exchange.types import MAX_INT64, WHOLE_RATE
 from matchengine.gateways.fix.settings import DEFAULT_COMP_ID, SessionSettings
@@ -42,6 +42,7 @@ from matchengine.venue.client.arguments import (
     RuleArguments,
     duration_ns,
     phase_of,
+    ranked_accounts,
     time_of_day_ns,
 )
 from matchengine.venue.server.instrument_rules import parse_step
@@ -122,6 +123,10 @@ class _Reader:
 
     def _instrument(self, table: TomlTable) -> None:
         table.allow("tick", "lot", *ASSET_OPTIONS, "calendar", *_RULES, "flow")
+        # In TOML, the header of a flow alone makes its instrument, in which orders would need no funds.
+        if self._assets and [*table] == ["flow"]:
+            remedy = "correct the symbol, or add base and quote, or a tick if orders are to need no funds"
+            raise table.mistake("", f"has nothing but a flow; {remedy}")
         symbol, steps = table.name, {"tick": table.decimal("tick", "0.01"), "lot": table.decimal("lot", "1")}
         with table.checking():
             for key, step in steps.items():
@@ -161,6 +166,7 @@ class _Reader:
         table.allow("price", "volatility", "rate", "seed", "past", "file")
         with table.checking("price", f"; the tick is {tick}"):
             price = self._exchange.price(symbol, table.decimal("price", "100"))
+        with table.checking():
             past_s = duration_ns("past", table.text("past", "0s")) // _SECOND_NS
         if past_s > _MAX_PAST_DAYS * 86_400:
             raise table.wrong("past", f"is more than {_MAX_PAST_DAYS}d")
@@ -222,6 +228,9 @@ class _Reader:
         table.allow("key")
         with table.checking():
             Identity(AccessRole.TRADER, table.name)
+        # Keys are handed out by name.
+        if account := self._accounts.get(table.name):
+            raise table.mistake("", f"{table.name} is the name of account {account.number} already; choose another")
         self._key(table, {"operator": table.name}, is_usual=True)
 
     def _key(self, owner: TomlTable, whose: dict[str, Any], *, is_usual: bool) -> None:
@@ -312,8 +321,11 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str]) -> UpSet
     if (nodes := table.whole("nodes", 1, 3, 3)) == 2:
         raise table.wrong("nodes", "nodes survive no failure; take 1 or 3")
     ranking, asset = table.text("ranking", ""), table.text("ranking_asset", "")
-    if ranking and not all((found := account_range(each)) and found[0] <= found[1] for each in ranking.split(",")):
-        raise table.wrong("ranking", 'is not a list of accounts and rising ranges, such as "1-30,41"')
+    if ranking:
+        with table.checking():
+            ranked_accounts("ranking", ranking)
+    elif asset:
+        raise table.wrong("ranking_asset", 'is that of a ranking; add one, such as ranking = "1-30"')
     if asset:
         table.require_declared("ranking_asset", asset, assets, "assets")
     web, fix = table.text("web", "127.0.0.1:8080"), table.text("fix", "127.0.0.1:9878")

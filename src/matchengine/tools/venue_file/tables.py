@@ -38,10 +38,12 @@ def read_table(path: Path) -> TomlTable:
 
 
 def _foreign_character(text: str, error: str) -> str:
-    """Words on what is at the place of an error, if that only looks like a quote or a space, as from a web page."""
+    """Words on the character at the place of an error, which may only look like a quote or a space."""
     found = re.search(r"line (\d+), column (\d+)", error)
     character = text.split("\n")[int(found[1]) - 1][int(found[2]) - 1 :][:1] if found else ""
-    return "" if character.isascii() else f"; that is {unicodedata.name(character, 'not ASCII')}, so type it again"
+    if character.isascii():
+        return ""
+    return f"; that is {unicodedata.name(character, 'another character')}, and only ASCII can stand there"
 
 
 class TomlTable:

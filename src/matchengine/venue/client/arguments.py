@@ -7,6 +7,7 @@ import re
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, Literal, Required, TypeAlias, TypedDict, cast
 
+from matchengine.exchange.grants import account_range
 from matchengine.v1 import exchange_pb2 as pb
 
 #: A time with a time zone, or nanoseconds since the epoch.
@@ -28,6 +29,8 @@ RULE_RANGES: Final = {
 #: The arguments of ``set_assets``.
 ASSET_OPTIONS: Final = ("base", "quote", "fee_mode", "max_fee", "fee_account")
 
+#: Each costs a read.
+_MAX_RANKED: Final = 1000
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _DURATION: Final = re.compile(r"([0-9]{1,9})([smhdw])")
 _UNITS_S: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
@@ -162,9 +165,26 @@ def assets_of(instrument: pb.Instrument) -> dict[str, Any]:
     return found | {"fee_mode": "received" if found["fee_mode"] == pb.FEE_MODE_RECEIVED else "quote"}
 
 
+def ranked_accounts(name: str, text: str) -> list[int]:
+    """The accounts of a ranking such as ``1-30,40``, in rising order; ``name`` is for the error."""
+    found: set[int] = set()
+    for part in text.split(","):
+        first, last = account_range(part.strip()) or (1, 0)
+        if 0 <= last - first < _MAX_RANKED:
+            found.update(range(first, last + 1))
+        if not 0 <= last - first < _MAX_RANKED or len(found) > _MAX_RANKED:
+            raise ValueError(f"{name} {text[:40]!r} is not 1 to {_MAX_RANKED} accounts, written as 1-30 or 7,9,20-29")
+    return sorted(found)
+
+
 def phase_of(name: PhaseName) -> pb.Phase:
     """The phase with a name that people write."""
     return cast("pb.Phase", pb.Phase.Value(f"PHASE_{name.upper().replace('-', '_')}"))
+
+
+def phase_name(phase: int) -> str:
+    """The argument of :func:`phase_of`."""
+    return pb.Phase.Name(phase).removeprefix("PHASE_").lower().replace("_", "-")
 
 
 def time_of_day_ns(text: str) -> int:
