@@ -113,7 +113,7 @@ def test_waiting_ends(tmp_path, monkeypatch):
     async def scenario():
         cluster = LocalCluster(1, tmp_path)
         try:
-            with pytest.raises(ClusterError, match="waiting until the first node leads"):
+            with pytest.raises(ClusterError, match="waiting until a node leads"):
                 await cluster.start()
         finally:
             await cluster.stop()
