@@ -3,6 +3,7 @@
 import csv
 import json
 import os
+import re
 import shlex
 import signal
 import socket
@@ -28,7 +29,7 @@ MAKE_UP, BOT, CLASS = run_by(__file__, "README.md")
 
 def example_on_free_ports(directory):
     text = EXAMPLES["crypto"].read_text().replace("[venue]\n", "[venue]\nport = 0\n")
-    (directory / "crypto.toml").write_text(text.replace(":8080", ":0").replace(":9878", ":0").replace('"2d"', '"1h"'))
+    (directory / "crypto.toml").write_text(re.sub(r":8080|:9878", ":0", re.sub(r'past = "\w+"', 'past = "10m"', text)))
 
 
 @contextmanager

@@ -27,8 +27,8 @@ from matchengine.venue.journal.retention import Retention
 from matchengine.venue.server import exchange_services
 
 _SECOND_NS: Final = 10**9
-#: A turn in each of the last minutes, as many as a chart shows; before them, one in five minutes.
-_MINUTE_S, _FINE_S, _COARSE_S = 60, 300 * 60, 300
+#: A turn in each minute of the last two hours; before them, one in five minutes.
+_MINUTE_S, _FINE_S, _COARSE_S = 60, 2 * 3600, 300
 _PROGRESS_S: Final = 2.0
 
 
