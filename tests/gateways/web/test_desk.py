@@ -190,6 +190,12 @@ def test_a_mistake_is_named_and_leaves_nothing_behind(desk):
     assert [each["symbol"] for each in desk.get("/markets")["markets"]] == ["ACME"]
     assert desk.read("accounts").items() >= {"accounts": [], "nextDeposit": 1}.items()
 
+    desk.client.add_instrument("OTHER", "0.01", "1")
+    desk.order(1, "OTHER", BUY, "1", "1")
+    assert "ORDERS_ARE_OPEN" in desk.do("instrument", **other, **FEES)["msg"]
+    (fees,) = desk.signed("GET", "/sapi/v1/asset/tradeFee", desk.key(1), symbol="OTHER")
+    assert (fees["makerCommission"], fees["takerCommission"]) == ("0", "0")
+
 
 @pytest.mark.long
 def test_actions_are_found_by_time_and_in_bounded_searches(desk, monkeypatch):

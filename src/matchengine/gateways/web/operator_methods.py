@@ -177,7 +177,11 @@ async def list_instrument(gateway: WebGateway, call: Call) -> dict[str, str]:
             await client.set_rules(symbol, positions=True, maker_fee=maker, taker_fee=taker)
             await client.set_assets(symbol, base, quote, fee_account=fee_account, max_fee=max(maker, taker))
         except RefusedError:
-            if not is_listed:
+            if is_listed:
+                await client.set_rules(
+                    symbol, positions=rules.positions, maker_fee=rules.maker_fee, taker_fee=rules.taker_fee
+                )
+            else:
                 await client.delist_instrument(symbol)  # it would trade without funds
             raise
     await gateway.markets()  # with its assets
