@@ -94,13 +94,14 @@ def test_malformed_bytes_are_refused(function, data, message):
 
 
 def test_only_codecs_and_engines_use_the_layout_of_records():
-    records = {"BATCH_HEADER", "ANSWER_HEADER", "COMMAND", "TERMS", "REPORT", "COMMAND_WORDS", "REPORT_WORDS", "layout"}
+    records = {"BATCH_HEADER", "ANSWER_HEADER", "COMMAND", "TERMS", "REPORT", "COMMAND_WORDS", "REPORT_WORDS"}
     users = {
         path.name
         for path in PACKAGE.rglob("*.py")
         if "layout" in (source := path.read_text())
         and not re.search("reference/|kernel/", str(path.relative_to(PACKAGE)))
         for node in ast.walk(ast.parse(source))
-        if isinstance(node, ast.ImportFrom) and records & {alias.name for alias in node.names}
+        if (isinstance(node, ast.ImportFrom) and records & {alias.name for alias in node.names})
+        or (isinstance(node, ast.Attribute) and ast.unparse(node).removeprefix("layout.") in records)
     }
-    assert users == {"codec.py", "engine_queries.py", "full_reports.py", "matching_engine.py"}
+    assert users == {"codec.py", "full_reports.py", "matching_engine.py"}

@@ -58,7 +58,8 @@ async def _chosen(gateway: WebGateway, call: Call) -> tuple[list[Market], bool]:
         chosen = [await gateway.market(name) for name in dict.fromkeys(_list(parameters, "symbols"))]
     else:
         chosen = list((await gateway.markets()).values())
-    gateway.limiter.charge(call.client, 0 if is_single else len(chosen))
+    if not is_single:
+        gateway.limiter.charge(call.client, len(chosen))
     return await _with_status(gateway, parameters, chosen), is_single
 
 

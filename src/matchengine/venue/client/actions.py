@@ -17,6 +17,7 @@ from matchengine.exchange import layout, money_codec
 from matchengine.exchange.calendars import CalendarAction
 from matchengine.exchange.codec import (
     BATCH_HEADER_BYTES,
+    COMMAND_BYTES,
     CommandRecord,
     batch_header,
     unpack_commands,
@@ -141,7 +142,7 @@ class CommandWords:
         match kind:
             case layout.KIND_INSTRUMENT:
                 yield _listing(command)
-            case layout.KIND_RULES if len(body) == count * layout.COMMAND.size:
+            case layout.KIND_RULES if len(body) == count * COMMAND_BYTES:
                 yield from self._settings([*unpack_commands(body)])
             case layout.KIND_GRANTS if grants := unpack_grants(command, count):
                 trader, ranges, is_grant = grants
