@@ -256,6 +256,8 @@ FOR_ALL = {
     "R": ((131, "price"), (146, 1), (55, "ACME"), (38, 900_000)),
     "V": ((262, "book"), (263, 0), (264, 0), (267, 2), (269, 0), (269, 1), (146, 1), (55, "ACME")),
     "e": ((324, "phase"), (55, "ACME"), (263, 0)),
+    "c": ((320, "each"), (321, 3)),
+    "g": ((335, "session"), (336, "ACME"), (263, 0)),
 }
 NOT_GRANTED = "account: 8 is not granted to trader tom (`matchengine access grant`)"
 

@@ -187,7 +187,7 @@ async def test_a_node_looks_for_ends_of_orders_only_while_it_leads(trading, exch
         assert looks.empty()
         exchange_node.lead(True)
         index = exchange_node.applied
-        monkeypatch.setattr(order_endings, "time", SimpleNamespace(time_ns=lambda: end))
+        monkeypatch.setattr(exchange_node.group.clock, "read_ns", lambda: end)
         (await looks.get()).set()
         await looks.get()
         # A session is opened, sends the empty batch, and is closed.
