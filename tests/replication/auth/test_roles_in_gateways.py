@@ -317,7 +317,7 @@ def test_no_message_tells_a_fix_client_of_another_account(certificates, tmp_path
             return told
 
     told = asyncio.run(main())
-    assert {message.type for message in told} == {"8", "r", "y", "S", "W", "f", "AQ", "AE", "AO", "AP"}
+    assert {message.type for message in told} == {"8", "r", "y", "d", "S", "W", "f", "h", "AQ", "AE", "AO", "AP"}
     assert "F" in {message.get(150) for message in told}
     assert not secrets_in(value for message in told for _, value in message.fields)
 
