@@ -68,7 +68,9 @@ class FixClient:
         """The next message in the order of the numbers; None if the connection has ended."""
         while True:
             while not self._decoded:
-                data = self._socket.recv(65536)
+                data = b""
+                with suppress(ConnectionResetError):  # the end of one to which this client has sent after its close
+                    data = self._socket.recv(65536)
                 if not data:
                     return None
                 self._decoded += self._decoder.feed(data)
