@@ -105,10 +105,6 @@ def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
     (tmp_path / "sessions.toml").write_text("[sessions.ALICE]\naccount = 1\n")
 
     def scenario(stack):
-        ours = (sys.executable, "-m", "matchengine.cli.main")
-        start(stack, "leads", *ours, "node", "--bootstrap", "--id", "a", "--data-dir", tmp_path / "a")
-        start(stack, "listens", *ours, "web", "--keys", tmp_path / "keys.json", "--max-client-connections", "101")
-        start(stack, "FIX sessions of", *ours, "fix", "--config", tmp_path / "sessions.toml", "--client-tls", own)
         start_nginx(stack, nginx, tmp_path, own)
 
         def web(source):
@@ -125,6 +121,13 @@ def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
             return stack.enter_context(context.wrap_socket(plain, server_hostname=HERE))
 
         greedy, other, *_ = STRANGERS
+        status, body = ask(web(other), "/api/v3/time")
+        assert (status, json.loads(body)["code"]) == (503, -1007)
+
+        ours = (sys.executable, "-m", "matchengine.cli.main")
+        start(stack, "leads", *ours, "node", "--bootstrap", "--id", "a", "--data-dir", tmp_path / "a")
+        start(stack, "listens", *ours, "web", "--keys", tmp_path / "keys.json", "--max-client-connections", "101")
+        start(stack, "FIX sessions of", *ours, "fix", "--config", tmp_path / "sessions.toml", "--client-tls", own)
         assert "serverTime" in json.loads(ask(web(other), "/api/v3/time")[1])
         assert ask(web(other), "/api/v3/order", body=bytes(65 * 1024))[1].startswith(b'{"code":-1101')
         assert [ask(web(greedy), "/ws", UPGRADE)[0] for _ in range(101)] == [101] * 100 + [429]
