@@ -36,8 +36,8 @@ _MOST_UNSENT_BYTES: Final = 512 * 1024
 _TCP_NOTSENT_LOWAT: Final = 25
 
 
-class _Server(uvicorn.Server):
-    """Leaves signals to :func:`serve`, so that a process which was asked to stop ends with exit code 0."""
+class EmbeddedServer(uvicorn.Server):
+    """Leaves signals to its owner, so that a process which was asked to stop ends with exit code 0."""
 
     def capture_signals(self) -> contextlib.AbstractContextManager[None]:  # type: ignore[override]
         """See :class:`uvicorn.Server`."""
@@ -75,11 +75,11 @@ def certificate_in(directory: str) -> ssl.SSLContext:
     return context
 
 
-def _server(gateway: WebGateway, certificate: ssl.SSLContext | None) -> _Server:
+def _server(gateway: WebGateway, certificate: ssl.SSLContext | None) -> EmbeddedServer:
     # Its lines are not wanted: the addresses of requests have signatures in them.
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
     limits = ConnectionLimits(gateway.settings.limits.max_client_connections, certificate)
-    return _Server(
+    return EmbeddedServer(
         uvicorn.Config(
             reporting_requests(make_application(gateway)),
             loop="none",

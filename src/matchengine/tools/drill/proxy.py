@@ -24,6 +24,7 @@ from websockets.asyncio.client import ClientConnection, connect
 from websockets.exceptions import ConnectionClosed, InvalidHandshake
 
 from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.server import EmbeddedServer
 from matchengine.tools.drill.interference import Interference
 from matchengine.tools.drill.traffic import request_of
 
@@ -59,13 +60,6 @@ class _Connection(H11Protocol):
         self._abort()
 
 
-class _Server(uvicorn.Server):
-    """Leaves signals to the drill."""
-
-    def capture_signals(self) -> contextlib.AbstractContextManager[None]:  # type: ignore[override]
-        return contextlib.nullcontext()
-
-
 @contextlib.asynccontextmanager
 async def proxying(listening: socket.socket, gateway: str, interference: Interference) -> AsyncIterator[None]:
     """Stand before the gateway at host:port during the block.  At its end, requests in flight are finished."""
@@ -93,7 +87,7 @@ async def proxying(listening: socket.socket, gateway: str, interference: Interfe
         date_header=False,
         timeout_keep_alive=_IDLE_S,
     )
-    server = _Server(config)
+    server = EmbeddedServer(config)
     running = asyncio.create_task(server.serve(sockets=[listening]))
     try:
         yield
