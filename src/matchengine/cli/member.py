@@ -7,7 +7,7 @@ from rich.table import Table
 
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
+from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Flag, Json, Tls
 from matchengine.cli.show import console, to_json
 from matchengine.errors import RefusedError
 from matchengine.replication.client.admin import Admin, at_leader
@@ -21,8 +21,16 @@ app = App(name="member", help="Add a node to a cluster, remove one, or list its 
 
 
 @app.command
-def add(id: str, address: str, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "") -> int:  # noqa: A002
-    """Make a running node a voting member.
+def add(
+    id: str,  # noqa: A002
+    address: str,
+    /,
+    *,
+    nonvoter: Flag = False,
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+) -> int:
+    """Make a running node a member.
 
     The node first joins without a vote and gets one when it has caught up, because a voter that lacks entries can stop
     a small cluster.  If it does not catch up, or after Ctrl-C, it is removed again.  The command is refused if another
@@ -36,6 +44,8 @@ def add(id: str, address: str, /, *, addresses: Addresses = DEFAULT_ADDRESSES, t
         The new node's id.
     address
         host:port at which the other nodes reach it.
+    nonvoter
+        Give it no vote. It takes reads, feeds and exports off the voters; see docs/scaling.md.
 
     """
     if not id:
@@ -45,10 +55,10 @@ def add(id: str, address: str, /, *, addresses: Addresses = DEFAULT_ADDRESSES, t
 
     async def add_it(admin: Admin, leader: str) -> int:
         await admin.until_joinable(leader, id, address, TIMEOUT_S)
-        return await Joining(admin, leader, id, address, complain).join()
+        return await Joining(admin, leader, id, address, complain).join(is_voter=not nonvoter)
 
     index = run(at_leader(addresses, tls, add_it))
-    print(printable(f"{id} is a voter since index {index}"))
+    print(printable(f"{id} is a {'non-voter' if nonvoter else 'voter'} since index {index}"))
     return Exit.OK
 
 

@@ -26,7 +26,7 @@ from matchengine.cli.loop import stop_at_eof
 from matchengine.cli.options import Whole, whole
 from matchengine.cli.serving import run_process
 from matchengine.exchange.types import MAX_INT64
-from matchengine.replication.config import BACKEND_TIMING, COUNTS, NodeConfig, is_loopback
+from matchengine.replication.config import COUNTS, NodeConfig, is_loopback
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.settings import PROFILES
@@ -85,6 +85,18 @@ def _one_escape(pair: re.Match[str]) -> str:
     return f"\\U{ord(bytes.fromhex(pair[1] + pair[2]).decode('utf-16-be')):08x}"
 
 
+def _parse_members(text: str) -> dict[str, str]:
+    members: dict[str, str] = {}
+    for item in filter(None, map(str.strip, text.split(","))):
+        member, equals, address = map(str.strip, item.rpartition("="))
+        if not equals:
+            raise ValueError(f"members: {item!r} is not of the form id=host:port")
+        if member in members:
+            raise ValueError(f"members: {member!r} is there twice")
+        members[member] = address
+    return members
+
+
 # --- node ----------------------------------------------------------------------------------
 
 logger = logging.getLogger(__name__)
@@ -101,7 +113,8 @@ def node(
     address: str = "127.0.0.1:50051",
     listen: str = "",
     bootstrap: Annotated[bool, Parameter(negative="")] = False,
-    profile: Literal["fast", "hashicorp"] | None = None,
+    members: str = "",
+    profile: Literal["fast", "hashicorp"] = "fast",
     engine: BackendName = BackendName.MATCHENGINE,
     feature_level: str = "",
     order_entry: str = "",
@@ -154,10 +167,12 @@ def node(
         host:port to bind if it differs from `address`, for example 0.0.0.0:50051 behind NAT or in a container.
     bootstrap
         Found a new cluster with this node as its only member. Add the others with `matchengine member add`.
+    members
+        Found a new cluster of these voters, each of which gets the same list: `nodeA=host:port,nodeB=host:port,...`.
     profile
-        Timeouts: `fast`, or `hashicorp` for clusters shared with HashiCorp Raft. The default depends on `--engine`.
+        Timeouts: `fast`, or `hashicorp`, five times as long, for slow links and for clusters with Go programs.
     engine
-        The Raft backend: `matchengine`, or `hashicorp` for HashiCorp Raft, which `make engine` builds.
+        The Raft backend: `matchengine`, or `hashicorp` for HashiCorp Raft.
     feature_level
         First feature level of a new cluster, for example `0.0` if older versions will join; by default the newest.
     order_entry
@@ -223,8 +238,9 @@ def node(
         data_dir,
         listen=listen,
         bootstrap=bootstrap,
+        members=_parse_members(members),
         engine=engine,
-        timing=PROFILES[profile] if profile else BACKEND_TIMING[engine],
+        timing=PROFILES[profile],
         feature_level=Levels.parse(feature_level) if feature_level else None,
         order_entry=order_entry,
         metrics=metrics,

@@ -1,4 +1,4 @@
-"""Makes a node a voter: it joins without a vote, and gets one when it has caught up.
+"""Makes a node a member: it joins without a vote, and a voter gets one when it has caught up.
 
 A voter that has an empty log counts for the majority and cannot help to form it.  With one of three nodes down, nothing
 would be committed until a fourth one has caught up.
@@ -49,25 +49,27 @@ class Joining:
         self._reported = ("", self._clock())
         self._members: dict[str, GetConfigurationResponse.Server] = {}
 
-    async def join(self) -> int:
-        """Returns the index of the configuration in which the node votes.
+    async def join(self, *, is_voter: bool = True) -> int:
+        """Returns when the node has caught up, with the index of the configuration that gives it its suffrage.
 
         If it does not get that far, or this call is cancelled, a node that was not a member is removed again.  Raises
         RefusedError with the reason.
         """
         self._members = {server.id: server for server in (await self._admin.configuration(self._leader)).servers}
         known = self._members.get(self._id)
+        if not is_voter and known is not None and known.suffrage == _VOTER:
+            raise RefusedError(f"{self._id} is a voter; `raftadmin ADDRESS demote_voter {self._id} 0` takes its vote")
         # Whether it may be a member only because of this call.
         is_added = known is None
         try:
             if known is None or known.suffrage != _VOTER:
                 try:
-                    await self._admin.add_nonvoter(self._leader, self._id, self._address)
+                    index = await self._admin.add_nonvoter(self._leader, self._id, self._address)
                 except RefusedError:
                     is_added = False
                     raise
                 await self._catch_up()
-            return await self._admin.add_voter(self._leader, self._id, self._address)
+            return await self._admin.add_voter(self._leader, self._id, self._address) if is_voter else index
         except BaseException:
             if is_added:
                 await self._withdraw()
