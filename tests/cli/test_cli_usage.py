@@ -111,3 +111,8 @@ def test_a_missing_package_is_named(monkeypatch, capsys, command):
     said = capsys.readouterr().err
     assert f"the package uvicorn is missing; this installs the extra web: {sys.executable} -m pip install '" in said
     assert "'uvicorn>=" in said and "pyarrow" not in said
+
+
+def test_the_help_asks_for_a_daily_time_as_it_is_written(capsys):
+    assert main(["instrument", "set", "--help"]) == 0
+    assert "--closed-at HH:MM" in capsys.readouterr().out

@@ -39,7 +39,9 @@ def _time_of_day(_: Any, tokens: Any) -> int:
     return time_of_day_ns(tokens[0].value)
 
 
-TimeOfDay: TypeAlias = Annotated[int | None, Parameter(converter=cast("Callable[..., int]", _time_of_day))]
+TimeOfDay: TypeAlias = Annotated[
+    int | None, Parameter(converter=cast("Callable[..., int]", _time_of_day), metavar="HH:MM")
+]
 
 
 def set_(
@@ -103,11 +105,11 @@ def set_(
     high_price
         The highest limit price.
     min_quantity
-        The smallest quantity of a new order.
+        The smallest quantity of an order.
     max_quantity
         The largest quantity of an order.
     min_amount
-        The smallest price times quantity of a new order.
+        The smallest price times quantity of an order with a limit.
     max_amount
         The largest price times quantity of an order.
     collar

@@ -361,7 +361,7 @@ def bust(
     Parameters
     ----------
     trade_id
-        The trade, in an instrument with assets.
+        The trade's number, as its fills have it.
     covering_account
         It pays what a party cannot.
 

@@ -121,7 +121,8 @@ def submit(
         The default is the current time in nanoseconds.
     tif
         Time in force: good till cancel, immediate or cancel, fill or kill, for the trading day, or for one
-        auction only. A market order takes part in an auction with `day`, `opening` or `close`.
+        auction only. For a market order without a stop, `gtc` means `ioc`; it takes part in an auction with `day`,
+        `opening` or `close`.
     until
         Cancel the order at this time, for example `2026-12-24T16:00`, in UTC.
     stop
