@@ -45,6 +45,29 @@ def test_a_command_that_is_none_would_be_noticed():
         app.parse_args(shlex.split("submit ACME buy 1 --prise 2"), print_error=False, exit_on_error=False)
 
 
+def unknown_words(line):
+    """The commands and options that do not exist, in a call that may lack its arguments."""
+    words = [word for word in line.split()[1:] if word not in ("--help", "--version")]
+    _, (*_, command), rest = app.parse_commands(words)
+    arguments = command.assemble_argument_collection() if command.default_command else ()
+    known = {name for argument in arguments for name in argument.names}
+    return [word for word in rest if (word.startswith("--") or not arguments) and word not in known]
+
+
+def test_the_prose_names_existing_commands_and_options():
+    assert unknown_words("matchengine submit ACME --price --prise") == ["--prise"]
+    assert unknown_words("matchengine member ad") == ["ad"]
+    shown = {line for page in PAGES for line in re.findall(r"`(matchengine [^`]+)`", page.read_text())}
+    assert {line: words for line in shown if (words := unknown_words(line))} == {}
+
+
+def test_the_prose_names_existing_files():
+    path = re.compile(r"`((?:benchmarks|engines|examples|ops|src|tests)/[\w./@*-]+)`")
+    named = {name for page in PAGES for name in path.findall(page.read_text())}
+    assert len(named) > 20
+    assert [name for name in named if not any(ROOT.glob(name))] == []
+
+
 def test_every_block_is_checked_unless_it_is_a_drawing():
     """tests/integration/test_page_sessions.py runs the commands and programs that have no mark."""
     blocks = [block for page in PAGES for block in blocks_of(page)]
