@@ -1,6 +1,6 @@
 """Which time is the cluster's, given the clocks of its voters.
 
-The time of a state machine never goes back, so one stamp from a clock that is ahead does lasting damage.
+The time of a state machine goes back only by a repair, so one stamp from a clock that is ahead does lasting damage.
 
 Rules of this file.  Every clock is known by its *base*: its time less that of this node's steady clock, which is never
 set.  A base stays true while its clock runs normally, so a comparison also shows a later jump of this node's clock.
