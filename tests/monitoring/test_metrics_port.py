@@ -11,8 +11,9 @@ from prometheus_tools import samples
 from matchengine import ExchangeClient, ExchangeReader
 from matchengine.errors import BusyError, RefusedError
 from matchengine.replication.server import metrics as metrics_module
-from matchengine.replication.server import metrics_port
 from matchengine.replication.server.metrics import MetricsPage
+from matchengine.replication.server.monitoring import metrics_port
+from matchengine.util import monitoring_port
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -96,8 +97,8 @@ def test_other_requests_are_refused(run, exchange, request_, status):
 
 
 def test_clients_cannot_hold_the_port_or_keep_the_node_busy(run, exchange, monkeypatch):
-    monkeypatch.setattr(metrics_port, "_MAX_CONNECTIONS", 2)
-    monkeypatch.setattr(metrics_port, "_TIMEOUT_S", 0.1)
+    monkeypatch.setattr(monitoring_port, "_MAX_CONNECTIONS", 2)
+    monkeypatch.setattr(monitoring_port, "_TIMEOUT_S", 0.1)
     monkeypatch.setattr(metrics_module, "_FRESH_S", 1000.0)
 
     async def scenario():
@@ -114,8 +115,8 @@ def test_clients_cannot_hold_the_port_or_keep_the_node_busy(run, exchange, monke
 
 
 def test_idle_connections_do_not_keep_prometheus_out(run, exchange, monkeypatch):
-    monkeypatch.setattr(metrics_port, "_MAX_CONNECTIONS", 2)
-    monkeypatch.setattr(metrics_port, "_TIMEOUT_S", 1000.0)
+    monkeypatch.setattr(monitoring_port, "_MAX_CONNECTIONS", 2)
+    monkeypatch.setattr(monitoring_port, "_TIMEOUT_S", 1000.0)
 
     async def scenario():
         async with exchange() as node:
@@ -165,7 +166,7 @@ def test_a_state_machine_that_is_being_restored_is_left_out(run, exchange, monke
 def test_a_port_in_use_is_an_error_with_the_name_of_the_setting(run, exchange):
     async def scenario():
         async with exchange() as node:
-            port = metrics_port.MetricsPort(node, node.config.metrics)
+            port = metrics_port(node)
             with pytest.raises(OSError, match=f"metrics: cannot bind {node.config.metrics}: the port is in use"):
                 await port.start()
 

@@ -1,4 +1,4 @@
-"""``matchengine cluster status``, with advice on nodes in trouble, and ``matchengine cluster upgrade``."""
+"""``matchengine cluster status``, with advice on nodes in trouble, ``init`` and ``upgrade``."""
 
 from __future__ import annotations
 
@@ -15,14 +15,15 @@ from rich.table import Table
 from matchengine import compat
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
+from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console
 from matchengine.errors import NoLeaderError, cluster_name
 from matchengine.replication.auth.expiry import CertificateExpiry
-from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.replication.auth.identity import AccessRole, Identity, node_name
 from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.founding import Founding
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage, probe_cluster
 from matchengine.replication.client.server_role import MemberRole
@@ -47,7 +48,7 @@ _NUMBERS: Final = ("term", "applied", "lag", "heard")
 _LONG_MS: Final = 10_000
 
 app = App(
-    name="cluster", help="Show the status of a cluster, and raise its feature level.", result_action="return_value"
+    name="cluster", help="Found a cluster, show its status, and raise its feature level.", result_action="return_value"
 )
 
 
@@ -116,6 +117,41 @@ async def _watch(addresses: tuple[str, ...], tls: str, json: bool) -> NoReturn:
             await asyncio.sleep(_REFRESH_S)
     finally:
         await channels.close()
+
+
+@app.command
+def init(
+    *,
+    timeout: Annotated[int, whole(1, 86_400)] = 60,
+    addresses: Addresses = DEFAULT_ADDRESSES,
+    tls: Tls = "",
+    json: Json = False,
+) -> int:
+    """Found the cluster of nodes that were started with `--join`, and wait until all of them vote.
+
+    Example: `matchengine cluster init --addresses 127.0.0.1:50051`
+
+    Every node of their list has to answer.  If one has data, nothing is founded, and the exit code is 0 as well.
+    Exit code 1: their lists differ, or the certificate is not an admin's.  3: the time is over.
+
+    Parameters
+    ----------
+    timeout
+        Seconds to wait for the nodes.
+
+    """
+
+    async def found() -> bool:
+        channels = Channels(tls)
+        try:
+            return await Founding(parse_addresses(addresses), channels, complain).run(timeout)
+        finally:
+            await channels.close()
+
+    is_new = run(found())
+    line = "the cluster is founded" if is_new else "there is a cluster already; nothing was founded"
+    print(json_line({"founded": is_new}) if json else line)
+    return Exit.OK
 
 
 @app.command
@@ -351,7 +387,7 @@ def _troubles(node: MemberStatus) -> list[str]:
         offset = offset_text((node.clock_offset_ms or 0) * 1e6)
         texts.append(f"its clock is {offset}, so it does not lead; check the time service of all nodes")
     if node.certificate_ends_at:
-        own = CertificateExpiry(Identity(AccessRole.NODE, node.id), node.certificate_ends_at)
+        own = CertificateExpiry(Identity(AccessRole.NODE, node_name(node.id)), node.certificate_ends_at)
         texts += (str(expiry) for expiry in (CertificateExpiry(None, node.authority_ends_at), own) if expiry.is_near)
     return texts
 

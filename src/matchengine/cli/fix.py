@@ -13,10 +13,11 @@ from cyclopts import Parameter
 from matchengine.cli.exits import Exit
 from matchengine.cli.logs import log_to_stderr
 from matchengine.cli.loop import run, stop_at_eof
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
+from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Probes, Tls
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import DEFAULT_COMP_ID, MAX_ACCOUNT, SessionSettings
 from matchengine.gateways.fix.settings_file import check_client, read_sessions
+from matchengine.gateways.probes import answering_probes
 from matchengine.replication.config import check_address, is_loopback
 from matchengine.util.user_files import expand_home, read_toml
 
@@ -34,6 +35,7 @@ def fix(
     tls: Tls = "",
     client_tls: str = "",
     insecure: Annotated[bool, Parameter(negative="")] = False,
+    probes: Probes = "",
     until_eof: Annotated[bool, Parameter(negative="")] = False,
     log_level: Literal["debug", "info", "warning", "error"] = "info",
 ) -> int:
@@ -77,12 +79,14 @@ def fix(
         stop_at_eof()
     gc.set_threshold(_GC_THRESHOLD)
     with contextlib.suppress(KeyboardInterrupt):
-        run(_serve(GatewayConfig(listen, comp_id, sessions, addresses, tls, client_tls)))
+        run(_serve(GatewayConfig(listen, comp_id, sessions, addresses, tls, client_tls), probes))
     return Exit.OK
 
 
-async def _serve(config: GatewayConfig) -> None:
-    await FixGateway(config).run()
+async def _serve(config: GatewayConfig, probes: str) -> None:
+    gateway = FixGateway(config)
+    async with answering_probes(probes, config.nodes, config.tls, lambda: gateway.is_serving):
+        await gateway.run()
 
 
 def _sessions(options: Sequence[str], config: str, comp_id: str) -> dict[str, SessionSettings]:

@@ -10,23 +10,26 @@ import logging
 import os
 import re
 import secrets
+import signal
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Annotated, Final, Literal
+from typing import Annotated, Any, Final, Literal
 
 from cyclopts import App, ArgumentCollection, CycloptsError, Parameter
 from cyclopts.config import Dict, Env
 
 from matchengine import compat
-from matchengine.cli.exits import Exit
+from matchengine.cli.exits import Exit, complain
 from matchengine.cli.kernel_build import describe, require_fresh
 from matchengine.cli.logs import LogForm, log_to_stderr
-from matchengine.cli.loop import stop_at_eof
+from matchengine.cli.loop import run, stop_at_eof
+from matchengine.cli.node_join import Join
 from matchengine.cli.options import Whole, whole
 from matchengine.cli.serving import run_process
+from matchengine.errors import MatchEngineError
 from matchengine.exchange.types import MAX_INT64
-from matchengine.replication.config import COUNTS, NodeConfig, is_loopback
+from matchengine.replication.config import NodeConfig, is_loopback
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.settings import PROFILES
@@ -114,6 +117,8 @@ def node(
     listen: str = "",
     bootstrap: Annotated[bool, Parameter(negative="")] = False,
     members: str = "",
+    join: str = "",
+    nonvoter: Annotated[bool, Parameter(negative="")] = False,
     profile: Literal["fast", "hashicorp"] = "fast",
     engine: BackendName = BackendName.MATCHENGINE,
     feature_level: str = "",
@@ -169,6 +174,11 @@ def node(
         Found a new cluster with this node as its only member. Add the others with `matchengine member add`.
     members
         Found a new cluster of these voters, each of which gets the same list: `nodeA=host:port,nodeB=host:port,...`.
+    join
+        The voters' addresses, with commas. The node becomes a member by itself, and takes the place of its earlier self
+        if `data_dir` was lost; `id` gets a suffix for that. `matchengine cluster init` founds such a cluster.
+    nonvoter
+        With `--join`: become a member without a vote.
     profile
         Timeouts: `fast`, or `hashicorp`, five times as long, for slow links and for clusters with Go programs.
     engine
@@ -178,7 +188,7 @@ def node(
     order_entry
         host:port for binary order entry over TCP, for example 127.0.0.1:7001. Without it there is only gRPC.
     metrics
-        host:port at which Prometheus reads the node's metrics, for example 127.0.0.1:9101; see docs/monitoring.md.
+        host:port for `/metrics`, `/livez` and `/readyz`, for example 127.0.0.1:9101; see docs/monitoring.md.
     tls
         Directory with the certificate of this node, as `matchengine cert node` makes it. Without it, nothing is
         encrypted.
@@ -232,24 +242,10 @@ def node(
 
     """
     settings = {name: value for name, value in locals().items() if name not in ("config", "print_config")}
-    node_config = NodeConfig(
-        id,
-        address,
-        data_dir,
-        listen=listen,
-        bootstrap=bootstrap,
-        members=_parse_members(members),
-        engine=engine,
-        timing=PROFILES[profile],
-        feature_level=Levels.parse(feature_level) if feature_level else None,
-        order_entry=order_entry,
-        metrics=metrics,
-        tls=tls,
-        insecure=insecure,
-        connections=connections,
-        quiet_share=quiet_share,
-        **{name: settings[name] for name in COUNTS},
-    )
+    node_config = _node_config(settings)
+    if nonvoter and not join:
+        raise ValueError("nonvoter: it needs join; without that, use `matchengine member add --nonvoter`")
+    joining = Join(node_config, join, is_voter=not nonvoter) if join else None
     if print_config:
         print(as_toml(settings))
         return Exit.OK
@@ -264,7 +260,31 @@ def node(
     kept = Retention(journal_size * 2**20 or MAX_INT64, journal_days * _DAY_NS or MAX_INT64)
     seed, retention = secrets.randbits(63), kept if journal == "on" else None
     machine = SessionMachine(RecordedExchange(seed, feed_memory * 2**20, feed_batches, retention=retention))
-    return run_process(node_config, machine, serve(exchange_services), reload=lambda: reload_settings(settings))
+    return _run(node_config, machine, joining, lambda: reload_settings(settings))
+
+
+def _node_config(settings: Mapping[str, Any]) -> NodeConfig:
+    same = {name: settings[name] for name in NodeConfig.__struct_fields__ if name in settings}
+    parsed = {
+        "members": _parse_members(settings["members"]),
+        "timing": PROFILES[settings["profile"]],
+        "feature_level": Levels.parse(settings["feature_level"]) if settings["feature_level"] else None,
+    }
+    return NodeConfig(**{**same, **parsed})
+
+
+def _run(config: NodeConfig, machine: SessionMachine, joining: Join | None, reload: Callable[[], None]) -> int:
+    if joining is None:
+        return run_process(config, machine, serve(exchange_services), reload=reload)
+    signal.signal(signal.SIGHUP, lambda *_: reload())
+    try:
+        config = run(joining.prepare())
+    except KeyboardInterrupt:
+        return Exit.OK
+    except (MatchEngineError, OSError) as error:
+        complain(f"node {config.id}: {error}")
+        return Exit.FAILED
+    return run_process(config, machine, serve(exchange_services), joining.add_to, reload=reload)
 
 
 # --- reload --------------------------------------------------------------------------------

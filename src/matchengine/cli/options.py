@@ -39,6 +39,7 @@ WebKeys: TypeAlias = Annotated[
         env_var="MATCHENGINE_WEB_KEYS", help="File with the keys of web clients, as `matchengine access key` adds them."
     ),
 ]
+Probes: TypeAlias = Annotated[str, Parameter(help="host:port for `/livez` and `/readyz`; see docs/monitoring.md.")]
 Flag: TypeAlias = Annotated[bool, Parameter(negative="")]
 Json: TypeAlias = Annotated[bool, Parameter(negative="", help="Print JSON.")]
 

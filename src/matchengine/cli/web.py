@@ -9,7 +9,8 @@ from cyclopts import Parameter
 from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import run, stop_at_eof
-from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Tls, WebKeys, whole
+from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Probes, Tls, WebKeys, whole
+from matchengine.gateways.probes import answering_probes
 from matchengine.gateways.web.keys import KeyFile, read_keys
 from matchengine.gateways.web.limits import CLIENT_SHARE, DEFAULT_LIMITS, WebLimits
 from matchengine.replication.client.leader_finder import parse_addresses
@@ -31,6 +32,7 @@ def web(
     max_client_weight: Annotated[int, whole(0, 1_000_000)] = DEFAULT_LIMITS.max_client_weight,
     max_requests: Annotated[int, whole(CLIENT_SHARE, 100_000)] = DEFAULT_LIMITS.max_requests,
     max_client_connections: Annotated[int, whole(1, 1000)] = DEFAULT_LIMITS.max_client_connections,
+    probes: Probes = "",
     until_eof: Annotated[bool, Parameter(negative="")] = False,
     log: LogForm = "text",
     log_level: Literal["debug", "info", "warning", "error"] = "info",
@@ -92,7 +94,8 @@ def web(
     async def listen_and_serve() -> None:
         # In the event loop, which takes SIGTERM: a supervisor may send it as soon as the port is open.
         settings = Settings(nodes, KeyFile(keys), tls, quote, limits, ranked, ranking_asset)
-        await serve(settings, listen(address), certificate)
+        async with answering_probes(probes, addresses, tls):
+            await serve(settings, listen(address), certificate)
 
     run(listen_and_serve())
     return Exit.OK

@@ -52,7 +52,7 @@ class Venue:
         gateway = FixGateway(GatewayConfig(self.alice.address, "MATCHENGINE", {"ALICE": self.settings}, self._nodes))
         running = asyncio.create_task(gateway.run())
         self._stack.push_async_callback(stop, running)
-        while not gateway._is_serving:
+        while not gateway.is_serving:
             if running.done():
                 running.result()
             await asyncio.sleep(0)

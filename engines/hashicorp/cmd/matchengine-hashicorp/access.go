@@ -91,7 +91,7 @@ func check(ctx context.Context, request any) error {
 		return status.Error(codes.PermissionDenied, "this needs the certificate of a node")
 	}
 	message, ok := request.(fromPeer)
-	if ok && message.GetRpcHeader() != nil && string(message.GetRpcHeader().GetId()) != id {
+	if ok && message.GetRpcHeader() != nil && certificates.NodeName(string(message.GetRpcHeader().GetId())) != id {
 		return status.Errorf(codes.PermissionDenied, "the sender calls itself %q, and its certificate %q",
 			message.GetRpcHeader().GetId(), id)
 	}

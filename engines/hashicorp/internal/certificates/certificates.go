@@ -74,7 +74,7 @@ func (f *Directory) Server() *tls.Config {
 func (f *Directory) Client(id string) *tls.Config {
 	host := anyNode
 	if id != "" {
-		host = id + "." + anyNode
+		host = NodeName(id) + "." + anyNode
 	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
@@ -121,6 +121,12 @@ func NodeID(identity string) string {
 		return ""
 	}
 	return id
+}
+
+// NodeName is the name in the certificate of a node: its id without the suffix, as in nodeA+5f3a9c01, of its directory.
+func NodeName(id string) string {
+	name, _, _ := strings.Cut(id, "+")
+	return name
 }
 
 func (f *Directory) newest() files {

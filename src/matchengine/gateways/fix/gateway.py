@@ -71,7 +71,7 @@ class FixGateway:
             self._make_link = Handshakes(contexts, self._make_link, self._free_links)
         self._cluster = ClusterIdentity()
         self._tasks = asyncio.TaskGroup()
-        self._is_serving = False
+        self.is_serving = False
         self.clients: dict[str, FixClient] = {}
         self._links: set[FixLink] = set()
         #: Clients with something to send.
@@ -168,11 +168,11 @@ class FixGateway:
                 raise RefusedError(bind_failure("--listen", self._config.address)) from error
             where = {"clients": ", ".join(self.clients), "address": self._config.address}
             logger.info("FIX sessions of %(clients)s at %(address)s", where)
-            self._is_serving = True
+            self.is_serving = True
             try:
                 await asyncio.get_running_loop().create_future()
             finally:
-                self._is_serving = False
+                self.is_serving = False
                 server.close()
                 # After an error the tasks are cancelled, and nothing can be stored.
                 if not any(task.done() or task.cancelling() for task in working):
@@ -212,7 +212,7 @@ class FixGateway:
     def log_on(self, link: FixLink, logon: Message) -> None:
         """Claim the session of a client whose Logon has come, and then begin it."""
         client = self.clients[logon.get(49)]
-        if self._is_serving:
+        if self.is_serving:
             client.start(self._log_on(link, client, logon))
         else:
             link.abort()

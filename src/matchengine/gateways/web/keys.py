@@ -121,11 +121,16 @@ class KeyFile:
             self._version = version
 
 
+def _is_private(status: os.stat_result) -> bool:
+    # Kubernetes can hand a secret to a user other than root only through a group.
+    return not status.st_mode & 0o077 or (status.st_uid, status.st_mode & 0o777) == (0, 0o440)
+
+
 def read_keys(path: Path) -> list[ApiKey]:
     """All keys of a file, which may be missing.  RefusedError if others may read it, or if it has another form."""
     try:
         with path.open("rb") as file:
-            if os.fstat(file.fileno()).st_mode & 0o077:
+            if not _is_private(os.fstat(file.fileno())):
                 raise RefusedError(f"{path}: others may read the secrets; run chmod 600 {path}")
             text = decode_text(file.read())
         version = max((each.version for each in msgspec.json.decode(text, type=list[_Head])), default=1)

@@ -85,6 +85,11 @@ def is_client(identity: str) -> bool:
     return identity.partition(" ")[0] not in ("", AccessRole.NODE.name.lower())
 
 
+def node_name(node_id: str) -> str:
+    """The name in the certificate of a node: its id without the suffix, as in ``nodeA+5f3a9c01``, of its directory."""
+    return node_id.partition("+")[0]
+
+
 def host_of(node_id: str) -> str:
     """The host name that only the certificate of this node has."""
-    return f"{node_id}.{ANY_NODE}"
+    return f"{node_name(node_id)}.{ANY_NODE}"

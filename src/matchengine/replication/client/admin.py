@@ -202,6 +202,11 @@ class Admin:
         request = pb.LeadershipTransferToServerRequest(id=server_id, address=address)
         await self._await(stub, await stub.LeadershipTransferToServer(request, timeout=ATTEMPT_S))
 
+    async def barrier(self, leader: str) -> None:
+        """Return when all that the leader has in its log is committed."""
+        stub = RaftAdminStub(self._channels.get(leader))
+        await self._await(stub, await stub.Barrier(pb.BarrierRequest(), timeout=ATTEMPT_S))
+
     async def snapshot(self, address: str) -> None:
         """Have one node take a snapshot now."""
         stub = RaftAdminStub(self._channels.get(address))

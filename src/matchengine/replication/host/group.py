@@ -62,6 +62,8 @@ class Group:
         self._watchers: list[Callable[[bool], None]] = [self.clock.leadership_changed]
         self._logged_leader: tuple[Term, ServerId] = (0, "")
         self._leading = self._has_left = self.has_opened = False
+        #: Set by what makes this node a member, until it has its suffrage.
+        self.is_joining = False
 
     # --- life ------------------------------------------------------------------------------
 

@@ -15,7 +15,7 @@ from matchengine.replication.admission.admission import Admission
 from matchengine.replication.admission.expiring_calls import ExpiringCalls
 from matchengine.replication.admission.guard import Guard, caller, forwarded_caller
 from matchengine.replication.auth.directory import TlsDirectory
-from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.replication.auth.identity import AccessRole, Identity, node_name
 from matchengine.replication.backends.choose import reserve_ports
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.state_machine import StateMachine
@@ -52,7 +52,7 @@ class Host:
         self, config: NodeConfig, machine: StateMachine, add_services: Callable[[grpc.aio.Server], object]
     ) -> None:
         self._config, self._add_services = config, add_services
-        self.tls = _open_tls(config)
+        self.tls = open_tls(config)
         self.group = Group(config, machine, self.tls, self._group_stopped)
         self.admission = Admission(config, self.group.read_index)
         self._tasks: set[asyncio.Task[None]] = set()
@@ -101,7 +101,8 @@ class Host:
         if self._failure is not None:
             self._begin_to_stop()
             await self.wait_stopped()
-        if hint := membership_hint(self._config, (await self.group.status()).configuration):
+        hint = membership_hint(self._config, (await self.group.status()).configuration)
+        if hint and not self.group.is_joining:
             logger.warning("node %(node)s %(hint)s", {"node": self._config.id, "hint": hint})
 
     async def _serve(self) -> None:
@@ -200,16 +201,16 @@ class Host:
             self._failure = self._failure or error
 
 
-def _open_tls(config: NodeConfig) -> TlsDirectory | None:
+def open_tls(config: NodeConfig) -> TlsDirectory | None:
     """The node's certificate; ValueError if it cannot be used, or is for somebody else."""
     if not config.tls:
         return None
     tls = TlsDirectory(config.tls)
-    found = tls.current.identity
-    if found != Identity(AccessRole.NODE, config.id):
+    found, name = tls.current.identity, node_name(config.id)
+    if found != Identity(AccessRole.NODE, name):
         raise ValueError(
-            f"tls: the certificate in {config.tls} is for {found}, not for node {config.id}; "
-            f"`matchengine cert node {config.id}` makes one"
+            f"tls: the certificate in {config.tls} is for {found}, not for node {name}; "
+            f"`matchengine cert node {name}` makes one"
         )
     return tls
 

@@ -35,9 +35,9 @@ def serve(*application: AddServices) -> AddServices:
         core = [*add_cluster(node, checked), *add_admin(node, checked), *add_health(node, checked, names)]
         add_reflection(server, [*names, *core, _TRANSPORT])
         if node.config.metrics:
-            from matchengine.replication.server.metrics_port import MetricsPort  # noqa: PLC0415 - it imports a web server
+            from matchengine.replication.server.monitoring import metrics_port  # noqa: PLC0415 - it imports a web server
 
-            node.add_endpoint(MetricsPort(node, node.config.metrics))
+            node.add_endpoint(metrics_port(node))
         return [*names, *core]
 
     return add

@@ -11,6 +11,7 @@ import grpc
 from google.protobuf.message import DecodeError, Message
 
 from matchengine.replication.admission.guard import CallContext
+from matchengine.replication.auth.identity import node_name
 from matchengine.replication.raft.messages import Request
 from matchengine.replication.replica.contracts import InboundCall
 from matchengine.replication.transport.inbound import CreateSink, PeerCall, SnapshotCall
@@ -158,7 +159,7 @@ class RaftTransportService(RaftTransportServicer):
 def _sender(message: Any, identified: str | None) -> tuple[str, str]:
     """The id and the address of the sender; WireError if its certificate is ``identified`` as another's."""
     sender, address = decode_header(message)
-    if identified is not None and sender != identified:
+    if identified is not None and node_name(sender) != identified:
         raise WireError(f"rpc_header.id: {sender!r} is not {identified!r}, for whom the certificate is")
     return sender, address
 

@@ -1,16 +1,14 @@
-"""The HTTP port for Prometheus.  It answers one kind of request, and closes the connection."""
+"""The HTTP port for Prometheus and for the probes of an orchestrator.  It answers one request, and closes."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from typing import TYPE_CHECKING, Final
+from collections.abc import Awaitable, Callable
+from typing import Final
 
-from matchengine.replication.server.metrics import MetricsPage
+from matchengine.errors import MatchEngineError
 from matchengine.util.bind_errors import bind_failure
-
-if TYPE_CHECKING:
-    from matchengine.replication.host.raft_node import RaftNode
 
 logger = logging.getLogger(__name__)
 
@@ -18,30 +16,45 @@ _MAX_HEAD_BYTES: Final = 8 * 1024
 _MAX_CONNECTIONS: Final = 16
 #: A client that takes longer, to ask or to read the answer, is dropped.
 _TIMEOUT_S: Final = 5.0
+#: A process that cannot show its readiness within this time is not ready.
+READY_TIMEOUT_S: Final = 2.0
+#: For so long a verdict is repeated.  Anybody may ask, and each check makes work for the leader.
+_FRESH_S: Final = 0.5
 
 
-class MetricsPort:
-    """Listens at ``address``; see :class:`matchengine.replication.host.host.Endpoint`."""
+class MonitoringPort:
+    """Serves ``/livez``, ``/readyz`` and, with ``read_metrics``, ``/metrics`` at ``address``, the setting ``field``.
 
-    def __init__(self, node: RaftNode, address: str) -> None:
-        self._page = MetricsPage(node)
-        self._address = address
+    A process is live if its event loop answers.  It is ready if ``why_not_ready`` returns ``""`` in time.
+    """
+
+    def __init__(
+        self,
+        field: str,
+        address: str,
+        why_not_ready: Callable[[], Awaitable[str]],
+        read_metrics: Callable[[], Awaitable[bytes]] | None = None,
+    ) -> None:
+        self._field, self._address = field, address
+        self._why_not_ready, self._read_metrics = why_not_ready, read_metrics
+        self._checking = asyncio.Lock()
+        self._verdict, self._checked_at = "", -_FRESH_S
         #: The oldest first.
         self._connections: dict[asyncio.Task[None], None] = {}
         self._server: asyncio.Server | None = None
 
     async def start(self) -> None:
-        """See :class:`matchengine.replication.host.host.Endpoint`."""
+        """Listen; raises OSError, whose text names the address, the reason and the remedy."""
         host, _, port = self._address.rpartition(":")
         try:
             self._server = await asyncio.start_server(
                 self._connected, host.strip("[]"), int(port), limit=_MAX_HEAD_BYTES
             )
         except OSError as error:
-            raise OSError(await asyncio.to_thread(bind_failure, "metrics", self._address)) from error
+            raise OSError(await asyncio.to_thread(bind_failure, self._field, self._address)) from error
 
     async def stop(self) -> None:
-        """See :class:`matchengine.replication.host.host.Endpoint`."""
+        """End all connections."""
         if self._server is not None:
             self._server.close()
             for connection in tuple(self._connections):
@@ -80,14 +93,31 @@ class MetricsPort:
         method, _, rest = head.partition(b" ")
         path = rest.partition(b" ")[0].partition(b"?")[0]
         if method != b"GET":
-            return _response("405 Method Not Allowed", b"this port answers GET /metrics\n")
-        if path != b"/metrics":
-            return _response("404 Not Found", b"the metrics are at /metrics\n")
+            return _response("405 Method Not Allowed", b"this port answers GET only\n")
         try:
-            return _response("200 OK", await self._page.read())
+            if path == b"/readyz" and (why := await self._check()):
+                return _response("503 Service Unavailable", f"{why}\n".encode())
+            if path in (b"/livez", b"/readyz"):
+                return _response("200 OK", b"ok\n")
+            if path == b"/metrics" and self._read_metrics is not None:
+                return _response("200 OK", await self._read_metrics())
         except Exception:
-            logger.exception("the page of metrics could not be made")
-            return _response("500 Internal Server Error", b"the log of the node has the reason\n")
+            logger.exception("%(path)s could not be answered", {"path": path.decode()})
+            return _response("500 Internal Server Error", b"the log has the reason\n")
+        return _response("404 Not Found", b"this port has /livez, /readyz and, on a running node, /metrics\n")
+
+    async def _check(self) -> str:
+        clock = asyncio.get_running_loop().time
+        async with self._checking:
+            if clock() - self._checked_at >= _FRESH_S:
+                try:
+                    self._verdict = await asyncio.wait_for(self._why_not_ready(), READY_TIMEOUT_S)
+                except TimeoutError:
+                    self._verdict = f"no leader was reached and caught up with in {READY_TIMEOUT_S:g} s"
+                except MatchEngineError as error:
+                    self._verdict = str(error)
+                self._checked_at = clock()
+        return self._verdict
 
 
 def _response(status: str, body: bytes) -> bytes:
