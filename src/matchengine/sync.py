@@ -257,6 +257,7 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
         background: bool = False,
         trader: str = "",
         cluster: ClusterIdentity | None = None,
+        prefer_nonvoters: bool = True,
     ) -> None:
         reader = exchange.ExchangeReader(
             addresses,
@@ -267,6 +268,7 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
             background=background,
             trader=trader,
             cluster=cluster,
+            prefer_nonvoters=prefer_nonvoters,
         )
         super().__init__(reader)
 

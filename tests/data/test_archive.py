@@ -386,7 +386,7 @@ class ScriptedNodes:
         self.streams = streams
         self.asked = []
 
-    async def stream(self, open_stream, after):
+    async def stream(self, open_stream, after, **_options):
         for responses in self.streams:
             open_stream(self, after())
             for response in responses:

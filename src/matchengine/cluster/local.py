@@ -19,7 +19,6 @@ from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.leader_finder import LeaderFinder
 from matchengine.replication.client.server_role import is_leader
 from matchengine.replication.contracts.backend import BackendName
-from matchengine.replication.raft.settings import HASHICORP
 from matchengine.v1.cluster_pb2 import StatusResponse
 
 __all__ = ["ClusterEngine", "LocalCluster"]
@@ -78,7 +77,6 @@ class LocalCluster:
         addresses: Sequence[str] = (),
     ) -> None:
         require_engine(engine)
-        profile = HASHICORP.name if engine == ClusterEngine.MIXED else profile
         ports = free_addresses(size) if order_entry else [""] * size
         self.nodes = [
             NodeProcess(
@@ -193,8 +191,8 @@ class LocalCluster:
     async def _has_leader(self) -> bool:
         return any(status is not None and is_leader(status) for status in await self.statuses())
 
-    async def replace(self, old: NodeProcess, new: NodeProcess) -> None:
-        """Replace ``old`` by ``new``, which has a new id.  It joins as a non-voter first, to keep the quorum safe."""
+    async def add_nonvoter(self, new: NodeProcess) -> None:
+        """Start ``new`` as a member without a vote; returns when it has caught up."""
         self.nodes.append(new)
         new.start()
         await self.until(f"{new.id} answers", lambda: self._answers(new))
@@ -202,6 +200,10 @@ class LocalCluster:
             f"{new.id} gets the log", lambda leader: self.admin.add_nonvoter(leader, new.id, new.address)
         )
         await self.caught_up(new)
+
+    async def replace(self, old: NodeProcess, new: NodeProcess) -> None:
+        """Replace ``old`` by ``new``, which has a new id.  It joins as a non-voter first, to keep the quorum safe."""
+        await self.add_nonvoter(new)
         await self._changed(f"{new.id} votes", lambda leader: self.admin.add_voter(leader, new.id, new.address))
         await self.until(f"{old.id} follows", lambda: self._follows(old))
         await self._changed(f"{old.id} is removed", lambda leader: self.admin.remove_server(leader, old.id))

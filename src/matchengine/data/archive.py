@@ -32,6 +32,7 @@ from matchengine.venue.client.columns import MOVEMENT_COLUMNS, Column
 from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.client.feed_batches import ReportBatch
 from matchengine.venue.client.feeds import FeedNodes
+from matchengine.venue.client.read_nodes import ReadNodes
 from matchengine.venue.client.reader import ExchangeReader
 
 #: So many rows are written at once, however little time has passed.  Two such writes do not fit one file, so an archive
@@ -221,11 +222,14 @@ class ArchivedBooks(ArchivedFeed):
             parts.clear()  # a change that was interrupted comes again
             return stub.BookByOrder(pb.BookByOrderRequest(symbol=self.name, after=sequence, every_change=True))
 
-        async with aclosing(self._nodes.stream(open_stream, lambda: after)) as responses:
+        def behind_gap(response: pb.BookByOrderResponse) -> int | None:
+            return response.sequence if response.whole and response.sequence > after else None
+
+        async with aclosing(self._nodes.stream(open_stream, lambda: after, behind_gap=behind_gap)) as responses:
             async for response in responses:
                 parts.append(response)
                 if not response.more:
-                    has_gap, after = parts[0].whole and response.sequence > after, response.sequence
+                    has_gap, after = behind_gap(parts[0]) is not None, response.sequence
                     yield FeedRows(joined([*map(order_table, parts)]), after, has_gap)
                     parts.clear()
 
@@ -407,9 +411,9 @@ async def _feeds(
     reader = await stack.enter_async_context(ExchangeReader(addresses, timeout_s=_TIMEOUT_S, tls=tls, cluster=cluster))
     if not (settings.symbols or settings.accounts):
         return [ArchivedJournal(reader, kind) for kind in _EVERYTHING if kind != "books" or settings.has_books]
-    channels = Channels(tls, cluster=cluster)
-    stack.push_async_callback(channels.close)
-    nodes = FeedNodes(parse_addresses(addresses), channels, _TIMEOUT_S)
+    read_nodes = ReadNodes(parse_addresses(addresses), Channels(tls, cluster=cluster))
+    stack.push_async_callback(read_nodes.close)
+    nodes = FeedNodes(read_nodes, _TIMEOUT_S)
     symbols = dict.fromkeys(settings.symbols)  # two writers of one feed would disturb each other
     return [
         *(ArchivedTrades(reader, symbol) for symbol in symbols),

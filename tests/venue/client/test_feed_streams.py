@@ -15,6 +15,11 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.venue.client import feeds
 from matchengine.venue.client.feeds import FeedNodes
+from matchengine.venue.client.read_nodes import ReadNodes
+
+
+def feed_nodes(addresses, channels, timeout_s, turn=1) -> FeedNodes:
+    return FeedNodes(ReadNodes(addresses, channels, prefer_nonvoters=False), timeout_s, turn)
 
 
 class Call:
@@ -48,7 +53,7 @@ def _one_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_follower_can_be_cancelled_while_a_response_arrives() -> None:
     async def run() -> None:
         call, channels = Call(), Channels()
-        stream = FeedNodes(["127.0.0.1:1"], channels, 1).stream(lambda _stub, _after: call, lambda: None)
+        stream = feed_nodes(["127.0.0.1:1"], channels, 1).stream(lambda _stub, _after: call, lambda: None)
 
         async def follow() -> None:
             async for _ in stream:
@@ -94,7 +99,7 @@ def test_a_stream_moves_to_the_leader_and_from_a_dead_one_to_others(monkeypatch:
 
     async def run() -> list[str]:
         heard = []
-        nodes = FeedNodes(["a:1", "b:1", "c:1"], Addresses(), 1, turn=0)
+        nodes = feed_nodes(["a:1", "b:1", "c:1"], Addresses(), 1, turn=0)
         async for address in nodes.stream(open_stream, lambda: None, lambda: leader[0]):
             heard.append(address)
             leader[0] = next(leaders, "c:1")
@@ -122,7 +127,7 @@ def test_a_gap_counts_only_if_all_nodes_have_it(forgetful: int) -> None:
     async def run() -> list[tuple[int, bool]]:
         channels, at = Channels(), [7]
         heard = []
-        async for response in FeedNodes(["a:1", "b:1", "c:1"], channels, 1).stream(open_stream, lambda: at[0]):
+        async for response in feed_nodes(["a:1", "b:1", "c:1"], channels, 1).stream(open_stream, lambda: at[0]):
             at[0] = response.sequence
             heard.append((response.sequence, response.gap))
             if response.sequence > 7:
@@ -154,7 +159,7 @@ def test_behind_a_gap_goes_on_the_node_that_knows_most(monkeypatch: pytest.Monke
         return call
 
     async def run() -> int:
-        async for response in FeedNodes([*starts], Addresses(), 1, turn).stream(open_stream, lambda: 7):
+        async for response in feed_nodes([*starts], Addresses(), 1, turn).stream(open_stream, lambda: 7):
             return response.sequence
         raise AssertionError
 
@@ -177,7 +182,7 @@ def test_each_of_many_streams_asks_every_node_before_it_reports_a_gap(monkeypatc
         return call
 
     async def run() -> list[bool]:
-        nodes = FeedNodes(["a:1", "b:1"], Addresses(), 1, turn=0)
+        nodes = feed_nodes(["a:1", "b:1"], Addresses(), 1, turn=0)
 
         async def gap() -> bool:
             async for response in nodes.stream(open_stream, lambda: 7):
@@ -194,7 +199,7 @@ def test_a_feed_fails_when_all_nodes_hang(monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setattr(feeds, "SILENCE_S", 0)
 
     async def run() -> None:
-        async with aclosing(FeedNodes(["a:1", "b:1"], Channels(), 0).stream(lambda *_: Call(), lambda: 7)) as stream:
+        async with aclosing(feed_nodes(["a:1", "b:1"], Channels(), 0).stream(lambda *_: Call(), lambda: 7)) as stream:
             await anext(stream)
 
     with pytest.raises(NoLeaderError, match=r"within 0 s; [ab]:1: it hangs"):
@@ -218,7 +223,7 @@ def test_a_dead_node_does_not_keep_the_others_from_telling_a_gap(monkeypatch: py
         return call
 
     async def run() -> bool:
-        async for response in FeedNodes(["a:1", "b:1", "c:1"], Addresses(), 10, turn=0).stream(open_stream, lambda: 7):
+        async for response in feed_nodes(["a:1", "b:1", "c:1"], Addresses(), 10, turn=0).stream(open_stream, lambda: 7):
             return response.gap
         raise AssertionError
 
@@ -231,7 +236,7 @@ def test_a_shared_stream_that_has_failed_leaves_no_task() -> None:
 
     async def run() -> None:
         channels = Channels()
-        shared = feeds.SharedReports(FeedNodes(["127.0.0.1:1"], channels, 60), lambda: "")
+        shared = feeds.SharedReports(feed_nodes(["127.0.0.1:1"], channels, 60), lambda: "")
         calls = []
         for _ in range(2):
             calls.append(shared._open(FeedsStub(channels.get("127.0.0.1:1")), None))
@@ -254,7 +259,7 @@ def test_a_stream_leaves_a_leader_that_hangs_as_soon_as_there_is_another(monkeyp
     async def run() -> None:
         calls, leader = {"a:1": Call(), "b:1": Call()}, ["a:1"]
         calls["b:1"].responses.put_nowait("news")
-        nodes = FeedNodes(list(calls), SimpleNamespace(get=lambda address: address, cluster=ClusterIdentity()), 60)
+        nodes = feed_nodes(list(calls), SimpleNamespace(get=lambda address: address, cluster=ClusterIdentity()), 60)
         async with aclosing(nodes.stream(lambda address, _: calls[address], lambda: None, lambda: leader[0])) as stream:
             reading = asyncio.ensure_future(anext(stream))
             await calls["a:1"].is_read.wait()

@@ -178,6 +178,7 @@ async def until(check):
 async def test_a_quiet_stream_costs_one_read_for_all_accounts(make_node, monkeypatch):
     """Each read is a round through the cluster, and updates wait meanwhile."""
     monkeypatch.setattr(many_reports, "QUIET_S", 0.001)
+    monkeypatch.setattr(subscribers, "QUIET_S", 0)
     gateway = Gateway(make_node(), 10)
     async with gateway.following():
         await until(lambda: len(gateway.reads) >= 3)

@@ -130,22 +130,28 @@ async def read_any(
     channels: Channels,
     call: Callable[[grpc.aio.Channel], Awaitable[T]],
     timeout_s: float,
+    *,
+    order: Sequence[str] = (),
+    on_failure: Callable[[str], None] = lambda _address: None,
 ) -> T:
     """The first successful result of ``call``, which is tried on one node after the other for ``timeout_s``.
 
+    The nodes are those in ``order``, by default the client's ``addresses``, which alone say what its cluster is.
     RefusedError if the request is at fault, so that all nodes would refuse it; NoLeaderError at the deadline.
     WrongClusterError if the nodes are not of the client's cluster.
     """
     clock = asyncio.get_running_loop().time
     deadline, attempt, detail = clock() + timeout_s, 0, ""
+    order = order or addresses
     with waiting(addresses, channels.cluster):
         while True:
-            address = addresses[attempt % len(addresses)]
+            address = order[attempt % len(order)]
             attempt += 1
             try:
                 result = await call(channels.get(address))
             except grpc.aio.AioRpcError as error:
                 await require_temporary(error, addresses, channels)
+                on_failure(address)
                 # An error that a running node reports says more than that another node is down.
                 detail = detail if is_silence(error) else str(error.details())
                 if clock() >= deadline:
@@ -155,7 +161,7 @@ async def read_any(
                 if channels.cluster.has_answered or await confirm_cluster(address, addresses, channels):
                     await notice_upgrade(address, addresses, channels)
                     return result
-            if attempt % len(addresses) == 0:
+            if attempt % len(order) == 0:
                 await pause()
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from typing import Any, Final, TypeAlias, TypeVar
 
@@ -12,7 +12,6 @@ import grpc
 
 from matchengine.errors import ForbiddenError, NoLeaderError, RefusedError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
-from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.cluster_check import confirm_cluster, notice_upgrade
 from matchengine.replication.client.grpc_calls import is_silence
 from matchengine.replication.client.leader_finder import no_answer, pause, require_temporary
@@ -23,6 +22,7 @@ from matchengine.v1.journal_pb2 import BatchesResponse
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.venue.client.journal_queries import NoJournalError, lacks_journal, no_longer_kept
+from matchengine.venue.client.read_nodes import ReadNodes
 from matchengine.venue.client.reads_in_turn import journal_status, still_repairing
 
 #: Opens a stream (a grpc.aio.UnaryStreamCall) on a stub, which begins after a sequence, or now for None.
@@ -42,12 +42,19 @@ def _no_leader() -> str:
     return ""
 
 
+def _behind_gap(response: Any) -> int | None:
+    """The position from which a node goes on that lacks what was asked for; None if it lacks nothing."""
+    if isinstance(response, BatchesResponse):
+        return response.index if response.complete_since else None
+    return response.sequence if getattr(response, "gap", False) else None
+
+
 class FeedNodes:
     """The nodes of a cluster, of which any can serve a feed; ``turn`` says with which one to begin."""
 
-    def __init__(self, addresses: Sequence[str], channels: Channels, timeout_s: float, turn: int = 1) -> None:
-        self._addresses = addresses
-        self._channels = channels
+    def __init__(self, nodes: ReadNodes, timeout_s: float, turn: int = 1) -> None:
+        self._nodes = nodes
+        self._channels = nodes.channels
         self._timeout_s = timeout_s
         self._turn = turn - 1
 
@@ -58,12 +65,14 @@ class FeedNodes:
         leader: Callable[[], str] = _no_leader,
         *,
         is_journal: bool = False,
+        behind_gap: Callable[[Any], int | None] = _behind_gap,
     ) -> AsyncGenerator[Any]:
         """All responses; whenever the stream ends, another node goes on after the sequence that ``after`` returns.
 
         With ``leader``, the stream moves to each new leader, and to other nodes only if that one does not serve it.
+        Any other stream moves to its non-voter whenever that is current.
         A node's gap counts only if the others have one, too, or do not answer twice in a row; the stream then goes on
-        at the one that keeps most, once that repairs no more.
+        at the one that keeps most, once that repairs no more.  ``behind_gap`` tells a gap in a response.
         ``is_journal`` opens it on the Journal service, at the nodes that have one.
         RefusedError if the request is at fault, NoLeaderError if no node answers for ``timeout_s``, and
         WrongClusterError if the nodes are not of the client's cluster.
@@ -74,48 +83,46 @@ class FeedNodes:
         failures = Counter[str]()
         gap: _Gap | None = None
         without_journal = set[str]()
-        followed = ""
-        # Other streams have turns of their own: each has to ask every node before it believes in a gap.
-        turn = self._turn
-        with waiting(self._addresses, self._channels.cluster):
+        nodes, route = self._nodes, _Route(self._nodes, leader, self._turn)
+        with waiting(nodes.given, self._channels.cluster):
             while True:
-                if leader() in ("", followed):
-                    turn += 1
-                    self._turn = turn
-                    address = self._addresses[turn % len(self._addresses)]
-                else:
-                    address = followed = leader()
+                address = route.choose()
+                self._turn = route.turn
                 call = open_stream((JournalStub if is_journal else FeedsStub)(self._channels.get(address)), after())
                 try:
-                    response = await _next(call, leader, followed)
-                    is_usable = await confirm_cluster(address, self._addresses, self._channels)
+                    response = await _next(call, leader, route.followed)
+                    is_usable = await confirm_cluster(address, nodes.given, self._channels)
                     while is_usable and response is not grpc.aio.EOF:
                         del failures[address]
                         without_journal.clear()
-                        if (start := _behind_gap(response)) is not None:
+                        nodes.answered()
+                        if (start := behind_gap(response)) is not None:
                             if gap is None or gap.behind != after():
                                 gap = _Gap(after(), loop.time())
                                 failures.clear()  # those nodes may have come back long ago
                             gap.starts[address] = start
-                            if any(node not in gap.starts and failures[node] < _GONE for node in self._addresses):
+                            await nodes.discovered()
+                            if any(node not in gap.starts and failures[node] < _GONE for node in nodes.addresses):
                                 break
                             if (best := gap.best(address)) != address:
-                                turn += (self._addresses.index(best) - turn - 1) % len(self._addresses)
+                                route.insist_on(best)
                                 break
                             if await self._may_fill(address, response, gap.since):
                                 gap = _Gap(gap.behind, gap.since)
                                 break
                         yield response
                         silent_since = loop.time()
-                        if leader() not in ("", followed):
+                        # Not while a gap is open: the stream has to stay with the node that keeps most.
+                        if (gap is None or gap.behind != after()) and route.must_leave(address, response):
                             break
-                        await notice_upgrade(address, self._addresses, self._channels)
-                        response = await _next(call, leader, followed)
+                        await notice_upgrade(address, nodes.given, self._channels)
+                        response = await _next(call, leader, route.followed)
                 except (TimeoutError, grpc.aio.AioRpcError) as error:
                     await self._require_temporary(address, error, without_journal if is_journal else None)
                     failures[address] += 1
+                    nodes.failed(address)
                     # A node that hangs takes longer than the time limit, and others may still be well.
-                    if loop.time() - silent_since > self._timeout_s and all(failures[node] for node in self._addresses):
+                    if loop.time() - silent_since > self._timeout_s and all(failures[node] for node in nodes.addresses):
                         raise await self._unserved(address, error) from error
                 finally:
                     call.cancel()
@@ -134,26 +141,71 @@ class FeedNodes:
         """Return if another node may serve the stream.  For one of the journal, note the nodes that have none."""
         if without_journal is not None and lacks_journal(error):
             without_journal.add(address)
-            if without_journal.issuperset(self._addresses):
+            if without_journal.issuperset(self._nodes.addresses):
                 raise NoJournalError("a drop copy") from error
         elif isinstance(error, grpc.aio.AioRpcError):
-            await require_temporary(error, self._addresses, self._channels)
+            await require_temporary(error, self._nodes.given, self._channels)
 
     async def _unserved(self, address: str, error: TimeoutError | grpc.aio.AioRpcError) -> NoLeaderError:
         if isinstance(error, TimeoutError):
             why = f"{address}: it hangs"
         elif is_silence(error):
-            why = await no_answer(self._addresses, self._channels)
+            why = await no_answer(self._nodes.given, self._channels)
         else:
             why = f"{address}: {'it has no journal' if lacks_journal(error) else error.details()}"
         return NoLeaderError(f"no node could serve the feed within {self._timeout_s:g} s; {why}")
 
 
-def _behind_gap(response: Any) -> int | None:
-    """The position from which a node goes on that lacks what was asked for; None if it lacks nothing."""
+class _Route:
+    """The way of one stream from node to node, which goes on behind the voter of ``turn``.
+
+    Each stream has its own, because it has to ask every node before it believes in a gap.
+    """
+
+    def __init__(self, nodes: ReadNodes, leader: Callable[[], str], turn: int) -> None:
+        self.turn = self._key = turn
+        #: The last leader that was chosen.
+        self.followed = ""
+        self._nodes = nodes
+        self._leader = leader
+        self._untried = set[str]()
+        self._surveys = nodes.surveys
+
+    def choose(self) -> str:
+        """A new leader, or else the first node that has not been tried in this round."""
+        if self._leader() not in ("", self.followed):
+            self.followed = self._leader()
+            return self.followed
+        self.turn += 1
+        order = self._nodes.in_order(self.turn, self._key)
+        if self._untried.isdisjoint(order):
+            self._untried = set(order)
+        address = next(each for each in order if each in self._untried)
+        self._untried.remove(address)
+        return address
+
+    def insist_on(self, address: str) -> None:
+        """Choose this node next."""
+        self._untried = {address}
+
+    def must_leave(self, address: str, response: Any) -> bool:
+        """Whether the stream goes on elsewhere behind this response."""
+        if leader := self._leader():
+            return leader != self.followed
+        # Once for each survey, and not within an update: a non-voter that is current may still lack what this stream
+        # needs next, and the stream has to get on between its attempts.
+        if self._surveys == self._nodes.surveys or _is_partial(response):
+            return False
+        self._surveys = self._nodes.surveys
+        self._untried = set(self._nodes.addresses) - {address}
+        return self._nodes.has_better(address, self._key)
+
+
+def _is_partial(response: Any) -> bool:
+    """Whether the response ends within an update, which another node would send from its beginning."""
     if isinstance(response, BatchesResponse):
-        return response.index if response.complete_since else None
-    return response.sequence if getattr(response, "gap", False) else None
+        return bool(response.batches) and response.batches[-1].index > response.index
+    return getattr(response, "more", False)
 
 
 class _Gap:

@@ -39,6 +39,7 @@ from matchengine.venue.client.feeds import (
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NEVER, AnyPage, JournalQueries, no_longer_kept
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
 from matchengine.venue.client.order_tracker import OrderTracker, changes_order
+from matchengine.venue.client.read_nodes import ReadNodes
 from matchengine.venue.client.reads_in_turn import ReadsInTurn
 from matchengine.venue.client.statements import StatementLine, statement
 
@@ -46,7 +47,10 @@ P = ParamSpec("P")
 
 
 class ExchangeReader:
-    """Linearizable reads from all nodes in turn, without a session.  An async context manager.
+    """Linearizable reads and feeds, without a session.  An async context manager.
+
+    It finds the cluster's non-voters and reads there, and at ``addresses`` in turn while none of them is current.  With
+    a single address, or without ``prefer_nonvoters``, it reads at ``addresses`` only.
 
     With ``max_unread_bytes``, nodes send about so much of each feed ahead of what the program has read, instead of
     megabytes.  A program that hangs then costs them nothing, but a feed carries only so much in each round trip.
@@ -68,15 +72,16 @@ class ExchangeReader:
         background: bool = False,
         trader: str = "",
         cluster: ClusterIdentity | None = None,
+        prefer_nonvoters: bool = True,
     ) -> None:
         self.account = account
         self.trader = trader
-        self._addresses = parse_addresses(addresses)
         compat.no_effect("background=", is_used=background)
         self._channels = Channels(tls, max_unread_bytes, cluster=cluster)
+        self._read_nodes = ReadNodes(parse_addresses(addresses), self._channels, prefer_nonvoters=prefer_nonvoters)
         # A gateway follows many accounts, which should not all be served by one node.
-        self._nodes = FeedNodes(self._addresses, self._channels, timeout_s, turn=account)
-        self._reads = ReadsInTurn(self._addresses, self._channels, timeout_s)
+        self._nodes = FeedNodes(self._read_nodes, timeout_s, turn=account)
+        self._reads = ReadsInTurn(self._read_nodes, timeout_s)
 
     @property
     def _journal(self) -> JournalQueries:
@@ -100,7 +105,7 @@ class ExchangeReader:
 
     async def close(self) -> None:
         """End the connections."""
-        await self._channels.close()
+        await self._read_nodes.close()
 
     async def __aenter__(self) -> Self:
         return self

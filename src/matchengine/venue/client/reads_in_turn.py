@@ -1,4 +1,4 @@
-"""Linearizable reads that spread over all nodes of a cluster."""
+"""Linearizable reads that spread over the nodes of a cluster."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from typing import Any, TypeVar
 import grpc
 
 from matchengine.errors import NoLeaderError, RefusedError
-from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.leader_finder import pause, read_any
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 from matchengine.v1.journal_pb2 import JournalStatus, JournalStatusRequest
 from matchengine.v1.journal_pb2_grpc import JournalStub
+from matchengine.venue.client.read_nodes import ReadNodes
 
 T = TypeVar("T")
 
@@ -42,18 +42,18 @@ def still_repairing(timeout_s: float) -> NoLeaderError:
 class ReadsInTurn:
     """Asks another node first each time.  Errors as :func:`matchengine.replication.client.leader_finder.read_any`."""
 
-    def __init__(self, addresses: Sequence[str], channels: Channels, timeout_s: float) -> None:
-        self._addresses = addresses
-        self._channels = channels
+    def __init__(self, nodes: ReadNodes, timeout_s: float) -> None:
+        self._nodes = nodes
         self._timeout_s = timeout_s
         self._turn = 0
+        self._first = ""
 
     def beginning_at(self, address: str) -> ReadsInTurn:
         """Reads whose first one asks the node at ``address`` before the others; these if it is none of the nodes."""
-        if address not in self._addresses:
+        if address not in self._nodes.given:
             return self
-        reads = ReadsInTurn(self._addresses, self._channels, self._timeout_s)
-        reads._turn = self._addresses.index(address) - 1
+        reads = ReadsInTurn(self._nodes, self._timeout_s)
+        reads._first, reads._turn = address, self._nodes.given.index(address) - 1
         return reads
 
     async def read(self, call: StubCall[T], stub: Callable[[grpc.aio.Channel], Any] = MarketDataStub) -> T:
@@ -85,6 +85,9 @@ class ReadsInTurn:
                 if not forgotten(answer):
                     return answer
                 answers.append((answer, turn))
+            await self._nodes.discovered()
+            if not set(nodes).issuperset(self._nodes.addresses):
+                continue
             best, turn = min(answers, key=lambda each: forgotten(each[0]))
             status = await self._ask(turn, journal_status, JournalStub)
             if not status.is_repairing:
@@ -98,18 +101,30 @@ class ReadsInTurn:
         """The answers of all nodes that give one at once, by address; it waits only if there is none."""
 
         async def answers(_channel: grpc.aio.Channel) -> dict[str, T]:
-            calls = (call(stub(self._channels.get(address))) for address in self._addresses)
-            results = dict(zip(self._addresses, await asyncio.gather(*calls, return_exceptions=True), strict=True))
+            addresses = self._nodes.addresses
+            calls = (call(stub(self._nodes.channels.get(address))) for address in addresses)
+            results = dict(zip(addresses, await asyncio.gather(*calls, return_exceptions=True), strict=True))
             if found := {address: each for address, each in results.items() if not isinstance(each, BaseException)}:
                 return found
             raise next(each for each in results.values() if isinstance(each, BaseException))
 
-        return await read_any(self._addresses, self._channels, answers, self._timeout_s)
+        return await read_any(self._nodes.given, self._nodes.channels, answers, self._timeout_s)
 
     def _next_nodes(self) -> Sequence[str]:
-        """All addresses, from the next one on."""
-        self._turn = (self._turn + 1) % len(self._addresses)
-        return [*self._addresses[self._turn :], *self._addresses[: self._turn]]
+        """All addresses, in the order for the next read."""
+        self._turn += 1
+        first, self._first = self._first, ""
+        return sorted(self._nodes.in_order(self._turn, self._turn), key=lambda address: address != first)
 
-    async def _ask(self, nodes: Sequence[str], call: StubCall[T], stub: Callable[[grpc.aio.Channel], Any]) -> T:
-        return await read_any(nodes, self._channels, lambda channel: call(stub(channel)), self._timeout_s)
+    async def _ask(self, order: Sequence[str], call: StubCall[T], stub: Callable[[grpc.aio.Channel], Any]) -> T:
+        nodes = self._nodes
+        answer = await read_any(
+            nodes.given,
+            nodes.channels,
+            lambda channel: call(stub(channel)),
+            self._timeout_s,
+            order=order,
+            on_failure=nodes.failed,
+        )
+        nodes.answered()
+        return answer

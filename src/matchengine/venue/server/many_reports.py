@@ -121,7 +121,7 @@ class ManyReportsStream:
                     await self._woken.wait()
             except TimeoutError:
                 accounts = list(self._accounts.values())
-                await self._subscribers.require_current((each.feed, each.sequence) for each in accounts)
+                await self._subscribers.require_current([(each.feed, each.sequence) for each in accounts])
                 await self._context.write(pb.ManyReportsResponse())
 
     async def _send_updates(self) -> None:

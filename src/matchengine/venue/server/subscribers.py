@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import math
+import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from enum import Enum, auto
 from itertools import chain
@@ -66,6 +68,8 @@ class Subscribers:
         self._counts: Counter[str] = Counter()
         #: In the order of their arrival.
         self._listeners: dict[Feed, dict[FeedListener, None]] = {}
+        #: When the leader was last asked for a heartbeat, and has answered.
+        self._confirmed_s = -math.inf
         self._is_running = False
         self._is_woken = False
         self._woken = asyncio.Event()
@@ -173,9 +177,15 @@ class Subscribers:
             await self.require_current([(feed, sequence)])
         return self.sequence_of(feed) > sequence
 
-    async def require_current(self, reached: Iterable[tuple[Feed, int]]) -> None:
+    async def require_current(self, reached: Sequence[tuple[Feed, int]]) -> None:
         """Raise an error if the node has lost the cluster, or is behind a sequence that a client has reached."""
+        await self.readable()
+        now_s = time.monotonic()
+        # Heartbeats share a confirmation.  Otherwise the leader would pay for every idle subscriber of every node.
+        if now_s < self._confirmed_s + QUIET_S / 4 and all(self.sequence_of(feed) >= at for feed, at in reached):
+            return
         await self.node.read_index()
+        self._confirmed_s = now_s
         for feed, sequence in reached:
             if (last := self.sequence_of(feed)) < sequence:
                 field = "index" if feed == LOG else "sequence"
