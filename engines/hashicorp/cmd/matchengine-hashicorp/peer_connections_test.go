@@ -30,7 +30,7 @@ func TestAConnectionToAPeerEndsWithItAndComesBackWithIt(t *testing.T) {
 		if attempts++; attempts < 8 {
 			return nil, errors.New("the peer does not answer")
 		}
-		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", listener.Addr().String())
+		conn, err := dialPeer(ctx, listener.Addr().String())
 		if err == nil {
 			connected = conn.(*net.TCPConn)
 		}
@@ -55,11 +55,15 @@ func TestAConnectionToAPeerEndsWithItAndComesBackWithIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var limit int
+	var limit, idle int
 	if err := raw.Control(func(fd uintptr) {
+		idle, _ = syscall.GetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE)
 		limit, err = syscall.GetsockoptInt(int(fd), syscall.IPPROTO_TCP, tcpUserTimeout)
 	}); err != nil {
 		t.Fatal(err)
+	}
+	if idle != int(peerProbe.Seconds()) {
+		t.Errorf("the system probes an idle connection after %d s", idle)
 	}
 	if err != nil || limit != int(peerSilence.Milliseconds()) {
 		t.Errorf("the system gives up unconfirmed data after %d ms (%v)", limit, err)
