@@ -3,7 +3,7 @@
 import shlex
 
 from matchengine.cli.main import main
-from matchengine.replication.backends.native.founding import RestoredBackup
+from matchengine.replication.backends.backup_restore import RestoredBackup
 from matchengine.replication.storage.backup_file import BackupHeader
 
 HEADER = BackupHeader(

@@ -562,13 +562,13 @@ def _bridge_body(kind: bridge.FrameKind, body: bytes) -> None:
     elif kind is bridge.FrameKind.OUTCOME:
         assert bridge.decode_outcome(body).more == body[17:]
     elif kind in (bridge.FrameKind.HELLO, bridge.FrameKind.STATE):
-        bridge.decode_json(body, bridge.Hello if kind is bridge.FrameKind.HELLO else bridge.ServerStanding)
+        bridge.decode_json(body, bridge.Hello if kind is bridge.FrameKind.HELLO else bridge.StateChange)
     elif kind in (bridge.FrameKind.CAPTURE, bridge.FrameKind.RELEASE, bridge.FrameKind.END):
         bridge.decode_number(body)
 
 
 _HELLO = msgspec.json.encode(bridge.Hello(bridge.VERSION, "a"))
-_STATE = msgspec.json.encode(bridge.ServerStanding("leader", 3, "a", "host:1"))
+_STATE = msgspec.json.encode(bridge.StateChange("leader", 3, "a", "host:1", False))
 _BRIDGE_ENTRIES = struct.pack("<I", 1) + struct.pack("<QQBqII", 5, 2, 0, 1, 7, 1) + b"commandx"
 
 # --- binary order entry -------------------------------------------------------------------

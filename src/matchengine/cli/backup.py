@@ -21,7 +21,7 @@ from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
 from matchengine.errors import RefusedError, StorageError
-from matchengine.replication.backends.native.founding import restore_backup
+from matchengine.replication.backends.backup_restore import restore_backup
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.backup import backup_sources, fetch_backup
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
@@ -29,6 +29,7 @@ from matchengine.replication.client.cluster_check import learn_cluster
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.keeper import Job
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.storage.backup_file import BackupHeader, unpack_files, with_files, write_backup
@@ -142,7 +143,15 @@ def progress(text: str) -> Iterator[Callable[[int, int], None]]:
         yield lambda done, total: bar.update(task, completed=done, total=total)
 
 
-def restore(file: Path, /, *, id: str, address: str, data_dir: Path) -> int:  # noqa: A002 - the option's name
+def restore(
+    file: Path,
+    /,
+    *,
+    id: str,  # noqa: A002 - the option's name
+    address: str,
+    data_dir: Path,
+    engine: BackendName = BackendName.MATCHENGINE,
+) -> int:
     """Make the first node of a new cluster out of a backup.
 
     Start it with `matchengine node` and the same options, and add the others with `matchengine member add`.  Orders,
@@ -162,10 +171,12 @@ def restore(file: Path, /, *, id: str, address: str, data_dir: Path) -> int:  # 
         host:port at which clients and other nodes will reach this node.
     data_dir
         The node's directory, which must be empty or new.
+    engine
+        The Raft backend of the node, whichever the old cluster had.
 
     """
     # Nothing listens there yet.  The node will ask for a certificate, if its address needs one.
-    config = NodeConfig(id, address, data_dir, insecure=True)
+    config = NodeConfig(id, address, data_dir, engine=engine, insecure=True)
     exchange = ExchangeStateMachine()
     machine, directory = SessionMachine(exchange), data_dir / DIRECTORY
     kept = JournalStatus()
@@ -188,8 +199,10 @@ def restore(file: Path, /, *, id: str, address: str, data_dir: Path) -> int:  # 
     print(printable(f"{data_dir}: {_state(done.header)} of {done.header.time}; sessions closed: {done.sessions}"))
     print(f"its journal is {completeness(kept)}")
     print(f"the new cluster has the identity {done.cluster_id}")
-    command = shlex.join(["matchengine", "node", "--id", id, "--address", address, "--data-dir", str(data_dir)])
-    print(printable(f"start it with: {command}"))
+    command = ["matchengine", "node", "--id", id, "--address", address, "--data-dir", str(data_dir)]
+    if engine != BackendName.MATCHENGINE:
+        command += ["--engine", engine]
+    print(printable(f"start it with: {shlex.join(command)}"))
     return Exit.OK
 
 

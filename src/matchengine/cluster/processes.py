@@ -138,7 +138,7 @@ def node_command(
     engine: BackendName = BackendName.MATCHENGINE,
     profile: str = "",
 ) -> list[str]:
-    """The command line of a node that stops with its parent process; without ``profile``, the backend's default."""
+    """The command line of a node that stops with its parent process; without ``profile``, the default."""
     command = [*PROGRAM, "node"]
     command += ["--id", node_id, "--address", address, "--data-dir", str(data_dir), "--until-eof", "--engine", engine]
     command += ["--profile", profile] if profile else []

@@ -14,11 +14,10 @@ import msgspec
 from matchengine import compat
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.levels import Levels
-from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
+from matchengine.replication.raft.settings import FAST, Timing
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.util.user_files import expand_home
 
-BACKEND_TIMING: Final = {BackendName.MATCHENGINE: FAST, BackendName.HASHICORP: HASHICORP}
 #: Settings that may be 0 or more.
 COUNTS: Final = (
     "client_orders",
@@ -63,12 +62,12 @@ class NodeConfig(msgspec.Struct, frozen=True):
 
     ``quiet_share`` has no effect.
 
-    ``timing`` is by default the backend's own: ``FAST``, or ``HASHICORP``.  ``snapshots`` says when snapshots are
+    ``timing`` is ``FAST`` by default on either backend, or ``HASHICORP``.  ``snapshots`` says when snapshots are
     taken.  ``session_idle_s`` ends client sessions that were silent for longer, by an entry in the log.  Clients
     without commands are heard every 30 s, so a minute is the least that is useful.
     ``trailing_entries`` is HashiCorp Raft's TrailingLogs: how many entries stay in the log after a snapshot.
-    ``engine`` is ``"matchengine"`` or ``"hashicorp"``, whose binary is ``engine_program`` if it is not where
-    ``make engine`` leaves it.  ``feature_level`` is where a cluster that this node founds begins, by default at this
+    ``engine`` is ``"matchengine"`` or ``"hashicorp"``, whose binary is ``engine_program`` if it is not the
+    one of this package.  ``feature_level`` is where a cluster that this node founds begins, by default at this
     version's newest; lower levels let older versions join.
 
     ``tls`` is a directory with the node's certificate (``docs/security.md``).  Without it there is no authentication
@@ -82,7 +81,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
     data_dir: str | Path
     listen: str = ""
     bootstrap: bool = False
-    timing: Timing = cast("Timing", None)  # replaced below by the backend's own
+    timing: Timing = cast("Timing", None)  # None stands for FAST
     snapshots: SnapshotPolicy = SnapshotPolicy()
     session_idle_s: float = 600.0
     trailing_entries: int = 10240
@@ -110,7 +109,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
         if self.engine not in tuple(BackendName):
             raise ValueError(f"engine: {self.engine!r} is not one of {', '.join(BackendName)}")
         if cast("Timing | None", self.timing) is None:
-            msgspec.structs.force_setattr(self, "timing", BACKEND_TIMING[BackendName(self.engine)])
+            msgspec.structs.force_setattr(self, "timing", FAST)
         for field, value in (("address", self.address), ("listen", self.listen_address)):
             check_address(field, value)
         check_reachable("address", self.address)
@@ -173,10 +172,6 @@ class NodeConfig(msgspec.Struct, frozen=True):
         if self.bootstrap:
             raise ValueError(
                 "members: given together with bootstrap; use members for several founders, or bootstrap for one"
-            )
-        if self.engine == BackendName.HASHICORP:
-            raise ValueError(
-                "members: engine 'hashicorp' founds a cluster of one node; use bootstrap there, and add the others"
             )
         for member, address in self.members.items():
             if not member:

@@ -1,17 +1,24 @@
 """What every backend promises; each promise is shown on both."""
 
 import asyncio
+import json
 import shutil
 from pathlib import Path
 
 import grpc
 import pytest
-from backend_nodes import Journal, leads, small, until
+from backend_nodes import Journal, leads, reads, small, until
+from tests.integration.conftest import run_process
 
+from command_line import run_here
+from matchengine import FAST, NodeConfig
+from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.cluster.processes import free_addresses
 from matchengine.errors import (
     DataDirError,
     MachineError,
     NotLeaderError,
+    RecoveryError,
     RefusedError,
     StoppedError,
     StorageError,
@@ -19,6 +26,7 @@ from matchengine.errors import (
 )
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES, Role, Suffrage
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 
 pytestmark = [pytest.mark.integration, pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])]
 
@@ -428,3 +436,157 @@ def test_a_start_that_fails_leaves_nothing_behind(play, engine):
         await nodes.led(address=first.config.address)
 
     play(scenario, engine)
+
+
+def test_the_timing_is_fast_by_default(engine):
+    assert NodeConfig("a", "127.0.0.1:1", "a", engine=engine).timing == FAST
+
+
+# --- founding, recovery and restore ----------------------------------------------------------
+
+OTHER = {"matchengine": "hashicorp", "hashicorp": "matchengine"}
+
+
+async def command(*words):
+    done = await asyncio.to_thread(run_here, *words)
+    assert done.code == 0, done.err
+    return done.out
+
+
+@pytest.mark.long
+def test_members_on_both_backends_found_one_cluster_and_only_once(play, engine, go_programs, caplog):
+    members = dict(zip("bac", free_addresses(3), strict=True))
+
+    async def scenario(nodes):
+        def founder(name, **more):
+            return nodes.start(name, address=members[name], members=members, **more)
+
+        await (await founder("c", engine=OTHER[engine])).stop()
+        await (await founder("a")).stop()
+        pair = [await founder("a"), await founder("b")]
+        leader = await until(lambda: next((node for node in pair if node.is_leader), None))
+        assert leader.group.backend.has_founded
+        await leader.propose(b"x")
+        late = await founder("c", engine=OTHER[engine])
+        for node in (*pair, late):
+            await reads(node)
+            assert (node.machine.commands, node.group.backend.has_founded) == ([b"x"], False)
+            assert (await node.status()).configuration.voters() == ("a", "b", "c")
+
+        (lost,) = (node for node in pair if node is not leader)
+        await lost.stop()
+        shutil.rmtree(lost.config.data_dir)
+        await founder(lost.config.id)
+        assert f"node {lost.config.id} founds no cluster" in caplog.text
+        await nodes.stop()
+        shown = [await command("log", "show", each.config.data_dir, "--last=1", "--json") for each in (leader, late)]
+        assert shown[0] == shown[1] != ""
+
+    play(scenario, engine)
+
+
+def test_nothing_is_founded_at_an_address_in_use(play, engine):
+    async def scenario(nodes):
+        first = await nodes.start("a")
+        await (await nodes.start("b")).stop()
+        with pytest.raises(OSError, match="cannot bind"):
+            await nodes.make("b", address=first.config.address, bootstrap=True).start()
+        assert (await (await nodes.start("b")).status()).last_index == 0
+
+    play(scenario, engine)
+
+
+def force_alone(directory, node_id, address):
+    (directory / "peers.json").write_text(json.dumps([{"id": node_id, "address": address}]))
+
+
+class Unfinished(Journal):
+    def snapshot(self):
+        yield b"1"
+        raise RuntimeError("no more")
+
+
+@pytest.mark.long
+def test_a_recovery_that_fails_changes_nothing_and_one_that_is_done_can_be_repeated(play, engine):
+    async def scenario(nodes):
+        node = await nodes.led(machine=Journal(bytes(3_000_000)))
+        directory, address = node.config.data_dir, node.config.address
+        await node.propose(b"x")
+        await node.snapshot()
+        await node.propose(b"y")
+        await node.stop()
+        before = await command("log", "show", directory)
+
+        force_alone(directory, "b", address)
+        with pytest.raises(RecoveryError, match="the id of this node, is missing"):
+            await nodes.make(address=address).start()
+        force_alone(directory, "a", address)
+        with pytest.raises(RuntimeError, match="no more"):
+            await nodes.make(address=address, machine=Unfinished()).start()
+        assert await command("log", "show", directory) == before
+
+        await (await nodes.start(address=address)).stop()
+        (directory / "peers.json.applied").rename(directory / "peers.json")
+        again = await nodes.led(address=address)
+        await again.propose(b"z")
+        assert (again.machine.commands, len(again.machine.ballast)) == ([b"x", b"y", b"z"], 3_000_000)
+
+    play(scenario, engine)
+
+
+async def open_market(addresses):
+    async with ExchangeClient(addresses, timeout_s=60) as client:
+        await client.add_instrument("ACME", "1", "1")
+        for account, asset in enumerate(("USD", "ACME"), 1):
+            await client.add_asset(asset, 0)
+            await client.deposit(account, asset, "100")
+        await client.set_assets("ACME", "ACME", "USD")
+
+
+async def trade_and_check(addresses, number):
+    """Make trade ``number``; the balances and the journal have it, and all before it."""
+    for account, side in enumerate((BUY, SELL), 1):
+        async with ExchangeClient(addresses, account=account, timeout_s=60) as client:
+            await client.new_order("ACME", side, "1", "10", cl_ord_id=number)
+    async with ExchangeReader(addresses, account=1, timeout_s=60) as reader:
+        balances = {each.asset: int(each.free) for each in (await reader.balances()).balances}
+        past = await reader.past_trades("ACME", first_trade_id=1)
+    assert balances == {"USD": 100 - 10 * number, "ACME": number}
+    assert [each.trade_id for each in past.trades] == [*range(1, number + 1)]
+
+
+@pytest.mark.long
+def test_balances_and_the_journal_outlast_a_lost_majority_and_a_restore_on_the_other_backend(
+    runner, tmp_path, engine, go_programs
+):
+    async def scenario():
+        old = LocalCluster(2, tmp_path, ClusterEngine(engine))
+        new = LocalCluster(1, tmp_path / "new", ClusterEngine(OTHER[engine]))
+        survivor, (heir,) = old.nodes[1], new.nodes
+        try:
+            await old.start()
+            await open_market(old.addresses)
+            await trade_and_check(old.addresses, 1)
+            await old.caught_up(survivor)
+            await old.admin.snapshot(survivor.address)
+            await trade_and_check(old.addresses, 2)
+            for node in old.nodes:
+                node.kill()
+            force_alone(survivor.data_dir, survivor.id, survivor.address)
+            survivor.start()
+            await trade_and_check(survivor.address, 3)
+
+            term, file = (await old.admin.status(survivor.address)).term, tmp_path / "backup"
+            await asyncio.to_thread(run_process, "backup", file, "--journal", "--addresses", survivor.address)
+            survivor.kill()
+            place = ("--id", heir.id, "--address", heir.address, "--data-dir", heir.data_dir, "--engine", heir.engine)
+            await command("restore", file, *place)
+            assert "already holds a node's state" in run_here("restore", file, *place).err
+            await new.start()
+            await trade_and_check(new.addresses, 4)
+            assert (await new.admin.status(heir.address)).term > term
+        finally:
+            await old.stop()
+            await new.stop()
+
+    runner.run(scenario())

@@ -18,7 +18,7 @@ IN_FLIGHT = 20
 
 async def replace_all(cluster, directory, addresses):
     for number, (backend, address) in enumerate(zip(JOURNEY, addresses, strict=True), 4):
-        new = NodeProcess(f"node{number}", address, directory, bootstrap=False, engine=backend, profile="hashicorp")
+        new = NodeProcess(f"node{number}", address, directory, bootstrap=False, engine=backend)
         await cluster.replace(cluster.nodes[0], new)
 
 
@@ -35,7 +35,7 @@ async def bid_while(moving, client):
 
 
 async def move(directory):
-    cluster, later = LocalCluster(3, directory, profile="hashicorp"), free_addresses(len(JOURNEY))
+    cluster, later = LocalCluster(3, directory), free_addresses(len(JOURNEY))
     try:
         await cluster.start()
         async with ExchangeClient([*cluster.addresses, *later]) as client:

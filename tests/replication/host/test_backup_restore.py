@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from matchengine.errors import DataDirError, NewerVersionError
-from matchengine.replication.backends.native.founding import restore_backup
+from matchengine.replication.backends.backup_restore import restore_backup
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.levels import CLUSTER_IDENTITY, Levels
 from matchengine.replication.raft.types import Configuration, Entry, Server

@@ -10,12 +10,9 @@ import pytest
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RecoveryError
-from matchengine.replication.backends.hashicorp.directory import open_directory
 from matchengine.replication.config import NodeConfig
-from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.types import Configuration, Restored, Server
-from matchengine.replication.storage.data_dir import DataDir
 from matchengine.replication.storage.storage import open_storage
 
 TIMEOUT_S = 120
@@ -190,12 +187,3 @@ def test_an_exception_of_the_machine_leaves_all_as_it_was(stranded):
     assert restored(stranded) == before
     assert asyncio.run(total_of(stranded)) == 6
     assert restored(stranded).snapshot.configuration == Configuration((Server("a", stranded.address),))
-
-
-def test_the_other_backend_refuses_what_it_would_pass_over(tmp_path):
-    config = NodeConfig("a", "127.0.0.1:1", tmp_path / "a", engine="hashicorp")
-    DataDir.open(config.data_dir, "a", engine=BackendName.HASHICORP).close()
-    force(config, ["127.0.0.1:1"])
-    for _ in range(2):
-        with pytest.raises(RecoveryError, match=r"peers.json: a node on engine 'hashicorp' takes no members by force"):
-            open_directory(config)

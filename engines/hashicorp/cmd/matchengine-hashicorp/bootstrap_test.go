@@ -1,7 +1,6 @@
 package main
 
 import (
-	"io"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -49,14 +48,8 @@ func openedWal(t *testing.T) *stores {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { closeAll(kept.closers) })
+	t.Cleanup(func() { _ = kept.closer.Close() })
 	return kept
-}
-
-func closeAll(closers []io.Closer) {
-	for _, closer := range closers {
-		_ = closer.Close()
-	}
 }
 
 func mustSet(t *testing.T, stable raft.StableStore, key string, value uint64) {

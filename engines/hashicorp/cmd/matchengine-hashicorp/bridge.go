@@ -424,8 +424,10 @@ func (b *bridge) watch() {
 		}
 		return false
 	}))
-	b.sendJSON(frameState, b.state())
-	for range changes {
-		b.sendJSON(frameState, b.state())
+	for ; ; <-changes {
+		b.sendJSON(frameState, struct {
+			state
+			IsNew bool `json:"is_new"`
+		}{b.state(), b.isNew()})
 	}
 }

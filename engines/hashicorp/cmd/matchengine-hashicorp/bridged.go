@@ -52,10 +52,8 @@ func runBridged(s settings, b *bridge) (err error) {
 	if err != nil {
 		return err
 	}
-	if s.bootstrap {
-		if err := undoHalfBootstrap(stores); err != nil {
-			return err
-		}
+	if err := adoptSnapshotTerm(stores); err != nil {
+		return err
 	}
 	stores.logs = stampedLog{stores.logs, &b.stamp}
 	b.logs, b.snapshots = stores.logs, stores.snapshots

@@ -12,7 +12,7 @@ import (
 //
 //	u32 length of what follows | u8 kind | body          (all numbers little-endian)
 const (
-	bridgeVersion = 4
+	bridgeVersion = 5
 	maxFrame      = 64 << 20
 	chunkSize     = 256 << 10
 

@@ -14,6 +14,13 @@ import (
 )
 
 func main() {
+	if len(os.Args) == 4 && os.Args[1] == "files" {
+		if err := serveFiles(os.Args[2], os.Args[3], os.Stdin, os.Stdout); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(exitBroken)
+		}
+		return
+	}
 	settings, err := parse(os.Args[1:])
 	if errors.Is(err, flag.ErrHelp) {
 		return
@@ -31,7 +38,6 @@ type settings struct {
 	raftID            string
 	address           string
 	dataDir           string
-	bootstrap         bool
 	snapshotThreshold uint64
 	trailingLogs      uint64
 	connections       uint64
@@ -59,7 +65,6 @@ func parse(arguments []string) (settings, error) {
 	flags.StringVar(&s.raftID, "raft_id", "", "id of this node")
 	flags.StringVar(&s.address, "address", "localhost:50051", "host:port that peers are told")
 	flags.StringVar(&s.dataDir, "raft_data_dir", "data", "directory for log, votes and snapshots")
-	flags.BoolVar(&s.bootstrap, "raft_bootstrap", false, "found a cluster with this node as its only voter")
 	flags.StringVar(&s.listen, "listen", "", "host:port to listen on, if it is not --address")
 	flags.StringVar(&s.tls, "tls", "", "directory with the node's certificate; without it, nothing is encrypted")
 	flags.StringVar(&s.bridge, "bridge", "", "directory with the sockets of the process that starts this one")

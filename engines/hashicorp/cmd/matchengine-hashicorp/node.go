@@ -3,16 +3,14 @@ package main
 import (
 	"fmt"
 	"io"
-	"log"
 	"os"
 	"path/filepath"
 
 	transport "github.com/Jille/raft-grpc-transport"
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 	"google.golang.org/grpc"
-
-	"matchengine/engines/hashicorp/internal/membership"
 )
 
 const (
@@ -31,7 +29,7 @@ type stores struct {
 	logs      raft.LogStore
 	stable    raft.StableStore
 	snapshots *snapshotStore
-	closers   []io.Closer
+	closer    io.Closer
 }
 
 // segmentBytes is the length of the log's files, each of which takes its room at once.  Every cut of the log's end begins
@@ -57,20 +55,15 @@ func openWal(directory string, stop func(error)) (*stores, error) {
 	if err != nil {
 		return nil, fmt.Errorf("snapshot store in %s: %w", directory, err)
 	}
-	return &stores{cache, &stableStore{StableStore: log, stop: stop}, snapshots, []io.Closer{log}}, nil
+	return &stores{cache, &stableStore{StableStore: log, stop: stop}, snapshots, log}, nil
 }
 
-// openNode starts Raft on these stores, and founds a cluster when the settings ask for one.
+// openNode starts Raft on these stores.
 func openNode(s settings, machine raft.FSM, kept *stores, dial ...grpc.DialOption) (*node, error) {
 	peers := transport.New(raft.ServerAddress(s.address), append(reconnecting(s.electionTimeout), dial...))
 	r, err := raft.NewRaft(configure(s), machine, kept.logs, kept.stable, kept.snapshots, peers.Transport())
 	if err != nil {
 		return nil, fmt.Errorf("raft: %w", err)
-	}
-	if s.bootstrap {
-		if err := membership.Found(r, s.raftID, s.address); err != nil {
-			return nil, err
-		}
 	}
 	return &node{r, peers}, nil
 }
@@ -86,24 +79,22 @@ func configure(s settings) *raft.Config {
 	config.CommitTimeout = s.commitTimeout
 	config.BatchApplyCh = true      // proposals that wait together are written together
 	config.ShutdownOnRemove = false // whether a removed node ends is for the other half to say
+	// These would come ten times a second for a peer that is down.  Failed appends say the same, ever more rarely.
+	repeated := hclog.ExcludeByPrefix("failed to heartbeat")
+	config.Logger = hclog.New(&hclog.LoggerOptions{Name: "raft", Level: hclog.Info, Exclude: repeated.Exclude})
 	return config
 }
 
-// undoHalfBootstrap makes a node that was killed while it founded its cluster able to found it: Raft writes the term before
-// the first entry, and would then take the term alone for a cluster's.  Who has voted keeps its term.
-func undoHalfBootstrap(kept *stores) error {
-	last, err := kept.logs.LastIndex()
-	if err != nil {
+// adoptSnapshotTerm raises the term to that of the newest snapshot, which is all that a restored backup has.  Otherwise the
+// next entries would have a lower term, and later snapshots would pass for older ones.
+func adoptSnapshotTerm(kept *stores) error {
+	found, err := kept.snapshots.List()
+	if err != nil || len(found) == 0 {
 		return err
 	}
 	term, err := kept.stable.GetUint64([]byte(currentTerm))
-	if err != nil {
+	if err != nil || term >= found[0].Term {
 		return err
 	}
-	voted, err := kept.stable.GetUint64([]byte(voteTerm))
-	if err != nil || last > 0 || term != 1 || voted > 0 || kept.snapshots.newestIndex() > 0 {
-		return err
-	}
-	log.Printf("--raft_bootstrap: was cut short the last time, and is done again")
-	return kept.stable.SetUint64([]byte(currentTerm), 0)
+	return kept.stable.SetUint64([]byte(currentTerm), found[0].Term)
 }

@@ -154,7 +154,7 @@ func TestALogWithoutItsSuffixCanBeOpenedAgain(t *testing.T) {
 			first = 6
 		}
 		_ = kept.logs.StoreLogs(entries(first, 10, round+1))
-		_ = kept.closers[0].Close()
+		_ = kept.closer.Close()
 		again, err := openWal(directory, fail)
 		if err != nil {
 			t.Fatal(err)
@@ -165,6 +165,6 @@ func TestALogWithoutItsSuffixCanBeOpenedAgain(t *testing.T) {
 				t.Errorf("round %d, entry %d: %v, %v", round, index, found, err)
 			}
 		}
-		_ = again.closers[0].Close()
+		_ = again.closer.Close()
 	}
 }

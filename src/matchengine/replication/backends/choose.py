@@ -1,4 +1,4 @@
-"""Creates the backend of a node, and reserves the ports that the node needs with it."""
+"""Creates the backend of a node or opens its files, and reserves the ports that the node needs with it."""
 
 from __future__ import annotations
 
@@ -7,11 +7,15 @@ from pathlib import Path
 
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.hashicorp.hashicorp_backend import HashicorpBackend
+from matchengine.replication.backends.hashicorp.raft_files import RaftFiles
+from matchengine.replication.backends.hashicorp.raft_process import check_port
 from matchengine.replication.backends.native.native_backend import NativeBackend
+from matchengine.replication.backends.node_files import NodeFiles
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Backend, BackendName, Listener
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.storage.data_dir import is_used
+from matchengine.replication.storage.storage import open_storage
 from matchengine.util.bind_errors import reserve
 
 
@@ -20,8 +24,15 @@ def make_backend(
 ) -> Backend:
     """The backend named in ``config``, not yet open; ``tls`` has the certificate that peers will see."""
     if config.engine == BackendName.HASHICORP:
-        return HashicorpBackend(config, machine, listener)
+        return HashicorpBackend(config, machine, listener, tls)
     return NativeBackend(config, machine, listener, tls)
+
+
+def open_files(config: NodeConfig) -> NodeFiles:
+    """Lock the data directory of a node that does not run, and create it if it is new; blocks."""
+    if config.engine == BackendName.HASHICORP:
+        return RaftFiles(Path(config.data_dir), config.id, config.engine_program)
+    return open_storage(Path(config.data_dir), config.id)
 
 
 def reserve_ports(config: NodeConfig) -> ExitStack:
@@ -30,7 +41,7 @@ def reserve_ports(config: NodeConfig) -> ExitStack:
     others = {field: address for field in ("order_entry", "metrics") if (address := getattr(config, field))}
     if config.engine != BackendName.HASHICORP:
         return reserve(grpc_port | others)
-    # The Raft process binds this port itself, before it writes.  That of a killed node may have it a moment longer.
+    # The Raft process binds this port itself.  That of a killed node may have it a moment longer.
     if not is_used(Path(config.data_dir)):
-        reserve(grpc_port).close()
+        check_port(config)
     return reserve(others)

@@ -50,9 +50,9 @@ class Ticks(msgspec.Struct, frozen=True):
         )
 
 
-#: For clusters of this backend on one machine or one local network.
+#: For clusters on one machine or one local network.
 FAST = Timing("fast", 10, 40, 200, 200, 200, 10)
-#: HashiCorp Raft's defaults, for clusters that have its nodes as well.
+#: HashiCorp Raft's defaults, for slow disks or networks, and for clusters with Go programs that have them.
 HASHICORP = Timing("hashicorp", 10, 100, 1000, 1000, 500, 50)
 PROFILES = {FAST.name: FAST, HASHICORP.name: HASHICORP}
 

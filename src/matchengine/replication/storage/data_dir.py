@@ -204,9 +204,18 @@ def _load(fs: FileSystem, file: Path) -> _NodeFile:
 
 def owner_of(path: Path, fs: FileSystem) -> str:
     """The id of the node to which the directory belongs; raises DataDirError if it belongs to none."""
+    return _owner(path, fs).node_id
+
+
+def backend_of(path: Path, fs: FileSystem) -> str:
+    """The name of the backend to which the directory belongs; raises as :func:`owner_of`."""
+    return _owner(path, fs).engine
+
+
+def _owner(path: Path, fs: FileSystem) -> _NodeFile:
     try:
         _refuse_foreign(fs, path, create=False)
-        return _load(fs, _node_file(path)).node_id
+        return _load(fs, _node_file(path))
     except OSError as error:
         raise DataDirError(f"{path}: {error}; check the path") from error
 

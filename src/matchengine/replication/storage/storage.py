@@ -70,13 +70,16 @@ class Storage:
                 self.stable.save(current)
             return Restored(current, snapshot, entries)
 
+    def state_if_empty(self) -> HardState | None:
+        """Term and vote of a node that has neither entries nor a snapshot; None for any other."""
+        return None if self.log.last_index or self.snapshots.newest() else self.stable.load()
+
     def bootstrap(self, restored: Restored) -> None:
         """Write the first state of a new cluster; raises DataDirError if the directory already has state.
 
         It can be repeated after a crash that interrupted it.
         """
-        fresh = self.stable.load() in (HardState(), restored.hard_state)
-        if not fresh or self.log.last_index or self.snapshots.newest():
+        if self.state_if_empty() not in (HardState(), restored.hard_state):
             raise DataDirError(f"{self.data_dir.path}: already holds a node's state; bootstrap an empty one only")
         self.stable.save(restored.hard_state)
         self.log.append(restored.entries)

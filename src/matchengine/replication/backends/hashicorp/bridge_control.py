@@ -26,6 +26,7 @@ from matchengine.replication.backends.hashicorp.bridge_frames import (
     frame,
 )
 from matchengine.replication.backends.hashicorp.bridge_snapshots import BrokenOffError
+from matchengine.replication.backends.hashicorp.raft_process import BUILD_COMMAND
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus
 from matchengine.replication.raft.types import Configuration, Index, Role
@@ -82,7 +83,7 @@ async def greet(connection: socket.socket, node_id: str) -> Hello:
         text = (
             f"bridge: expected version {VERSION} of node {node_id!r}, "
             f"got version {hello.version} of node {hello.node!r}; "
-            "build the binary and the package from the same release"
+            f"build the binary of this release: {BUILD_COMMAND}"
         )
         await loop.sock_sendall(connection, frame(FrameKind.FAILURE, text.encode()))
         raise EngineError(text)

@@ -17,8 +17,9 @@ from matchengine.replication.raft.types import Entry, EntryType, Server
 
 T = TypeVar("T")
 
-VERSION: Final = 4
+VERSION: Final = 5
 MAX_FRAME: Final = 64 * 1024 * 1024
+CHUNK_BYTES: Final = 256 * 1024
 HEAD: Final = Struct("<IB")
 U64: Final = Struct("<Q")
 _COUNT: Final = Struct("<I")
@@ -33,7 +34,7 @@ class FrameKind(IntEnum):
     HELLO = 1  # JSON of Hello; opens every connection
     READY = 2  # u8: 1 if the log has only the founding of the cluster.  Raft runs, its snapshot is restored
     ENTRIES = 3  # u32 count; each u64 index, u64 term, u8 type, i64 stamp in ns, two u32 lengths, data, extensions
-    STATE = 4  # JSON of ServerStanding
+    STATE = 4  # JSON of StateChange
     CAPTURE = 5  # u64 number of a snapshot: freeze the state
     RELEASE = 6  # u64 number: the snapshot has ended, successfully or not
     OUTCOME = 7  # u64 id, u8 Code, u64 index, text or JSON
@@ -82,12 +83,18 @@ class Hello(msgspec.Struct, frozen=True):
 
 
 class ServerStanding(msgspec.Struct, frozen=True):
-    """Body of STATE."""
+    """Role, term and leader."""
 
     role: str
     term: int
     leader_id: str
     leader_address: str
+
+
+class StateChange(ServerStanding, frozen=True):
+    """Body of STATE; ``is_new`` is as in READY."""
+
+    is_new: bool
 
 
 class StatusReport(ServerStanding, frozen=True):

@@ -13,10 +13,10 @@ import contextlib
 import socket
 from collections.abc import Iterator
 from queue import SimpleQueue
-from typing import Final
 
 from matchengine.errors import EngineError, RefusedError
 from matchengine.replication.backends.hashicorp.bridge_frames import (
+    CHUNK_BYTES,
     HEAD,
     U64,
     FrameKind,
@@ -26,8 +26,6 @@ from matchengine.replication.backends.hashicorp.bridge_frames import (
     kind_of,
 )
 from matchengine.replication.raft.types import SnapshotMeta
-
-_CHUNK: Final = 256 * 1024
 
 
 class BrokenOffError(EngineError):
@@ -57,7 +55,7 @@ class SnapshotConnection:
         parts = []
         while size:
             try:
-                part = self._connection.recv(min(size, _CHUNK))
+                part = self._connection.recv(min(size, CHUNK_BYTES))
             except OSError as error:
                 raise BrokenOffError(f"bridge: the Raft process has closed a connection: {error}") from error
             if not part:
@@ -181,8 +179,8 @@ class _StreamSink:
 
     def write(self, chunk: bytes) -> None:
         """Send a part of the snapshot."""
-        for start in range(0, len(chunk), _CHUNK):
-            self._stream.send(FrameKind.CHUNK, chunk[start : start + _CHUNK])
+        for start in range(0, len(chunk), CHUNK_BYTES):
+            self._stream.send(FrameKind.CHUNK, chunk[start : start + CHUNK_BYTES])
         self._size += len(chunk)
 
     def commit(self) -> SnapshotMeta:

@@ -6,8 +6,7 @@ import time
 from pathlib import Path
 from typing import Final
 
-from matchengine.errors import CorruptionError, DataDirInUseError, RecoveryError, StorageError
-from matchengine.replication.config import NodeConfig
+from matchengine.errors import CorruptionError, DataDirInUseError, StorageError
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.storage import REJOIN
 from matchengine.replication.storage.data_dir import DataDir
@@ -18,12 +17,12 @@ _PAUSE_S: Final = 0.05
 _META: Final = Path("wal", "wal-meta.db")
 
 
-def open_directory(config: NodeConfig) -> DataDir:
+def open_directory(path: Path, node_id: str) -> DataDir:
     """Lock the directory, waiting up to five seconds: the Raft process may run a little longer than a killed node."""
     deadline = time.monotonic() + _ORPHAN_S
     while True:
         try:
-            return _checked(DataDir.open(Path(config.data_dir), config.id, engine=BackendName.HASHICORP))
+            return _checked(DataDir.open(path, node_id, engine=BackendName.HASHICORP))
         except DataDirInUseError:
             if time.monotonic() >= deadline:
                 raise
@@ -47,7 +46,6 @@ def complete(data_dir: DataDir) -> None:
 
 def _checked(data_dir: DataDir) -> DataDir:
     try:
-        _refuse_forced_members(data_dir)
         _refuse_lost_files(data_dir)
     except BaseException:
         data_dir.close()
@@ -59,12 +57,3 @@ def _refuse_lost_files(data_dir: DataDir) -> None:
     file = raft_path(data_dir) / _META
     if data_dir.is_complete and not file.is_file():
         raise CorruptionError(f"{file}: the file is gone; without it the node could vote twice: {REJOIN}")
-
-
-def _refuse_forced_members(data_dir: DataDir) -> None:
-    """Refuse to start with a peers.json, because this backend would ignore it."""
-    if data_dir.peers_path.exists():
-        raise RecoveryError(
-            f"{data_dir.peers_path}: a node on engine 'hashicorp' takes no members by force; nothing was changed: "
-            "remove the file, and see docs/operations.md"
-        )

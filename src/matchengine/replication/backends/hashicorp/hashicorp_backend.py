@@ -27,6 +27,8 @@ from matchengine.errors import (
     StorageError,
     UnknownOutcomeError,
 )
+from matchengine.replication.auth.directory import TlsDirectory
+from matchengine.replication.backends.founding import founding_state, must_found
 from matchengine.replication.backends.hashicorp import bridge_frames as frames
 from matchengine.replication.backends.hashicorp.bridge_control import (
     Control,
@@ -41,7 +43,7 @@ from matchengine.replication.backends.hashicorp.bridge_frames import (
     Code,
     FrameKind,
     Purpose,
-    ServerStanding,
+    StateChange,
     StatusReport,
 )
 from matchengine.replication.backends.hashicorp.bridge_snapshots import (
@@ -49,17 +51,19 @@ from matchengine.replication.backends.hashicorp.bridge_snapshots import (
     BrokenOffError,
     SnapshotConnection,
 )
-from matchengine.replication.backends.hashicorp.directory import complete, open_directory, raft_path
+from matchengine.replication.backends.hashicorp.directory import complete, raft_path
 from matchengine.replication.backends.hashicorp.pending_proposals import PendingProposals
+from matchengine.replication.backends.hashicorp.raft_files import RaftFiles
 from matchengine.replication.backends.hashicorp.raft_process import (
     ROUND_S,
     TIMEOUT_ROUNDS,
     Pulse,
     RaftProcess,
+    check_port,
     command_line,
-    find_binary,
     how_it_ended,
 )
+from matchengine.replication.backends.peers_recovery import recover_if_asked
 from matchengine.replication.backends.worker_thread import WorkerThread
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import (
@@ -78,6 +82,7 @@ from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import (
     Configuration,
     Entry,
+    EntryType,
     Index,
     Role,
     ServerId,
@@ -106,8 +111,11 @@ _ERRORS: Final[Mapping[Code, type[MatchEngineError]]] = {
 class HashicorpBackend:
     """See :class:`matchengine.replication.contracts.backend.Backend`."""
 
-    def __init__(self, config: NodeConfig, machine: StateMachine, listener: Listener) -> None:
+    def __init__(
+        self, config: NodeConfig, machine: StateMachine, listener: Listener, tls: TlsDirectory | None = None
+    ) -> None:
         self._config = config
+        self._tls = tls
         self._machine = machine
         self._listener = listener
         self._numbers = count(1)
@@ -134,15 +142,22 @@ class HashicorpBackend:
     async def open(self) -> None:
         """Start the Raft process and wait until it has restored its snapshot."""
         self._loop = asyncio.get_running_loop()
-        binary = find_binary(self._config.engine_program)
-        self._data_dir = await shield_opening(asyncio.to_thread(open_directory, self._config))
-        self._kept.callback(self._data_dir.close)
+        config = self._config
+        files = await shield_opening(
+            asyncio.to_thread(RaftFiles, Path(config.data_dir), config.id, config.engine_program)
+        )
+        self._data_dir = files.data_dir
+        self._kept.callback(files.close)
         keeper = keeper_of(self._machine)
         self._kept.callback(keeper.close)
         try:
             path = str(self._data_dir.path)
-            await shield(asyncio.to_thread(keeper.open, path, self._config.id, lambda: self.cluster_id, is_exact=False))
-            self._begin(binary)
+            await shield(asyncio.to_thread(keeper.open, path, config.id, lambda: self.cluster_id, is_exact=False))
+            await shield(asyncio.to_thread(recover_if_asked, files, config, self._machine))
+            if await must_found(files, config, self._tls):
+                await shield(asyncio.to_thread(check_port, config))  # the first entry has the address
+                await shield(asyncio.to_thread(files.bootstrap, founding_state(config.founders)))
+            self._begin(files.binary)
         except BaseException:
             self._kept.close()
             raise
@@ -338,7 +353,7 @@ class HashicorpBackend:
         elif kind is FrameKind.OUTCOME:
             self._take_outcome(frames.decode_outcome(body))
         elif kind is FrameKind.STATE:
-            self._take_state(frames.decode_json(body, ServerStanding))
+            self._take_state(frames.decode_json(body, StateChange))
         elif kind is FrameKind.CAPTURE:
             self._snapshots.expect(frames.decode_number(body))
             self._applier.capture(lambda _: None)
@@ -347,7 +362,7 @@ class HashicorpBackend:
         elif kind is FrameKind.PING:
             self._send(frames.frame(FrameKind.PONG, body))
         elif kind is FrameKind.READY:
-            self.has_founded = self._config.bootstrap and body == b"\1"
+            self.has_founded = bool(self._config.founders) and body == b"\1"
             self._ready.set_result(None)
         elif kind is FrameKind.FAILURE:
             self._last_words = body.decode(errors="replace")
@@ -360,9 +375,11 @@ class HashicorpBackend:
                 what = "skipped" if entry.index > self._next else "applied twice"
                 raise EngineError(f"bridge: expected entry {self._next}, got {entry.index}; an entry would be {what}")
             self._next += 1
+        self.has_founded = self.has_founded and all(entry.type is not EntryType.COMMAND for entry in entries)
         self._applier.apply(entries)
 
-    def _take_state(self, standing: ServerStanding) -> None:
+    def _take_state(self, standing: StateChange) -> None:
+        self.has_founded &= standing.is_new
         if standing.term != self._soft_state.term:
             self._terms_seen += 1
         self._soft_state = SoftState(role_of(standing), standing.term, standing.leader_id, standing.leader_address)

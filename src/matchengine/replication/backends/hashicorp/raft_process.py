@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shlex
 import shutil
 import subprocess
 import threading
@@ -13,20 +14,33 @@ from typing import Final
 
 from matchengine.errors import EngineError
 from matchengine.replication.config import NodeConfig
+from matchengine.util.bind_errors import reserve
 from matchengine.util.user_files import expand_home
 
 BINARY: Final = "matchengine-hashicorp"
 BINARY_VARIABLE: Final = "MATCHENGINE_HASHICORP"
 _PACKAGE: Final = Path(__file__).resolve().parents[3]
+_CHECKOUT: Final = _PACKAGE.parents[1]
+#: The Go module, and where its binary belongs: in a checkout, or else in the package, where ``setup.py`` puts them.
+_MODULE, _BUILT = (
+    (_CHECKOUT / "engines" / "hashicorp", _CHECKOUT / "build" / "engine" / BINARY)
+    if (_CHECKOUT / "engines" / "hashicorp").is_dir()
+    else (_PACKAGE / "hashicorp-engine", _PACKAGE / "hashicorp-engine" / BINARY)
+)
+BUILD_COMMAND: Final = shlex.join(
+    ["go", "build", "-C", str(_MODULE), "-buildvcs=false", "-o", str(_BUILT), f"./cmd/{BINARY}"]
+)
 _STOP_S: Final = 10.0
 #: Limit for the entries that stay in the log after a snapshot.  Raft does not count bytes, so this bounds disk usage.
 _MOST_TRAILING_ENTRIES: Final = 2048
+#: A busy interpreter may be silent for longer than the fast timeouts.  The native backend stretches them as far.
+_MIN_PATIENCE_MS: Final = 1000
 #: Raft takes no snapshots by itself: the applier decides, because it also counts bytes.
 _NEVER: Final = 2**62
 
 
 def find_binary(named: str | Path | None = None) -> Path:
-    """The binary: as named, from the environment, beside the sources, in the package, or on the path.
+    """The binary: as named, from the environment, in the checkout or the package, or on the path.
 
     Raises EngineError, with instructions to build it.
     """
@@ -35,16 +49,18 @@ def find_binary(named: str | Path | None = None) -> Path:
             if not os.access(path, os.X_OK) or Path(path).is_dir():
                 raise EngineError(f"{source}: {path} is not an executable file")
             return Path(path)
-    for candidate in (_PACKAGE.parents[1] / "build" / "engine" / BINARY, _PACKAGE / BINARY):
-        if os.access(candidate, os.X_OK):
-            return candidate
-    found = shutil.which(BINARY)
+    found = shutil.which(_BUILT) or shutil.which(BINARY)
     if found is None:
         raise EngineError(
-            f"program {BINARY} was not found; install Go 1.22 or newer and build it with `make engine`, "
-            f"or set {BINARY_VARIABLE} to its path"
+            f"engine 'hashicorp' needs the program {BINARY}, which was not built with this package; "
+            f"install Go 1.22 or newer (https://go.dev/doc/install), and run: {BUILD_COMMAND}"
         )
     return Path(found)
+
+
+def check_port(config: NodeConfig) -> None:
+    """Raise OSError if the process could not bind the node's port; blocks."""
+    reserve({"listen" if config.listen else "address": config.listen_address}).close()
 
 
 def command_line(binary: Path, config: NodeConfig, *, bridge: Path, data: Path) -> list[str]:
@@ -59,12 +75,11 @@ def command_line(binary: Path, config: NodeConfig, *, bridge: Path, data: Path) 
         "connections": config.connections,
         "memory": config.memory,
         "raft_data_dir": data,
-        "raft_bootstrap": str(config.bootstrap).lower(),
         "heartbeat_timeout": f"{timing.heartbeat_timeout_ms}ms",
         "election_timeout": f"{timing.election_timeout_ms}ms",
         "leader_lease_timeout": f"{timing.leader_lease_timeout_ms}ms",
         "commit_timeout": f"{timing.commit_interval_ms}ms",
-        "patience": f"{2 * timing.election_timeout_ms}ms",
+        "patience": f"{max(2 * timing.election_timeout_ms, _MIN_PATIENCE_MS)}ms",
         "snapshot_threshold": _NEVER,
         "trailing_logs": min(config.trailing_entries, _MOST_TRAILING_ENTRIES),
     }

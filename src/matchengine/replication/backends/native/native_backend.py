@@ -16,9 +16,10 @@ import grpc
 from matchengine.errors import StorageError
 from matchengine.replication.admission.guard import calling_node
 from matchengine.replication.auth.directory import TlsDirectory
+from matchengine.replication.backends.founding import founding_state, must_found
 from matchengine.replication.backends.native.disk_thread import DiskThread
-from matchengine.replication.backends.native.founding import find_running, founding_state, recover_if_asked
 from matchengine.replication.backends.native.measured_network import MeasuredNetwork
+from matchengine.replication.backends.peers_recovery import recover_if_asked
 from matchengine.replication.backends.worker_thread import WorkerThread
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus, Listener, LogFigures, Settle
@@ -27,7 +28,7 @@ from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.settings import RaftConfig
 from matchengine.replication.raft.status import PeerStatus, ServerStatus
-from matchengine.replication.raft.types import EntryType, HardState, Restored, Role
+from matchengine.replication.raft.types import EntryType, Restored, Role
 from matchengine.replication.replica.replica import Replica
 from matchengine.replication.storage.storage import open_storage
 from matchengine.replication.transport.network import GrpcNetwork
@@ -88,9 +89,9 @@ class NativeBackend:
             raise
 
     def _restore(self) -> Restored:
-        restored = self._storage.restore()
         keeper_of(self._machine).open(str(self._storage.data_dir.path), self._config.id, lambda: self.cluster_id)
-        return recover_if_asked(self._storage, restored, self._config, self._machine)
+        recover_if_asked(self._storage, self._config, self._machine)
+        return self._storage.restore()
 
     def _close_files(self) -> None:
         try:
@@ -104,27 +105,11 @@ class NativeBackend:
         if not config.founders:
             return restored
         first = founding_state(config.founders)
-        if not restored.entries and restored.snapshot is None:
-            if reason := await self._why_not_to_found(restored.hard_state, first.hard_state):
-                text = "node %(node)s founds no cluster, because %(reason)s; it waits for that cluster's leader"
-                logger.warning(text, {"node": config.id, "reason": reason})
-                return restored
+        if await must_found(self._storage, config, self._tls):
             await shield(asyncio.to_thread(self._storage.bootstrap, first))
             restored = first
-        elif config.bootstrap:
-            text = "node %(node)s goes on with the state in its directory; nothing is bootstrapped"
-            logger.info(text, {"node": config.id})
         self._founds = restored.entries == first.entries and restored.snapshot is None
         return restored
-
-    async def _why_not_to_found(self, state: HardState, first: HardState) -> str:
-        """What tells that the founders' cluster runs already, although this node has no log; ``""`` if nothing does."""
-        config = self._config
-        if config.members and state not in (HardState(), first):
-            return f"it has heard of one already, in term {state.term}"
-        others = [address for address in config.members.values() if address != config.address]
-        running = await find_running(others, self._tls)
-        return f"{running} belongs to one already" if running else ""
 
     @property
     def has_founded(self) -> bool:
