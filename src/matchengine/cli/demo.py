@@ -18,7 +18,7 @@ from matchengine.tools.venue_file.reading import read_venue
 from matchengine.util.printable import json_line
 
 _VENUE = """
-venue = {{ port = 0, web = {web}, insecure = true }}
+venue = {{ port = 0, web = {web}, insecure = true, engine = "{engine}" }}
 assets = {{ USD.decimals = 2, DEMO.decimals = 0 }}
 accounts.visitor = {{ number = 1, funds = {{ USD = "1000000", DEMO = "10000" }}, key = true }}
 
@@ -62,7 +62,7 @@ def demo(
     engine
         Raft backend of the nodes: matchengine, hashicorp, or mixed for both in one cluster.
     web
-        host:port for the page. The market is open until Ctrl-C; only `seed` and `work_dir` count.
+        host:port for the page. The market is open until Ctrl-C; `seconds` and `rate` do not count.
 
     """
     for name, value, low, high in (("seconds", seconds, 2, 3600), ("rate", rate, 50, 50_000)):
@@ -73,7 +73,7 @@ def demo(
         check_address("--web", web)
         with work_directory(work_dir) as directory:
             file = directory / "demo.toml"
-            file.write_text(_VENUE.format(web=json_line(web), seed=seed % 2**63))
+            file.write_text(_VENUE.format(web=json_line(web), seed=seed % 2**63, engine=engine))
             run_venue(read_venue(file), _welcome)
         return Exit.OK
     print("starting three nodes ...", flush=True)

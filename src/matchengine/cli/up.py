@@ -18,6 +18,7 @@ from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.kernel_build import require_fresh
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Json
+from matchengine.cluster.local import ClusterEngine
 from matchengine.tools.up.events import VenueEvent
 from matchengine.tools.up.running import RunningVenue, open_venue
 from matchengine.tools.venue_file.model import VenueFile
@@ -30,7 +31,7 @@ _DEFAULT_DIRECTORY: Final = Path("crypto-data")
 _MOST_SHOWN: Final = 5
 
 
-def up(file: Path | None = None, /, *, json: Json = False) -> int:
+def up(file: Path | None = None, /, *, engine: ClusterEngine | None = None, json: Json = False) -> int:
     """Run the venue that a file declares, with its nodes, gateways and order flow, until Ctrl-C or SIGTERM.
 
     Example: `matchengine up venue.toml`
@@ -42,6 +43,8 @@ def up(file: Path | None = None, /, *, json: Json = False) -> int:
     ----------
     file
         The venue file. Without it, a crypto market with simulated traders opens, whose data is in `crypto-data`.
+    engine
+        Raft backend of the nodes, instead of that in the file: matchengine, hashicorp, or mixed for both.
     json
         Print a line of JSON when the venue is open, and one for each later event.
 
@@ -49,6 +52,8 @@ def up(file: Path | None = None, /, *, json: Json = False) -> int:
     venue = read_venue(file or EXAMPLES["crypto"])
     if file is None:
         venue = replace(venue, up=replace(venue.up, directory=_DEFAULT_DIRECTORY))
+    if engine is not None:
+        venue = replace(venue, up=replace(venue.up, engine=engine))
     run_venue(venue, _ready if json else _welcome, as_json=json)
     return Exit.OK
 

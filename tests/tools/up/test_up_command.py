@@ -33,9 +33,10 @@ def example_on_free_ports(directory):
 
 
 @contextmanager
-def started(directory):
+def started(directory, *more):
     """The process, and its first line."""
-    command, pipes = [*PROGRAM, "up", "crypto.toml", "--json"], {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    command = [*PROGRAM, "up", "crypto.toml", "--json", *more]
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
     with subprocess.Popen(command, cwd=directory, env=ENVIRONMENT, text=True, **pipes) as process:
         try:
             yield process, json.loads(process.stdout.readline() or pytest.fail(process.stderr.read()))
@@ -96,6 +97,18 @@ def test_the_bot_of_the_readme_buys_and_the_venue_outlasts_every_kill(tmp_path):
         assert up.returncode == 3
         assert f"web has ended with exit code 1: --listen: cannot bind {again['web']}: the port is in use" in errors
         assert all(map(has_ended, again["pids"].values()))
+
+
+@pytest.mark.integration
+@pytest.mark.long
+def test_a_venue_runs_on_the_other_backend_and_stays_there(tmp_path, go_programs):
+    example_on_free_ports(tmp_path)
+    with started(tmp_path, "--engine=hashicorp") as (up, ready):
+        os.kill(ready["pids"]["node1"], signal.SIGKILL)
+        next(event for event in map(json.loads, up.stdout) if event["event"] == "restarted")
+        assert bitcoins_of_alice(ready) == 1
+    done = run_here("up", tmp_path / "crypto.toml")
+    assert (done.code, "node1, which belongs to 'hashicorp'" in done.err) == (2, True)
 
 
 def listening_at(address):

@@ -14,11 +14,14 @@ from typing import IO, Final
 
 import msgspec
 
+from matchengine.cluster.local import engine_of
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.signatures import ApiKey
+from matchengine.replication.storage.data_dir import backend_of, is_used
+from matchengine.replication.storage.files import OsFileSystem
 from matchengine.tools.up.events import OnEvent, VenueEvent
-from matchengine.tools.venue_file.model import VenueFile
+from matchengine.tools.venue_file.model import UpSettings, VenueFile
 from matchengine.util.bind_errors import reserve
 
 _POLL_S: Final = 0.1
@@ -87,6 +90,7 @@ def settle_addresses(file: VenueFile) -> VenueAddresses:
             f"venue: nodes = {settings.nodes} and port = {settings.port} do not fit the cluster in "
             f"{settings.directory}, which has {', '.join(before.nodes)}; change them back, or remove that directory"
         )
+    _check_engine(settings)
     fix = _with_port(settings.fix, before.fix) if file.sessions else ""
     chosen = VenueAddresses(nodes, _with_port(settings.web, before.web), fix)
     fields = {f"venue.port (node{number})": address for number, address in enumerate(nodes, 1)}
@@ -98,6 +102,17 @@ def settle_addresses(file: VenueFile) -> VenueAddresses:
         raise RefusedError(str(error)) from None
     write_private(path, msgspec.json.encode(chosen).decode())
     return chosen
+
+
+def _check_engine(settings: UpSettings) -> None:
+    for number in range(1, settings.nodes + 1):
+        if is_used(data_dir := settings.directory / f"node{number}"):
+            engine = backend_of(data_dir, OsFileSystem())
+            if engine != engine_of(settings.engine, number):
+                raise ValueError(
+                    f"venue: engine {settings.engine.value!r} does not fit {data_dir}, which belongs to {engine!r}; "
+                    f"give the engine of the first start, or remove {settings.directory}"
+                )
 
 
 def _with_port(address: str, before: str) -> str:

@@ -13,7 +13,7 @@ from signal import SIGINT
 from typing import Final
 from urllib.parse import quote
 
-from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import PROGRAM, ChildProcess
 from matchengine.errors import ClusterError
 from matchengine.gateways.web.signatures import ApiKey
@@ -35,15 +35,13 @@ _INTERRUPTED: Final = 128 + SIGINT
 
 
 @contextlib.asynccontextmanager
-async def open_venue(
-    file: VenueFile, on_event: OnEvent = lambda _: None, engine: ClusterEngine = ClusterEngine.MATCHENGINE
-) -> AsyncIterator[RunningVenue]:
+async def open_venue(file: VenueFile, on_event: OnEvent = lambda _: None) -> AsyncIterator[RunningVenue]:
     """Run a venue while the block runs; signals are left to the caller.
 
     RefusedError if its directory is in use, and ClusterError if a process cannot start.
     """
     async with locked(file.up.directory, on_event) as lock:
-        venue = RunningVenue(file, settle_addresses(file), on_event, engine)
+        venue = RunningVenue(file, settle_addresses(file), on_event)
         try:
             await venue.start(lock)
             yield venue
@@ -54,7 +52,7 @@ async def open_venue(
 class RunningVenue:
     """What :func:`open_venue` gives.  ``web`` and ``fix`` are host:port; without FIX sessions, ``fix`` is ""."""
 
-    def __init__(self, file: VenueFile, addresses: VenueAddresses, on_event: OnEvent, engine: ClusterEngine) -> None:
+    def __init__(self, file: VenueFile, addresses: VenueAddresses, on_event: OnEvent) -> None:
         self.file = file
         self.directory = file.up.directory
         self.web, self.fix = addresses.web, addresses.fix
@@ -63,7 +61,7 @@ class RunningVenue:
         self.key_table = self.directory / "keys.csv"
         self._on_event = on_event
         self._flows = {flow.symbol: flow for flow in self._new_flows()}
-        self.cluster = LocalCluster(len(addresses.nodes), self.directory, engine, addresses=addresses.nodes)
+        self.cluster = LocalCluster(len(addresses.nodes), self.directory, file.up.engine, addresses=addresses.nodes)
         self._gateways = dict(self._new_gateways())
         self.children: list[ChildProcess] = [*self.cluster.nodes, *self._gateways.values()]
         self._tasks: list[asyncio.Task[None]] = []

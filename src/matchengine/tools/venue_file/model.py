@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
+from matchengine.cluster.local import ClusterEngine
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.tools.replay.replay import RecordingFormat
@@ -32,6 +33,7 @@ class UpSettings(msgspec.Struct, frozen=True):
     ranking_asset: str
     https: Path | None
     insecure: bool
+    engine: ClusterEngine
 
     @property
     def keys(self) -> Path:

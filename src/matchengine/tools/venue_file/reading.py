@@ -8,6 +8,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any, Final, get_args, get_type_hints
 
+from matchengine.cluster.local import ClusterEngine
 from matchengine.errors import InputError
 from matchengine.exchange.calendars import MAX_CALENDARS, MAX_NAME_BYTES, is_name
 from matchengine.exchange.funding import MAX_SOURCES
@@ -341,4 +342,5 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str]) -> UpSet
             raise table.wrong(
                 key, f"can be reached from other machines, without encryption; add {remedy}insecure = true"
             )
-    return UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure)
+    engine = ClusterEngine(table.choice("engine", [each.value for each in ClusterEngine], "matchengine"))
+    return UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine)
