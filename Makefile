@@ -8,6 +8,7 @@ SHELL := /bin/bash
 
 PYTHON ?= $(shell command -v python3.11 || command -v python3)
 PREFIX ?= $(HOME)/.local
+EXTRAS ?= web
 TESTS ?= --skip=long --skip=exhaustive
 PARTS ?=
 BESIDE ?=
@@ -47,7 +48,7 @@ ENGINE_MODULE := engines/hashicorp
 ENGINE := build/engine
 EXAMPLE_GO := Mmatchengine/wire/example.proto=matchengine/engines/hashicorp/examplepb
 
-.PHONY: help venv kernel up demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus nginx etcd exchange-core web-clients freqtrade nautilus hummingbot notebook-packages notebook screenshot bench wheel lowest install clean
+.PHONY: help venv kernel up demo demo-web demo-notebook docs test crash fuzz mutants sim interop hostile chaos check check-source check-proto format proto proto-go engine prometheus nginx kubernetes etcd exchange-core web-clients freqtrade nautilus hummingbot notebook-packages notebook screenshot bench wheel lowest install clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -182,6 +183,9 @@ nginx: ## Unpack Debian's nginx into build/nginx, with which the tests try ops/n
 	cd build/nginx && apt-get download -qq -o APT::Sandbox::User=root nginx libnginx-mod-stream
 	cd build/nginx && for package in *.deb; do dpkg -x $$package . && rm $$package || exit 1; done
 
+kubernetes: ## Install Helm, etcd and the control plane of Kubernetes into build/kubernetes, for the tests of ops/helm; needs micromamba
+	micromamba create -y -q -p $(CURDIR)/build/kubernetes -c conda-forge kubernetes-helm=4.2 kubernetes-server=1.34 kubernetes-client=1.34 etcd
+
 etcd: ## Unpack Debian's etcd into build/etcd and build a client, for make bench; needs Go
 	rm -rf build/etcd && mkdir -p build/etcd
 	cd build/etcd && apt-get download -qq -o APT::Sandbox::User=root etcd-server && dpkg -x etcd-server_*.deb . && rm etcd-server_*.deb
@@ -228,7 +232,7 @@ bench: $(COMPILED) $(if $(shell command -v go),engine) ## Write docs/performance
 	$(BIN)/python -m benchmarks $(PARTS) $(if $(BESIDE),--beside $(BESIDE))
 
 # The compiled wheel has the kernel that is compiled already, for the Python of .venv. Every other Python in PYTHONS
-# compiles it for itself.
+# compiles it for itself. Where Go is present, these wheels have the program of --engine hashicorp as well.
 wheel: $(COMPILED) ## Build wheels and a source archive in dist/, and trade with each in a fresh environment; PYTHONS="python3.12"
 	rm -rf dist && mkdir -p build
 	MATCHENGINE_COMPILE=0 $(BIN)/python -c "from setuptools.build_meta import build_sdist; build_sdist('dist')" &>build/sdist.txt
@@ -243,12 +247,13 @@ wheel: $(COMPILED) ## Build wheels and a source archive in dist/, and trade with
 lowest: $(COMPILED) ## Run tests with the lowest versions of packages that pyproject.toml allows
 	$(BIN)/python tests/house/try_lowest.py
 
-install: ## Install the commands into PREFIX (default ~/.local)
+install: ## Install the commands into PREFIX (default ~/.local); EXTRAS=web,data,kafka,postgres adds the exporters
 	@echo "make: installing into $(PREFIX) and compiling the matching kernel, which takes about a minute ..."
+	@! command -v go >/dev/null || echo "make: Go builds the program of --engine hashicorp, which takes up to two more ..."
 	$(PYTHON) -m venv $(PREFIX)/share/matchengine
 	$(PREFIX)/share/matchengine/bin/python -m pip install --quiet --disable-pip-version-check \
 		-c constraints.txt --upgrade pip
-	$(PREFIX)/share/matchengine/bin/python -m pip install $(PIP_FLAGS) ".[web]"
+	$(PREFIX)/share/matchengine/bin/python -m pip install $(PIP_FLAGS) ".[$(EXTRAS)]"
 	$(PREFIX)/share/matchengine/bin/python -m pip install $(PIP_FLAGS) uvloop \
 		|| echo "make: continuing without uvloop"
 	mkdir -p $(PREFIX)/bin

@@ -1,20 +1,27 @@
-"""Compiles every ``.pyx`` file with Cython; the rest is in pyproject.toml.
+"""Compiles every ``.pyx`` file with Cython, and the program of the engine ``hashicorp``.
 
 If one cannot be compiled (no C compiler, no Python headers), the build continues, and plain Python runs in its place,
 which is slower.  ``MATCHENGINE_COMPILE=0`` skips the compilation, ``MATCHENGINE_COMPILE=1`` makes a failure end the
 build, and ``MATCHENGINE_COMPILE=copy`` takes the modules that ``make kernel`` has compiled.
+
+The program is built where Go is present, except with ``MATCHENGINE_COMPILE=0`` and for an editable installation.  Every
+wheel has its sources, so that it can be built later.
 """
 
 from __future__ import annotations
 
 import os
+import re
+import shutil
+import subprocess
 import sys
 import tempfile
 from pathlib import Path
 from sysconfig import get_config_var
 
-from setuptools import Extension, setup
+from setuptools import Distribution, Extension, setup
 from setuptools.command.build_ext import build_ext
+from setuptools.command.build_py import build_py
 
 SOURCES = sorted(Path("src").rglob("*.pyx"))
 COMPILE = os.environ.get("MATCHENGINE_COMPILE", "")
@@ -23,6 +30,17 @@ COMPILE = os.environ.get("MATCHENGINE_COMPILE", "")
 FLAGS = ["-O2", "-g0", "-fwrapv", "-fno-strict-aliasing", "-Wno-unused-function", *os.environ.get("CFLAGS", "").split()]
 #: A directive in a ``.pyx`` file does not hold for the ``.pxd`` files that it imports.
 DIRECTIVES = {"language_level": 3, "cdivision": True}
+
+ENGINE_MODULE = Path("engines/hashicorp")
+ENGINE = "matchengine-hashicorp"
+#: uPlot, which draws the charts of the page, has the MIT licence.
+LICENSE = "Apache-2.0 AND MIT"
+#: With those of Go and of the modules that the program contains.
+LICENSE_WITH_ENGINE = f"{LICENSE} AND BSD-2-Clause AND BSD-3-Clause AND MPL-2.0"
+NOTICES_HEAD = f"""{ENGINE} contains Go's standard library and the modules below, unmodified.
+The source code of each is available under the licence shown, also where that is the Mozilla Public License 2.0:
+`go mod download -json MODULE@VERSION` fetches it, and https://pkg.go.dev/MODULE@VERSION links to it.
+"""
 
 
 def extensions(directory: str) -> list[Extension]:
@@ -94,10 +112,79 @@ class BuildModules(build_ext):
             give_up("the C compiler failed, see above")
 
 
+def go(*arguments: str | Path) -> str:
+    """The output of a Go command in the engine's module."""
+    return subprocess.check_output(["go", *arguments], cwd=ENGINE_MODULE, text=True).strip()  # noqa: S603, S607
+
+
+def has_go() -> bool:
+    """Whether there is a Go that can build the engine."""
+    try:
+        version = re.search(r"go(\d+)\.(\d+)", go("env", "GOVERSION"))
+    except (OSError, subprocess.CalledProcessError):
+        return False
+    return version is not None and tuple(map(int, version.groups())) >= (1, 22)
+
+
+def engine_notices() -> str:
+    """The licences and notices of all that the program contains."""
+    template = "{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}"
+    listed = go("list", "-buildvcs=false", "-deps", "-f", template, f"./cmd/{ENGINE}")
+    modules = dict(line.split(" ", 1) for line in listed.splitlines())
+    # Distributions move Go's own licence out of GOROOT.  Its project's modules have the same one.
+    modules[go("env", "GOVERSION")] = go("list", "-m", "-f", "{{.Dir}}", "golang.org/x/sys")
+    parts = [NOTICES_HEAD]
+    for module, directory in sorted(modules.items()):
+        files = sorted(file for file in Path(directory).iterdir() if re.match("LICENSE|NOTICE|PATENTS", file.name))
+        if not files:
+            raise SystemExit(f"matchengine: {module} has no licence in {directory}")
+        parts += [f"===== {module}: {file.name}\n\n{file.read_text('utf-8')}" for file in files]
+    return "\n".join(parts)
+
+
+#: Known before the build, because the wheel's tag and licence depend on it.
+HAS_ENGINE = COMPILE != "0" and "sdist" not in sys.argv and has_go()
+
+
+class BuildPackage(build_py):
+    """Adds the engine's sources to the package, and its program with the notices."""
+
+    def run(self) -> None:
+        """An editable installation uses those of the checkout."""
+        super().run()
+        if self.editable_mode:
+            return
+        directory = Path(self.build_lib, "matchengine", "hashicorp-engine").absolute()
+        for part in (f"cmd/{ENGINE}", "internal"):
+            shutil.copytree(ENGINE_MODULE / part, directory / part, ignore=shutil.ignore_patterns("*_test.go"))
+        for name in ("go.mod", "go.sum"):
+            shutil.copy(ENGINE_MODULE / name, directory)
+        if not HAS_ENGINE:
+            return
+        try:
+            (directory / "NOTICES.txt").write_text(engine_notices(), "utf-8")
+            # Only the linker's flags differ from `make engine`, so Go takes all else from its cache.
+            go("build", "-buildvcs=false", "-ldflags=-s -w", "-o", directory / ENGINE, f"./cmd/{ENGINE}")
+        except subprocess.CalledProcessError as error:
+            print(f"matchengine: the program of --engine hashicorp is not built: {error}", file=sys.stderr)
+            if COMPILE:
+                raise SystemExit(1) from error
+
+
+class Package(Distribution):
+    """With the engine, a wheel is for one platform also if no module is compiled."""
+
+    def has_ext_modules(self) -> bool:
+        """Decides the wheel's tag."""
+        return HAS_ENGINE or bool(self.ext_modules)
+
+
 with tempfile.TemporaryDirectory(prefix="matchengine-build-") as scratch:
     setup(
         ext_modules=extensions(scratch),
-        cmdclass={"build_ext": BuildModules},
+        license_expression=LICENSE_WITH_ENGINE if HAS_ENGINE else LICENSE,
+        distclass=Package,
+        cmdclass={"build_ext": BuildModules, "build_py": BuildPackage},
         # A temporary directory, so that no files of earlier builds get into the wheel.
         options={"build": {"build_base": scratch}},
     )

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -12,6 +14,10 @@ import zipfile
 from pathlib import Path
 
 import pytest
+
+from matchengine.exchange.matching_engine import IS_COMPILED
+from matchengine.replication.contracts.backend import BackendName
+from matchengine.replication.storage.data_dir import DataDir
 
 ROOT = Path(__file__).resolve().parents[2]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
@@ -36,23 +42,71 @@ def test_the_source_distribution_has_every_file(tmp_path):
     assert {name for name in kept - inside if (ROOT / name).exists()} == set()
 
 
+def build_wheel(directory, choice):
+    command = [sys.executable, "setup.py", "--quiet", "bdist_wheel", "-d", directory]
+    subprocess.run(command, cwd=ROOT, env={**os.environ, "MATCHENGINE_COMPILE": choice}, check=True)
+    (wheel,) = directory.glob("*.whl")
+    return wheel
+
+
+def licences_of(packed):
+    metadata = packed.read(f"matchengine-{PROJECT['version']}.dist-info/METADATA").decode()
+    return set(re.search("License-Expression: (.*)", metadata)[1].split(" AND "))
+
+
 def test_a_wheel_for_any_platform_has_every_module(tmp_path):
     """``make wheel`` also installs what it builds; this test only looks into it."""
-    subprocess.run(
-        [sys.executable, "setup.py", "--quiet", "bdist_wheel", "--dist-dir", tmp_path],
-        cwd=ROOT,
-        env={**os.environ, "MATCHENGINE_COMPILE": "0"},
-        capture_output=True,
-        check=True,
-    )
-    (wheel,) = tmp_path.iterdir()
+    wheel = build_wheel(tmp_path, "0")
     assert wheel.name.endswith("-py3-none-any.whl")
     with zipfile.ZipFile(wheel) as packed:
         inside = set(packed.namelist())
+        assert licences_of(packed) == {"Apache-2.0", "MIT"}
     assert inside >= {str(path.relative_to(ROOT / "src")) for path in (ROOT / "src" / "matchengine").rglob("*.py")}
     page = (path for path in (ROOT / "src" / "matchengine" / "gateways" / "web" / "page").rglob("*") if path.is_file())
     assert inside >= {str(path.relative_to(ROOT / "src")) for path in page}
-    assert not any(name.endswith(".so") for name in inside)
+    assert not any(name.endswith((".so", "matchengine-hashicorp")) for name in inside)
+
+
+@pytest.mark.long
+def test_a_package_without_the_engine_gives_the_command_that_builds_it(tmp_path, go_programs):
+    installed = tmp_path / "site packages"
+    shutil.unpack_archive(build_wheel(tmp_path, "0"), installed, "zip")
+    environment = {**os.environ, "PYTHONPATH": str(installed), "MATCHENGINE_HASHICORP": "", "PATH": ""}
+    DataDir.open(tmp_path / "a", "a", engine=BackendName.HASHICORP).close()
+    command = [sys.executable, "-m", "matchengine.cli.main", "log", "show", tmp_path / "a"]
+    refused = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    advice = shlex.split(refused.stderr.partition("and run: ")[2])
+    assert refused.returncode
+    assert str(installed / "matchengine" / "hashicorp-engine") in advice
+    subprocess.run(advice, cwd=tmp_path, check=True)
+    subprocess.run(command, env=environment, check=True)
+
+
+#: The first of these phrases that a licence has tells which it is.
+PHRASES = {
+    "Mozilla Public License": "MPL-2.0",
+    "Apache License": "Apache-2.0",
+    "Permission is hereby granted, free of charge": "MIT",
+    "Neither the name": "BSD-3-Clause",
+    "Redistributions in binary form": "BSD-2-Clause",
+}
+
+
+@pytest.mark.long
+@pytest.mark.skipif(not IS_COMPILED, reason="there is no compiled kernel to copy")
+def test_a_wheel_with_the_engine_names_its_platform_and_the_licence_of_each_module(tmp_path, go_programs):
+    wheel = build_wheel(tmp_path, "copy")
+    assert not wheel.name.endswith("-any.whl")
+    with zipfile.ZipFile(wheel) as packed:
+        declared = licences_of(packed)
+        program = packed.read("matchengine/hashicorp-engine/matchengine-hashicorp")
+        notices = packed.read("matchengine/hashicorp-engine/NOTICES.txt").decode()
+    linked = {b"@".join(each).decode() for each in re.findall(rb"\ndep\t(\S+)\t(\S+)", program)}
+    texts = dict(re.findall(r"===== (\S+): LICENSE\S*\n(.*?)(?=\n===== |\Z)", notices, re.DOTALL))
+    assert len(linked) > 20
+    assert linked < texts.keys()
+    found = {next((name for phrase, name in PHRASES.items() if phrase in text), text) for text in texts.values()}
+    assert found == declared
 
 
 @pytest.mark.long(every=2)

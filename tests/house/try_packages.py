@@ -1,7 +1,8 @@
 """Install packages in fresh environments, and use them there: ``make wheel`` does this with what it has built.
 
 Orders are traded on a node of each.  For the compiled wheel, the programs of docs/library.md run as well, and type
-checkers read them.  The plain wheel is also run by pipx.
+checkers read them.  The plain wheel is also run by pipx.  Where Go is present, the compiled wheel runs the
+demonstration on HashiCorp Raft.
 
 python tests/house/try_packages.py PACKAGE...
 """
@@ -9,6 +10,7 @@ python tests/house/try_packages.py PACKAGE...
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -52,6 +54,7 @@ def try_package(package: Path) -> str:
     # The source archive is installed as where no compiler is.  Nothing of this checkout is imported.
     # Python compiles what is used when it is first used.
     environment = {**os.environ, "MATCHENGINE_COMPILE": "0", "PYTHONPATH": "", "PYTHONDONTWRITEBYTECODE": ""}
+    environment["MATCHENGINE_HASHICORP"], said = "", "orders were traded on a node"
     with tempfile.TemporaryDirectory(prefix="matchengine-package-") as directory:
 
         def run(*command: str | Path) -> str:
@@ -77,7 +80,10 @@ def try_package(package: Path) -> str:
             run(*pip, "install", "--no-compile", "-c", ROOT / "constraints.txt", "pyright[nodejs]")
             environment["MATCHENGINE_INSTALLED"] = str(commands / "python")
             run(sys.executable, "-m", "pytest", "-q", "--rootdir", ROOT, ROOT / "tests/docs/test_library_page.py")
-    return f"{package.name}: matchengine {version}; orders were traded on a node"
+            if shutil.which("go"):
+                run(commands / "matchengine", "demo", "--engine=hashicorp", "--seconds=2", "--rate=200")
+                said += ", and on three with HashiCorp Raft"
+    return f"{package.name}: matchengine {version}; {said}"
 
 
 if __name__ == "__main__":
