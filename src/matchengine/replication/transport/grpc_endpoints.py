@@ -5,7 +5,9 @@ With a :class:`~auth.directory.TlsDirectory`, both ends show their certificates 
 
 from __future__ import annotations
 
+import ipaddress
 from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, TypeAlias, cast
 
 import grpc
@@ -14,6 +16,7 @@ from matchengine.replication.admission.guard import Guard
 from matchengine.replication.auth.directory import Credentials, TlsDirectory
 from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.auth.identity import ANY_NODE, host_of
+from matchengine.replication.transport.renewed_channel import RenewedChannel
 from matchengine.util.answers import MAX_MESSAGE_BYTES
 
 #: What a stock gRPC server accepts, and so do those of nodes.  Commands, and what the core sends, are far smaller.  A
@@ -113,6 +116,15 @@ def peer_channel(
 
 def _channel(address: str, options: _Options, tls: TlsDirectory | None, host: str) -> grpc.aio.Channel:
     """A channel whose other end, with ``tls``, has a certificate for ``host``, wherever it is."""
+    make = partial(_new_channel, address, options, tls, host)
+    try:
+        ipaddress.ip_address(address.rpartition(":")[0].strip("[]"))
+    except ValueError:
+        return cast("grpc.aio.Channel", RenewedChannel(make))
+    return make()
+
+
+def _new_channel(address: str, options: _Options, tls: TlsDirectory | None, host: str) -> grpc.aio.Channel:
     # A proxy in the environment is meant for the web.  gRPC would use it even for 127.0.0.1.
     options = (*options, ("grpc.enable_http_proxy", 0))
     if tls is None:
