@@ -41,7 +41,11 @@ class Join:
     """The way of the node named ``config.id`` into the cluster at ``addresses``; ValueError for bad settings."""
 
     def __init__(self, config: NodeConfig, addresses: str, *, is_voter: bool) -> None:
-        self._config, self._addresses, self._is_voter = config, parse_addresses(addresses), is_voter
+        self._config, self._is_voter = config, is_voter
+        try:
+            self._addresses = parse_addresses(addresses)
+        except ValueError as error:
+            raise ValueError(str(error).replace("addresses", "join", 1)) from None
         if config.founders:
             raise ValueError("join: given together with bootstrap or members; `matchengine cluster init` founds for it")
         if node_name(config.id) != config.id:

@@ -5,12 +5,14 @@ They have a port of their own: clients can fill theirs, and an orchestrator woul
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 
 from matchengine.errors import RefusedError
+from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels, TlsPath
-from matchengine.replication.client.leader_finder import LeaderFinder, parse_addresses
+from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.config import check_address
 from matchengine.util.monitoring_port import READY_TIMEOUT_S, MonitoringPort
 
@@ -19,21 +21,18 @@ from matchengine.util.monitoring_port import READY_TIMEOUT_S, MonitoringPort
 async def answering_probes(
     address: str, nodes: str, tls: TlsPath, is_serving: Callable[[], bool] = lambda: True
 ) -> AsyncIterator[None]:
-    """Answer at ``address``, unless it is empty.  A gateway is ready while it takes clients and reaches a leader."""
+    """Answer at ``address``, unless it is empty.  A gateway is ready while it takes clients and there is a leader."""
     if not address:
         yield
         return
+    check_address("--probes", address)
+    addresses, channels = parse_addresses(nodes), Channels(tls)
 
     async def why_not_ready() -> str:
-        # New channels, which keep to no cluster: a gateway goes on with one that was restored.
-        channels = Channels(tls)
-        try:
-            await LeaderFinder(parse_addresses(nodes), channels).find(READY_TIMEOUT_S / 2)
-        finally:
-            await channels.close()
+        if not await _has_leader(Admin(channels), addresses):
+            return "no node that answers has a leader"
         return "" if is_serving() else "the gateway takes no clients"
 
-    check_address("--probes", address)
     port = MonitoringPort("--probes", address, why_not_ready)
     try:
         await port.start()
@@ -43,3 +42,17 @@ async def answering_probes(
         yield
     finally:
         await port.stop()
+        await channels.close()
+
+
+async def _has_leader(admin: Admin, addresses: Sequence[str]) -> bool:
+    """The first node that has one is enough, so a silent one delays nothing."""
+    calls = [asyncio.create_task(admin.try_status(address)) for address in addresses]
+    try:
+        for call in asyncio.as_completed(calls):
+            if (status := await call) and status.leader_id and status.last_contact_ms < READY_TIMEOUT_S * 1000:
+                return True
+        return False
+    finally:
+        for call in calls:
+            call.cancel()

@@ -171,3 +171,15 @@ def test_a_file_of_a_newer_version_is_refused_and_not_replaced(tmp_path):
     with pytest.raises(RefusedError, match="keys: format version 4 is newer than 3"):
         issue_key(path, 7)
     assert path.read_text() == newer
+
+
+def test_root_may_lend_a_read_only_file_to_a_group(tmp_path):
+    if os.geteuid():
+        pytest.skip("only root can make such a file")
+    path = tmp_path / "keys.json"
+    path.write_text("[]")
+    path.chmod(0o440)
+    assert read_keys(path) == []
+    os.chown(path, 1, 0)
+    with pytest.raises(RefusedError, match="others may read"):
+        read_keys(path)

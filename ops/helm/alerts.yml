@@ -1,0 +1,184 @@
+# Alerts for Prometheus.  One job is one cluster, and its name begins with "matchengine"; docs/monitoring.md has an example.
+groups:
+  - name: matchengine
+    rules:
+      - alert: MatchengineNodeDown
+        expr: up{job=~"matchengine.*"} == 0
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          action: Start the process again. If its disk is lost, replace the node (docs/operations.md).
+
+      - alert: MatchengineNoLeader
+        # A node that does not answer has only the metric up.
+        expr: max by (job) (matchengine_is_leader or up{job=~"matchengine.*"} * 0) == 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has no leader, and executes no orders"
+          action: Start the voters that are down; a majority of them has to run. If all run, the logs say why no election succeeds.
+
+      - alert: MatchengineNoReserve
+        expr: sum by (job) (matchengine_is_voter) <= floor(max by (job) (matchengine_voters) / 2) + 1 and max by (job) (matchengine_voters) > 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} stops if one more voter fails"
+          action: Start the voters that are down, or replace them (docs/operations.md).
+
+      - alert: MatchengineNodeAlone
+        expr: matchengine_has_leader == 0
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} runs and hears no leader"
+          action: Look for a cut network between this node and the others, or a node that was removed from the cluster.
+
+      - alert: MatchengineReplicasDiffer
+        expr: >-
+          count by (job) (count_values by (job) ("answers", matchengine_answers_minute % 1048576 * 4294967296 + matchengine_answers_checksum))
+          > count by (job) (count_values by (job) ("minute", matchengine_answers_minute))
+        labels: {severity: critical}
+        annotations:
+          summary: "Nodes of {{ $labels.job }} have given different answers to the same commands"
+          action: Run `matchengine cluster status`, which compares their states, and keep the directory of each node. Replace those that differ from the majority.
+
+      - alert: MatchengineElections
+        expr: increase(matchengine_terms_total[15m]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has seen {{ $value | humanize }} elections in 15 minutes"
+          action: The logs give the reason of each election (docs/operations.md). It is a slow disk, a busy machine or the network.
+
+      - alert: MatchengineSlowDisk
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(matchengine_sync_seconds_bucket[5m]))) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A sync of the log of {{ $labels.instance }} takes {{ $value | humanizeDuration }}"
+          action: Look for other programs that write to this disk. Give the log a disk of its own.
+
+      - alert: MatchengineSlowCommits
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(matchengine_commit_seconds_bucket[5m]))) > 0.25
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients of {{ $labels.instance }} wait {{ $value | humanizeDuration }} for an answer"
+          action: Compare the times of sync and execution, which are parts of it. The rest is the network, or a lack of CPU time.
+
+      - alert: MatchengineSlowExecution
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(matchengine_apply_seconds_bucket[5m]))) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} needs {{ $value | humanizeDuration }} to execute an entry"
+          action: Look for a lack of CPU time, and for clients that send commands with very many fills.
+
+      - alert: MatchengineSlowKernel
+        expr: matchengine_kernel_is_compiled == 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} matches orders in plain Python"
+          action: Install a wheel with the compiled kernel, or a C compiler before the installation.
+
+      - alert: MatchengineFollowerBehind
+        expr: matchengine_peer_lag_entries > 10000 or matchengine_commit_index - matchengine_applied_index > 10000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ with $labels.peer }}{{ . }}{{ else }}{{ $labels.instance }}{{ end }} is {{ $value | humanize }} entries behind"
+          action: Look at the disk and the CPU time of this node. Its log says if it cannot be reached.
+
+      - alert: MatchengineSnapshotsInARow
+        expr: avg_over_time(matchengine_peer_gets_snapshot[15m]) > 0.5
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.peer }} is sent snapshots all the time"
+          action: It restores a snapshot more slowly than the log grows. Add it again when there is less traffic, or start the leader with more --trailing-entries.
+
+      - alert: MatchengineFailures
+        expr: sum by (job, instance, error) (rate(matchengine_proposals_failed_total[5m])) > 5
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses {{ $value | humanize }} entries a second ({{ $labels.error }})"
+          action: BusyError means too much load; NotLeaderError, clients that do not look for the leader.
+
+      - alert: MatchengineQueue
+        expr: min_over_time(matchengine_proposals_pending[5m]) > 1000
+        labels: {severity: warning}
+        annotations:
+          summary: "At least {{ $value | humanize }} entries have waited at {{ $labels.instance }} for 5 minutes"
+          action: Clients send more than the cluster executes. Larger batches cost less for each order.
+
+      - alert: MatchengineDiskFull
+        expr: matchengine_disk_free_bytes < 2e9 or predict_linear(matchengine_disk_free_bytes[1h], 4 * 3600) < 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full, or will be within four hours"
+          action: Make room. A node stops when it cannot write its log.
+
+      - alert: MatchengineJournalOutgrowsDisk
+        expr: >-
+          matchengine_disk_free_bytes < (matchengine_journal_limit_bytes > 0) - matchengine_journal_bytes + 2e9
+          or predict_linear(matchengine_disk_free_bytes[6h], 3 * 86400) < 0 and matchengine_journal_limit_bytes == 0
+          and matchengine_journal_bytes > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has too little room for what its journal will keep"
+          action: Make room, or start the node with a smaller --journal-size. A node stops when it cannot write its journal.
+
+      - alert: MatchengineJournalIncomplete
+        expr: matchengine_journal_missing_entries > 0 and deriv(matchengine_journal_missing_entries[5m]) >= 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The journal of {{ $labels.instance }} lacks {{ $value | humanize }} entries, and gets them from no other node"
+          action: Start the nodes that are down, and upgrade older ones. `matchengine cluster status` shows what each node has (docs/journal.md).
+
+      - alert: MatchengineSessionsFull
+        expr: matchengine_sessions / matchengine_sessions_limit > 0.8
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the possible sessions are open"
+          action: "`matchengine session list` shows whose they are, and `matchengine session close` ends them."
+
+      - alert: MatchengineFilesFull
+        expr: process_open_fds{job=~"matchengine.*"} / process_max_fds > 0.8
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has opened {{ $value | humanizePercentage }} of the files that it may open"
+          action: Raise the limit (`ulimit -n`), or look for clients that open connections without end.
+
+      - alert: MatchengineWrongClock
+        expr: abs(matchengine_clock_offset_seconds) > 1
+        for: 15s
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} away from the cluster's time"
+          action: Check the time service (NTP) of all nodes. This one votes, but does not lead until its clock is right.
+
+      - alert: MatchengineTimeAhead
+        expr: matchengine_exchange_time_ahead_seconds > 5
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "The exchange's time on {{ $labels.instance }} is {{ $value | humanizeDuration }} ahead, and stands still"
+          action: Set the clocks of all nodes, then run `matchengine time repair`.
+
+      - alert: MatchengineCertificateExpires
+        expr: matchengine_certificate_expiry_timestamp_seconds - time() < 28 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          action: Renew it (docs/security.md). The node takes the new files without a restart.
+
+      - alert: MatchengineCertificateExpiresSoon
+        expr: matchengine_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired, or will within three days"
+          action: Renew it at once (docs/security.md). With an expired certificate, the node serves neither clients nor peers.

@@ -1,0 +1,38 @@
+{{- range $name := list "postgres" "kafka" }}
+{{- with dict "root" $ "name" (printf "export-%s" $name) "values" (get $.Values $name) }}
+{{- if .values.target }}
+{{- $secrets := dict "tls" (ternary (printf "%s-export-tls" $.Release.Name) "" $.Values.tls) "secret" .values.secret }}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{- include "matchengine.metadata" . | nindent 2 }}
+spec:
+  # A target has one exporter at a time, and keeps its position.
+  replicas: 1
+  strategy: {type: Recreate}
+  selector:
+    matchLabels: {{- include "matchengine.labels" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "matchengine.labels" . | nindent 8 }}
+    spec: {{- include "matchengine.pod" . | nindent 6 }}
+      containers:
+        - {{- include "matchengine.container" . | nindent 10 }}
+          env: {{- include "matchengine.env" . | nindent 12 }}
+            {{- if and .values.secret (eq $name "postgres") }}
+            - {name: PGPASSWORD, valueFrom: {secretKeyRef: {name: {{ quote .values.secret }}, key: password}}}
+            {{- else if .values.secret }}
+            - {name: MATCHENGINE_KAFKA_PROPERTIES, value: /secret/kafka.properties}
+            {{- end }}
+          args:
+            - export
+            - {{ $name }}
+            - {{ quote .values.target }}
+            {{- range .values.args }}
+            - {{ quote . }}
+            {{- end }}
+          volumeMounts: {{- include "matchengine.mounts" $secrets | indent 12 }}
+      volumes: {{- include "matchengine.volumes" $secrets | indent 8 }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,26 @@
+{{- $metadata := include "matchengine.metadata" (dict "root" . "name" "monitoring") | fromYaml }}
+{{- $metadata = mergeOverwrite $metadata (dict "labels" .Values.prometheus.labels) }}
+{{- if .Values.prometheus.podMonitor }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata: {{- toYaml $metadata | nindent 2 }}
+spec:
+  selector:
+    matchLabels: {{- include "matchengine.release" . | nindent 6 }}
+      matchengine/node: "true"
+  podMetricsEndpoints:
+    - port: monitoring
+      interval: 15s
+      relabelings:
+        # The rules and the dashboard take a job for a cluster, and an instance for a node, whatever its IP address.
+        - {targetLabel: job, replacement: matchengine/{{ .Release.Namespace }}/{{ .Release.Name }}}
+        - {targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+{{- end }}
+{{- if .Values.prometheus.rules }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata: {{- toYaml $metadata | nindent 2 }}
+spec: {{- .Files.Get "alerts.yml" | nindent 2 }}
+{{- end }}

@@ -1,0 +1,178 @@
+"""Follows docs/kubernetes.md in the current directory, as the first process of a sandbox: ``ENGINE DATABASE``."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import subprocess
+import sys
+import threading
+import time
+from pathlib import Path
+
+from control_plane import PATH, ROOT, ControlPlane, until
+from kubelet import IMAGE, Kubelet, get, sh
+from tests.docs.page_blocks import run_by
+
+from matchengine import ExchangeClient, ExchangeReader
+from matchengine.v1 import exchange_pb2 as pb
+from postgres_server import query
+
+SECRETS, VALUES, INSTALL, UPGRADE, REPLACE, RECOVER, BACK_UP, RESTORE = run_by(__file__, "docs/kubernetes.md")
+VOTERS = [f"venue-voter-{number}" for number in range(3)]
+NODES = [*VOTERS, "venue-nonvoter-0"]
+ADDRESSES = ",".join(f"{name}.venue-nodes.default.svc.cluster.local:50051" for name in VOTERS)
+TLS = "certs/venue-export"
+#: A real kubelet would serve `kubectl exec`.
+KUBECTL = """kubectl() {
+    if [[ $1 != exec ]]; then command kubectl "$@"; return; fi
+    [[ $2 != -i ]] || shift
+    sh "/run/exec/$2" "${@:4}"
+}
+"""
+
+
+class Trader(threading.Thread):
+    """Sends orders without ids, so that nothing but its session keeps them from being doubled."""
+
+    def __init__(self):
+        super().__init__(daemon=True)
+        self.orders, self.longest_s, self.must_stop = 0, 0, False
+
+    def run(self):
+        asyncio.run(self._trade())
+
+    async def _trade(self):
+        async with ExchangeClient(ADDRESSES, tls=TLS, timeout_s=240) as client:
+            while not self.must_stop and self.orders < 100_000:
+                began = time.monotonic()
+                await client.new_order("ACME", (pb.SIDE_BUY, pb.SIDE_SELL)[self.orders % 2], "1", "10")
+                self.orders += 1
+                self.longest_s = max(self.longest_s, time.monotonic() - began)
+                await asyncio.sleep(0.02)
+
+    def go_on(self, what):
+        goal = self.orders + 20
+        until(lambda: self.orders >= goal, f"orders after {what}")
+        print(f"{time.strftime('%X')} {what}: {self.orders} orders, longest wait {self.longest_s:.1f} s", flush=True)
+        self.longest_s = 0
+
+
+async def orders_on_record():
+    async with ExchangeReader(ADDRESSES, tls=TLS, timeout_s=120) as reader:
+        return sum([len(page.reports) async for page in reader.pages(reader.past_orders, since=1)])
+
+
+class Scenario:
+    def __init__(self, api, engine, database):
+        self.engine, self.database = engine, database
+        self.environment = api.environment | {"PATH": f"{IMAGE['PATH'].partition(':')[0]}:{PATH}"}
+        self.kubelet, self.trader = Kubelet(api), Trader()
+        self.pods = self.kubelet.pods
+
+    def shell(self, text):
+        command = ["bash", "-euo", "pipefail", "-c", KUBECTL + text]
+        return subprocess.check_output(command, env=self.environment, text=True)
+
+    def pod(self, name):
+        return next((pod for pod in [*self.pods.values()] if pod.name.startswith(name)), None)
+
+    def members(self):
+        """By the names of their pods, once all are ready and agree."""
+        names = [*NODES, "venue-web", "venue-fix"]
+        until(lambda: all((pod := self.pod(name)) and pod.is_ready for name in names), "all pods are ready")
+        lines = self.shell("kubectl exec venue-voter-1 -- matchengine cluster status --json").splitlines()
+        found = {each["id"].partition("+")[0]: each for each in map(json.loads, lines)}
+        assert len(lines) == len(NODES) and [name for name in NODES if found[name]["suffrage"] == "voter"] == VOTERS, (
+            lines
+        )
+        return found
+
+    def install(self):
+        Path("ops").symlink_to(ROOT / "ops")
+        changes = {
+            "engine: matchengine": f"engine: {self.engine}",
+            "postgresql://exporter@database/venue": self.database,
+        }
+        Path("venue.yaml").write_text(VALUES.changed(changes).text)
+        self.shell(SECRETS.text + INSTALL.text)
+        assert get(self.pod("venue-web").ip, 8080, "/api/v3/depth?symbol=ACME") == 200
+        self.trader.start()
+        self.trader.go_on("the installation")
+
+    def replacing(self, step, what):
+        """The names of the members that get a new id by this step, in which the cluster has to stay the same."""
+        before = self.members()
+        step(before)
+        after = self.members()
+        self.trader.go_on(what)
+        assert len({each["cluster_id"] for each in (*before.values(), *after.values())}) == 1
+        return [name for name in NODES if before[name]["id"] != after[name]["id"]]
+
+    def upgrade(self, _):
+        self.shell(UPGRADE.text)
+        assert all(self.pods[name].container["image"].endswith(":2") for name in NODES)
+
+    def lose_machine(self, members):
+        (leader,) = (name for name in VOTERS if members[name]["role"] == "leader")
+        self.kubelet.pending.add(leader)
+        self.pods[leader].cut_off()
+        self.trader.go_on("the loss of the leader's machine")
+        self.shell(f"kubectl delete pod {leader}")
+        time.sleep(float(os.environ.get("AWAY_S", "5")))  # its name does not resolve meanwhile
+        self.trader.go_on("its absence")
+        self.kubelet.pending.clear()
+
+    def wipe(self, names):
+        """Without a majority every pod lives, and none is ready."""
+        self.kubelet.pending.update(names)
+        self.shell(f"kubectl delete {' '.join(f'{kind}{name}' for kind in ('pvc/data-', 'pod/') for name in names)}")
+        self.kubelet.pending.clear()
+        for name in (*NODES, "venue-web", "venue-fix"):
+            until(
+                lambda name=name: (pod := self.pod(name)) and pod.probe("readinessProbe") == 503, f"{name} is not ready"
+            )
+            assert self.pod(name).probe("livenessProbe") == 200
+        for name in names:
+            assert self.shell(f"kubectl exec {name} -- ls /data") == "lost+found\n"
+
+    def run(self):
+        self.install()
+        assert self.replacing(self.upgrade, "the upgrade") == []
+        assert self.replacing(lambda _: self.shell(REPLACE.text), "the founder's new volume") == ["venue-voter-0"]
+        assert self.replacing(self.lose_machine, "its return at another address") == []
+        self.trader.must_stop = True
+        self.trader.join()
+        orders = self.trader.orders
+        assert asyncio.run(orders_on_record()) == orders
+        until(lambda: query(self.database, "SELECT count(*) FROM matchengine.trades") == [(orders // 2,)], "the export")
+        assert {pod.name: pod.exit_codes for pod in self.kubelet.started if any(pod.exit_codes)} == {}
+
+        self.shell(BACK_UP.text)
+        identity = self.members()["venue-voter-2"]["cluster_id"]
+        self.wipe([name for name in NODES if name != "venue-voter-2"])
+        assert "nothing was founded" in self.shell("kubectl exec venue-voter-0 -- matchengine cluster init")
+        self.shell(RECOVER.text)
+        assert self.members()["venue-voter-0"]["cluster_id"] == identity
+        assert asyncio.run(orders_on_record()) == orders
+
+        self.wipe(NODES)
+        self.shell(RESTORE.changed({"--engine matchengine": f"--engine {self.engine}"}).text)
+        assert self.members()["venue-voter-2"]["cluster_id"] != identity
+        assert asyncio.run(orders_on_record()) == orders
+
+
+def end_with(failure):
+    threading.__excepthook__(failure)
+    os._exit(1)
+
+
+if __name__ == "__main__":
+    assert os.getpid() == 1, "this must be the first process of a sandbox"
+    threading.excepthook = end_with
+    sh("ip link set lo up")
+    control_plane = ControlPlane(Path.cwd())  # its processes end with this one
+    control_plane.start()
+    control_plane.start_controllers()
+    Scenario(control_plane, *sys.argv[1:]).run()

@@ -1,0 +1,111 @@
+"""The Helm chart: what Helm and a real API server say about it, and its pods as processes."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+
+import pytest
+import yaml
+from tests.integration.kubernetes.control_plane import PATH, PROGRAMS, ROOT, ControlPlane, operator_definitions
+
+from matchengine.tools.chaos.sandbox import run_inside
+from missing import skip_unless_required
+from postgres_server import postgres_server
+
+pytestmark = pytest.mark.integration
+
+EVERYTHING = (
+    "image=test,nonvoters.replicas=2,voters.storageClass=fast,voters.args={--journal-days,7},"
+    "web.replicas=2,web.secret=keys,web.clientTlsSecret=https,web.service.type=LoadBalancer,"
+    "fix.replicas=1,fix.secret=sessions,fix.insecure=true,postgres.target=postgresql://a/b,postgres.secret=database,"
+    "kafka.target=a:1,kafka.secret=broker,prometheus.podMonitor=true,prometheus.rules=true,prometheus.labels.team=a"
+)
+SETTINGS = ("image=test", EVERYTHING, f"{EVERYTHING},tls=false,engine=hashicorp,voters.spread=false")
+
+
+@pytest.fixture(autouse=True)
+def _programs():
+    if absent := [name for name in (*PROGRAMS, "go") if not shutil.which(name, path=PATH)]:
+        reason = f"not installed: {', '.join(absent)}; make kubernetes installs all but Go"
+        skip_unless_required("MATCHENGINE_REQUIRE_KUBERNETES", reason)
+
+
+def run(command, *more, environment=None, text=None):
+    how = {"cwd": ROOT, "env": environment or {"PATH": PATH}, "input": text}
+    return subprocess.run([*command.split(), *more], capture_output=True, text=True, check=False, **how)
+
+
+def output(*command, **how):
+    done = run(*command, **how)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def rendered(options):
+    return output(f"helm template venue ops/helm --set {options}")
+
+
+def of_kind(kind, options):
+    return [each for each in yaml.safe_load_all(rendered(options)) if each and each["kind"] == kind]
+
+
+@pytest.mark.parametrize("settings", SETTINGS, ids=("least", "most", "insecure"))
+def test_helm_finds_no_fault(settings):
+    assert "0 chart(s) failed" in output(f"helm lint --strict ops/helm --set {settings}")
+
+
+@pytest.mark.parametrize(
+    ("settings", "text"),
+    [
+        ("image=", "ops/Containerfile"),
+        ("voters.replica=5", "replica"),
+        ("voters.replicas=0", "replicas"),
+        ("engine=etcd", "hashicorp"),
+        ("web.replicas=1", "web.insecure=true"),
+        ("fix.replicas=1,fix.insecure=true", "sessions.toml"),
+    ],
+)
+def test_wrong_values_are_named(settings, text):
+    done = run(f"helm template venue ops/helm --set image=test,{settings}")
+    assert done.returncode and text in done.stderr
+
+
+def test_only_an_installation_founds():
+    assert [len(of_kind("Job", f"image=test{more}")) for more in ("", " --is-upgrade", ",init=false")] == [1, 0, 0]
+
+
+def test_the_rules_are_the_alerts():
+    (rules,) = of_kind("PrometheusRule", EVERYTHING)
+    assert rules["spec"] == yaml.safe_load((ROOT / "ops/alerts.yml").read_text())
+    assert rules["metadata"]["labels"]["team"] == "a"
+
+
+@pytest.mark.long
+def test_an_api_server_accepts_the_chart_and_refuses_mistakes(tmp_path):
+    dry_run = "kubectl create --dry-run=server --warnings-as-errors -f -"
+    with ControlPlane(tmp_path) as api:
+        api.start()
+        for file in operator_definitions():
+            output("kubectl create -f", file, environment=api.environment)
+        output("kubectl wait --for condition=established --timeout 120s crd --all", environment=api.environment)
+        for settings in SETTINGS:
+            assert "statefulset.apps/venue-voter" in output(
+                dry_run, environment=api.environment, text=rendered(settings)
+            )
+        for right, wrong, named in (("relabelings", "relabeling", "relabeling"), ("[ALL]", "[]", "PodSecurity")):
+            done = run(dry_run, environment=api.environment, text=rendered(EVERYTHING).replace(right, wrong))
+            assert done.returncode and named in done.stderr
+
+
+@pytest.mark.long
+@pytest.mark.exhaustive
+@pytest.mark.usefixtures("namespaces", "go_programs")
+@pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
+def test_the_pods_live_through_the_manual(engine, tmp_path):
+    script = ROOT / "tests/integration/kubernetes/scenario.py"
+    with postgres_server() as server:
+        place = ["env", f"--chdir={tmp_path}", f"PYTHONPATH={ROOT}:{ROOT / 'tests'}"]
+        code = run_inside([*place, sys.executable, str(script), engine, server.new_database()])
+    assert code == 0, "".join(f"\n--- {log.name}\n{log.read_text()[-1500:]}" for log in tmp_path.glob("*.log"))
