@@ -3,7 +3,6 @@
 import asyncio
 import json
 import shlex
-import shutil
 import subprocess
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
@@ -12,20 +11,19 @@ import psycopg
 import pytest
 from exchange_under_test import Exchange
 from tests.docs.page_blocks import ROOT, run_by
+from tests.export.exported_exchange import NODE, load, lose_journal, must, restore_backup, started, trade
 
 from command_line import run_here
-from matchengine import BUY, SELL
 from matchengine.cluster.processes import free_addresses
-from matchengine.export.postgres_tables import PositionMovedError, PostgresTables
-from matchengine.sync import ExchangeClient, ExchangeReader
-from matchengine.v1 import exchange_pb2 as pb
+from matchengine.export.postgres_tables import PostgresTables
+from matchengine.export.target import PositionMovedError
+from matchengine.sync import ExchangeReader
 from matchengine.venue.client.drop_copy import LogEntries
 from money_story import RICH, tell_story
 from postgres_server import GUARDED, postgres_server, query
 
 pytestmark = pytest.mark.integration
 
-NODE = "--id a --data-dir a --profile fast"
 SECRET = "s3cret"
 
 
@@ -38,12 +36,6 @@ def server():
 @pytest.fixture
 def url(server):
     return server.new_database()
-
-
-def started(exchange, options=""):
-    exchange.start_node(f"{NODE} --bootstrap {options}")
-    must(exchange.call("instrument add ACME --tick 0.01 --lot 1"))
-    return exchange
 
 
 @pytest.fixture
@@ -74,20 +66,8 @@ def market(tmp_path_factory):
         yield shared
 
 
-def must(done):
-    assert done.code == 0, done.out + done.err
-    return done
-
-
 def export(exchange, url, options=""):
     return exchange.call(f"export postgres {url} --once --json {options}")
-
-
-def trade(exchange, *prices):
-    with ExchangeClient(exchange.address, account=7) as maker, ExchangeClient(exchange.address, account=8) as taker:
-        for price in prices:
-            maker.new_order("ACME", SELL, "1", str(price), cl_ord_id=price)
-            taker.new_order("ACME", BUY, "1", str(price), cl_ord_id=price)
 
 
 def trades(url):
@@ -209,11 +189,7 @@ def test_a_gap_stops_the_export_until_the_operator_accepts_that_one(exchange, se
     trade(exchange, 10)
     index = must(export(exchange, url)).last["index"]
     trade(exchange, 20)
-    must(exchange.run("raftadmin @ snapshot"))
-    exchange.node.terminate()
-    exchange.node.wait()
-    shutil.rmtree(exchange.directory / "a" / "journal")
-    exchange.start_node(NODE)
+    lose_journal(exchange)
     trade(exchange, 30)
     for options in ("", f"--accept-gap {int(index) + 1}"):
         done = export(exchange, url, options)
@@ -234,10 +210,7 @@ def test_a_restored_cluster_is_refused_until_the_operator_accepts_it(tmp_path, u
         must(exchange.call("backup night.backup"))
         trade(exchange, 21, 22)
         must(export(exchange, url))
-        exchange.node.terminate()
-        exchange.node.wait()
-        must(exchange.run("restore night.backup --id b --address @ --data-dir b"))
-        exchange.start_node("--id b --data-dir b --profile fast")
+        restore_backup(exchange)
         trade(exchange, 31, 32, 33, 34)
         done = export(exchange, url, f"--accept-cluster {'0' * 16}")
         assert done.code == 1 and "that the nodes lack" in done.err
@@ -258,21 +231,6 @@ def test_a_cluster_that_gets_its_identity_by_an_upgrade_is_the_same(tmp_path, ur
         must(export(exchange, url))
     assert trades(url) == [(1, 1, 10), (1, 2, 20)]
     assert query(url, "SELECT length(cluster) FROM matchengine.export_position") == [(16,)]
-
-
-def load(exchange):
-    """Enough to keep the exporters busy; some orders rest, and trade in the next call."""
-    orders = [
-        pb.NewOrder(symbol="ACME", side=side, ord_type=pb.ORD_TYPE_LIMIT, price="10", quantity=quantity)
-        for side, quantity in ((SELL, "3"), (BUY, "2"))
-    ]
-    orders[0].time_in_force, orders[1].time_in_force = pb.TIME_IN_FORCE_GTC, pb.TIME_IN_FORCE_IOC
-    with ExchangeClient(exchange.address) as client, ExchangeReader(exchange.address) as reader:
-        first = reader.last_report() + 1
-        commands = [pb.Command(account=1, new_order=order) for _ in range(300) for order in orders]
-        for number, command in enumerate(commands, first):
-            command.new_order.cl_ord_id = number
-        client.apply(commands)
 
 
 @pytest.mark.long

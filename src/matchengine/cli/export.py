@@ -5,25 +5,58 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
+import os
 import re
 import time
+from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Annotated, Final
+from pathlib import Path
+from typing import Annotated, Final
 
 from cyclopts import App, Parameter
 
 from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
+from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Flag, Json, Tls, whole
+from matchengine.export.exporter import NO_IDENTITY, Exporter, ExportProgress, ExportSettings
+from matchengine.export.kafka_properties import read_properties
+from matchengine.export.target import ExportTarget
 from matchengine.util.printable import json_line
 
-if TYPE_CHECKING:
-    from matchengine.export.postgres import ExportProgress
-
-app = App(name="export", help="Copy orders, executions, trades and movements from the journal into a database.")
+app = App(name="export", help="Copy executions, trades and movements from the journal into PostgreSQL or Kafka.")
 
 _ONCE_TIMEOUT_S: Final = 60
 _LINE_S: Final = 5
+
+
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
+class _Options:
+    """The options of every export.
+
+    Parameters
+    ----------
+    once
+        End when everything that has happened until now is exported.
+    timeout
+        Seconds for which the target or the nodes may be away. No limit by default, and 60 with `--once`.
+    accept_gap
+        Go on behind the gap that follows this log index, and record it.
+    accept_cluster
+        Go on with the cluster of this identity, as after a restore, and record it.
+
+    """
+
+    once: Flag = False
+    timeout: float | None = None
+    accept_gap: Annotated[int | None, whole(0, 2**63 - 1)] = None
+    accept_cluster: str = ""
+    addresses: Addresses = DEFAULT_ADDRESSES
+    tls: Tls = ""
+    json: Json = False
+
+
+_DEFAULTS: Final = _Options()
 
 
 @app.command
@@ -32,13 +65,7 @@ def postgres(
     /,
     *,
     schema: str = "matchengine",
-    once: Annotated[bool, Parameter(negative="")] = False,
-    timeout: float | None = None,
-    accept_gap: Annotated[int | None, whole(0, 2**63 - 1)] = None,
-    accept_cluster: str = "",
-    addresses: Addresses = DEFAULT_ADDRESSES,
-    tls: Tls = "",
-    json: Json = False,
+    options: _Options = _DEFAULTS,
 ) -> int:
     """Write the orders, executions, trades and movements of all accounts into PostgreSQL until Ctrl-C.
 
@@ -53,33 +80,68 @@ def postgres(
         The database. Put its password in `~/.pgpass` or `PGPASSWORD`, because others can see a command line.
     schema
         The schema for the tables. It is created if it is missing.
-    once
-        End when everything that has happened until now is in the tables.
-    timeout
-        Seconds for which the database or the nodes may be away. No limit by default, and 60 with `--once`.
-    accept_gap
-        Go on behind the gap that follows this log index, and record it.
-    accept_cluster
-        Go on with the cluster of this identity, as after a restore, and record it.
 
     """
     try:
-        from matchengine.export.postgres import NO_IDENTITY, PostgresExport, PostgresSettings  # noqa: PLC0415 - optional
+        from matchengine.export.postgres import PostgresTarget  # noqa: PLC0415 - optional
     except ModuleNotFoundError as error:
         raise missing_package(error, "postgres") from error
+    return _export(PostgresTarget(url, schema), options)
+
+
+@app.command
+def kafka(
+    brokers: Annotated[str, Parameter(env_var="MATCHENGINE_KAFKA_BROKERS")],
+    /,
+    *,
+    prefix: str = "matchengine",
+    properties: Annotated[Path | None, Parameter(env_var="MATCHENGINE_KAFKA_PROPERTIES")] = None,
+    options: _Options = _DEFAULTS,
+) -> int:
+    """Publish the executions, trades and movements of all accounts to Kafka until Ctrl-C.
+
+    Example: `matchengine export kafka localhost:9092`
+
+    Start it again at any time: it goes on where the topics end. However it was stopped, a consumer of committed records
+    sees each event once. Exit code 1 at a gap in the journal, if the nodes are of another cluster, or when another
+    exporter has taken over. See docs/kafka.md.
+
+    Parameters
+    ----------
+    brokers
+        Brokers as host:port, separated by commas.
+    prefix
+        The topics are PREFIX.executions, .trades, .movements and .position. They are created if they are missing.
+    properties
+        File with librdkafka's properties for TLS and SASL, as lines name=value. `sasl.password` can also be in
+        `MATCHENGINE_KAFKA_PASSWORD`.
+
+    """
+    try:
+        from matchengine.export.kafka import KafkaTarget  # noqa: PLC0415 - optional
+    except ModuleNotFoundError as error:
+        raise missing_package(error, "kafka") from error
+    given = read_properties(properties) if properties else {}
+    if password := os.environ.get("MATCHENGINE_KAFKA_PASSWORD"):
+        given["sasl.password"] = password
+    return _export(KafkaTarget(brokers, prefix, given), options)
+
+
+def _export(target: ExportTarget, options: _Options) -> int:
+    timeout, accept_cluster = options.timeout, options.accept_cluster
     if timeout is None:
-        timeout = _ONCE_TIMEOUT_S if once else math.inf
+        timeout = _ONCE_TIMEOUT_S if options.once else math.inf
     if not timeout >= 0:
         raise ValueError(f"--timeout {timeout:g} is not a number of seconds, from 0 on")
     if not re.fullmatch(f"|{NO_IDENTITY}|[0-9a-f]{{16}}", accept_cluster):
         raise ValueError(f"--accept-cluster {accept_cluster[:40]!r} is not an identity, 16 hexadecimal digits")
-    lines = _ProgressLines(json=json)
-    settings = PostgresSettings(schema, once, timeout, accept_gap, accept_cluster)
-    export = PostgresExport(url, settings, lines.take, complain)
+    lines = _ProgressLines(json=options.json)
+    settings = ExportSettings(options.once, timeout, options.accept_gap, accept_cluster)
+    exporter = Exporter(target, settings, lines.take, complain)
 
     async def work() -> None:
         with contextlib.suppress(asyncio.CancelledError):  # Ctrl-C and SIGTERM are the way to end it
-            await export.run(addresses, tls)
+            await exporter.run(options.addresses, options.tls)
 
     try:
         run(work())
@@ -105,12 +167,15 @@ class _ProgressLines:
     def show(self) -> None:
         if (progress := self._latest) is not None and progress != self._shown:
             self._shown, self._due_s = progress, time.monotonic() + _LINE_S
-            print(json_line(progress) if self._json else _text(progress), flush=True)
+            print(_json(progress) if self._json else _text(progress), flush=True)
+
+
+def _json(progress: ExportProgress) -> str:
+    return json_line({**progress.written, "index": progress.position.index, "exchange_time": progress.position.time})
 
 
 def _text(progress: ExportProgress) -> str:
-    last = datetime.fromtimestamp(progress.exchange_time // 10**9, UTC)
-    return (
-        f"up to log index {progress.index}{f' ({last:%Y-%m-%dT%H:%M:%SZ})' if progress.exchange_time else ''}: "
-        f"{progress.orders:,} orders, {progress.executions:,} executions and {progress.trades:,} trades written"
-    ) + f", and {progress.movements:,} movements" * bool(progress.movements)
+    position = progress.position
+    last = f" ({datetime.fromtimestamp(position.time // 10**9, UTC):%Y-%m-%dT%H:%M:%SZ})" if position.time else ""
+    counts = ", ".join(f"{count:,} {kind}" for kind, count in progress.written.items())
+    return f"up to log index {position.index}{last}: {counts} written"

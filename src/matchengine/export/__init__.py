@@ -1,1 +1,1 @@
-"""The journal as rows for other systems.  ``following`` and ``rows`` know no target, and need no optional package."""
+"""The journal as rows for other systems.  Only the modules of a target, PostgreSQL or Kafka, need its package."""

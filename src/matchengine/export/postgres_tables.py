@@ -6,24 +6,18 @@ and moves it.  So rows arrive once, also if a commit is not answered or another 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import AsyncGenerator, Iterator, Sequence
 from contextlib import asynccontextmanager
-from typing import Any, Final, Literal
+from typing import Any, Final
 
-import msgspec
 from psycopg import AsyncConnection, sql
 
 from matchengine.errors import DataDirError
 from matchengine.export.following import ExportPosition
-from matchengine.export.rows import (
-    ALL_MOVEMENT_COLUMNS,
-    ALL_REPORT_COLUMNS,
-    ALL_TRADE_COLUMNS,
-    movement_slices,
-    report_slices,
-    trade_slices,
-)
-from matchengine.venue.client.columns import CellType, Column
+from matchengine.export.rows import EXPORTED_COLUMNS, accepted_slices, movement_slices, stored_name, trade_slices
+from matchengine.export.target import BreakKind, ExportWriter, PositionMovedError
+from matchengine.venue.client.columns import CellType
 from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.typed_records import ReportRow
@@ -32,29 +26,6 @@ SCHEMA_VERSION: Final = 2
 #: Any number that other programs are unlikely to use.
 _CREATION_LOCK: Final = int.from_bytes(b"matcheng")
 
-_ORDER: Final = (
-    "time log_index account symbol side order_id cl_ord_id text_id ord_status price order_qty leaves_qty cum_qty "
-    "cum_notional avg_px"
-)
-_ATTRIBUTES: Final = (
-    "ord_type time_in_force expire_time stop_price trail display_quantity min_quantity post_only self_trade peg "
-    "peg_offset floating partner"
-)
-_FILL: Final = "sequence trade_id last_px last_qty liquidity fee position fee_asset"
-_MOVEMENT: Final = (
-    "time log_index sequence account asset kind amount balance reserved symbol order_id trade_id other_account source "
-    "number"
-)
-#: Each column is named here, so that one more in frames does not change the schema.
-_TABLES: Final = {
-    table: [columns[name] for name in names.split()]
-    for table, columns, names in (
-        ("orders", ALL_REPORT_COLUMNS, f"{_ORDER} reason entry_time {_ATTRIBUTES}"),
-        ("executions", ALL_REPORT_COLUMNS, f"{_ORDER} {_FILL}"),
-        ("trades", ALL_TRADE_COLUMNS, "time log_index symbol trade_id price quantity taker"),
-        ("movements", ALL_MOVEMENT_COLUMNS, _MOVEMENT),
-    )
-}
 _TYPES: Final = {
     CellType.TIME: "bigint",
     CellType.ID: "numeric(20)",
@@ -64,7 +35,8 @@ _TYPES: Final = {
     CellType.TEXT: "text",
     CellType.FLAG: "boolean",
 }
-#: Only this way to a timestamptz is both exact and immutable, as a generated column has to be.
+#: A timestamptz has only microseconds, so it is made of the number that is written.
+#: Only this way to it is both exact and immutable, as a generated column has to be.
 _TIMESTAMP: Final = "(timestamp 'epoch' + {}_ns / 1000 * interval '1 microsecond') AT TIME ZONE 'UTC'"
 _KEYS_AND_POSITION: Final = """
 ALTER TABLE orders ADD PRIMARY KEY (order_id, generation);
@@ -105,24 +77,8 @@ UPDATE {0} SET busted = true WHERE (trade_id, generation) IN
 """
 
 
-class PositionMovedError(Exception):
-    """Another exporter has written since this one read the position; nothing was changed."""
-
-
-class WrittenRows(msgspec.Struct):
-    """How many rows were written into each table; an order counts whenever its row changes."""
-
-    orders: int = 0
-    executions: int = 0
-    trades: int = 0
-    movements: int = 0
-
-
-class PostgresTables:
-    """The tables in ``schema``, through a connection with autocommit.  Methods raise the errors of psycopg.
-
-    ``generation`` counts the clusters whose rows they have, because a restored cluster gives ids a second time.
-    """
+class PostgresTables(ExportWriter):
+    """The tables in ``schema``, through a connection with autocommit.  Methods raise the errors of psycopg."""
 
     def __init__(self, connection: AsyncConnection, schema: str) -> None:
         self.position = ExportPosition()
@@ -147,30 +103,28 @@ class PostgresTables:
                 await self._connection.execute("".join(_definitions()) + _FROM_VERSION_1)
             self.generation, self.position = await self._lock_position()
 
-    async def add(self, entries: LogEntries, cluster: str) -> WrittenRows:
-        """Write the rows of the entries that follow the position."""
-        written, time, busted = WrittenRows(), self.position.time, list[int]()
+    async def add(self, entries: LogEntries, cluster: str) -> Counter[str]:
+        """See :class:`ExportWriter`.  An order counts whenever its row changes."""
+        written, time, busted = Counter[str](), self.position.time, list[int]()
         async with self._change():
-            for reports in report_slices(entries):
-                # Rejections have no sequence, and change no order.
-                accepted = [report for report in reports if report.sequence]
-                time = accepted[-1].exchange_time if accepted else time
+            for accepted in accepted_slices(entries):
+                time = accepted[-1].exchange_time
                 busted += [report.trade_id for report in accepted if report.exec_type == "H"]
                 if orders := {report.order_id: report for report in accepted if changes_order(report)}:
-                    written.orders += await self._merge_orders([*orders.values()])
+                    written["orders"] += await self._merge_orders([*orders.values()])
                 if fills := [report for report in accepted if report.exec_type == "F"]:
-                    written.executions += await self._copy("executions", fills)
+                    written["executions"] += await self._copy("executions", fills)
             for trades in trade_slices(entries):
-                written.trades += await self._copy("trades", trades)
+                written["trades"] += await self._copy("trades", trades)
             for movements in movement_slices(entries):
-                written.movements += await self._copy("movements", movements)
+                written["movements"] += await self._copy("movements", movements)
             for table in ("executions", "trades") if busted else ():
                 await self._connection.execute(sql.SQL(_MARK_BUSTED).format(sql.Identifier(table)), [busted])
             await self._move(ExportPosition(cluster, entries.index, time))
         return written
 
-    async def skip(self, kind: Literal["start", "gap", "cluster"], to: ExportPosition, complete_since: int = 0) -> None:
-        """Go on at another position, and record that.  Another cluster begins a generation."""
+    async def skip(self, kind: BreakKind, to: ExportPosition, complete_since: int = 0) -> None:
+        """See :class:`ExportWriter`."""
         async with self._change():
             await self._connection.execute(
                 "INSERT INTO export_breaks VALUES (%s, %s, %s, %s, %s, %s, %s)",
@@ -225,7 +179,7 @@ class PostgresTables:
 
     async def _copy(self, table: str, rows: Sequence[Any], into: str = "") -> int:
         """Add rows to a table, or to another one with its columns."""
-        values = [[self.generation] * len(rows), *(column.values(rows) for column in _TABLES[table])]
+        values = [[self.generation] * len(rows), *(column.values(rows) for column in EXPORTED_COLUMNS[table])]
         statement = f"COPY {into or table} ({', '.join(_written(table))}) FROM STDIN"
         async with self._connection.cursor() as cursor, cursor.copy(statement) as copy:
             for row in zip(*values, strict=True):
@@ -250,19 +204,14 @@ class PostgresTables:
 
 def _written(table: str) -> list[str]:
     """The names of the columns that are not generated."""
-    return ["generation", *map(_name, _TABLES[table])]
-
-
-def _name(column: Column) -> str:
-    """A timestamptz has only microseconds, so a time is written as a number, and the timestamptz is made of that."""
-    return f"{column.name}_ns" if column.kind is CellType.TIME else column.name
+    return ["generation", *map(stored_name, EXPORTED_COLUMNS[table])]
 
 
 def _definitions() -> Iterator[str]:
-    for table, columns in _TABLES.items():
+    for table, columns in EXPORTED_COLUMNS.items():
         times = (column.name for column in columns if column.kind is CellType.TIME)
         definitions = [
             *(f"{name} timestamptz GENERATED ALWAYS AS ({_TIMESTAMP.format(name)}) STORED" for name in times),
-            *(f"{_name(column)} {_TYPES[column.kind]}" for column in columns),
+            *(f"{stored_name(column)} {_TYPES[column.kind]}" for column in columns),
         ]
         yield f"CREATE TABLE IF NOT EXISTS {table} ({', '.join(definitions)}, generation integer NOT NULL);\n"

@@ -62,11 +62,47 @@ ALL_BOOK_COLUMNS: Final = {
     **{name: TRADE_COLUMNS[name] for name in ("price", "quantity", "trade_id")},
 }
 
+_ORDER: Final = (
+    "time log_index account symbol side order_id cl_ord_id text_id ord_status price order_qty leaves_qty cum_qty "
+    "cum_notional avg_px"
+)
+_ATTRIBUTES: Final = (
+    "ord_type time_in_force expire_time stop_price trail display_quantity min_quantity post_only self_trade peg "
+    "peg_offset floating partner"
+)
+_FILL: Final = "sequence trade_id last_px last_qty liquidity fee position fee_asset"
+_MOVEMENT: Final = (
+    "time log_index sequence account asset kind amount balance reserved symbol order_id trade_id other_account source "
+    "number"
+)
+#: By the kind of row.  Each column is named here, so that one more in frames does not change the schema of a target.
+EXPORTED_COLUMNS: Final = {
+    kind: [columns[name] for name in names.split()]
+    for kind, columns, names in (
+        ("orders", ALL_REPORT_COLUMNS, f"{_ORDER} reason entry_time {_ATTRIBUTES}"),
+        ("executions", ALL_REPORT_COLUMNS, f"{_ORDER} {_FILL}"),
+        ("trades", ALL_TRADE_COLUMNS, "time log_index symbol trade_id price quantity taker"),
+        ("movements", ALL_MOVEMENT_COLUMNS, _MOVEMENT),
+    )
+}
+
+
+def stored_name(column: Column) -> str:
+    """Its name in a target, where a time is a number with a unit."""
+    return f"{column.name}_ns" if column.kind is CellType.TIME else column.name
+
 
 def report_slices(entries: LogEntries) -> Iterator[list[ReportRow]]:
     """The reports of all accounts, with rejections."""
     for batches in _slices(entries, "reports"):
         yield full_rows(b"".join([batch.reports for batch in batches]), entries.instruments.values(), entries.assets)
+
+
+def accepted_slices(entries: LogEntries) -> Iterator[list[ReportRow]]:
+    """The reports without rejections, which have no sequence and change nothing."""
+    for reports in report_slices(entries):
+        if accepted := [report for report in reports if report.sequence]:
+            yield accepted
 
 
 def movement_slices(entries: LogEntries) -> Iterator[list[Movement]]:

@@ -1,0 +1,160 @@
+"""Exports the journal to a target, through outages of the nodes and of the target.
+
+Rules of this file.  The exporter keeps nothing that counts: after every interruption it reads the position from the
+target again.  It passes a gap, or goes on with another cluster, only if the operator has named that very one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import time
+from collections import Counter
+from collections.abc import Callable, Sequence
+from contextlib import aclosing
+from typing import Final
+
+import msgspec
+
+from matchengine.errors import GapError, NoLeaderError, RefusedError, WrongClusterError, cluster_name
+from matchengine.export.following import ExportPosition, has_history_of, index_behind, last_index, portions
+from matchengine.export.target import ExportTarget, ExportWriter, PositionMovedError, TargetAwayError
+from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.venue.client.drop_copy import LogEntries
+from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.client.reader import ExchangeReader
+
+#: How the operator names a cluster that has no identity.
+NO_IDENTITY: Final = "none"
+_RETRY_S: Final = 1.0
+
+
+class ExportSettings(msgspec.Struct, frozen=True):
+    """See ``matchengine export``.  ``timeout_s`` is how long the target or the nodes may be away."""
+
+    once: bool = False
+    timeout_s: float = math.inf
+    accept_gap: int | None = None
+    accept_cluster: str = ""
+
+
+class ExportProgress(msgspec.Struct, frozen=True):
+    """How many rows of each kind this run has written, and how far the export is."""
+
+    written: dict[str, int]
+    position: ExportPosition
+
+
+class Exporter:
+    """An export to ``target``.
+
+    ``on_progress`` is called after each transaction, and every few seconds without one.  ``on_notice`` gets what an
+    operator should know, such as the reason for a wait.
+    """
+
+    def __init__(
+        self,
+        target: ExportTarget,
+        settings: ExportSettings,
+        on_progress: Callable[[ExportProgress], None],
+        on_notice: Callable[[str], None],
+    ) -> None:
+        self._target = target
+        self._settings = settings
+        self._on_progress = on_progress
+        self._on_notice = on_notice
+        self._written = Counter[str]()
+        #: Since when nothing works, and the last reason that was told.
+        self._away_since_s: float | None = None
+        self._reason = ""
+
+    async def run(self, addresses: str | Sequence[str], tls: str = "") -> None:
+        """Export until cancelled, or with ``once`` until now.
+
+        GapError at a gap, RefusedError for another cluster, StorageError if the target refuses or stays away, and
+        NoLeaderError if the nodes do.
+        """
+        while True:
+            try:
+                async with self._target.connect() as writer:
+                    await self._export(writer, addresses, tls)
+            except PositionMovedError:
+                self._tell("another exporter writes as well; each row arrives once, but one exporter is enough")
+            except NoLeaderError as error:
+                self._wait_for("the nodes", error)
+            except TargetAwayError as error:
+                self._wait_for(self._target.name, error)
+            else:
+                return
+            await asyncio.sleep(_RETRY_S)
+
+    async def _export(self, writer: ExportWriter, addresses: str | Sequence[str], tls: str) -> None:
+        while True:
+            async with ExchangeReader(addresses, tls=tls, cluster=ClusterIdentity(writer.position.cluster)) as own:
+                try:
+                    if await has_history_of(own, writer.position):
+                        return await self._follow(own, writer)
+                    found = own.cluster.id
+                except WrongClusterError as error:
+                    # Without an identity of its own, the export has only met addresses of several clusters.
+                    if not writer.position.cluster:
+                        raise
+                    found = error.found
+            async with ExchangeReader(addresses, tls=tls, cluster=ClusterIdentity(found)) as other:
+                await self._change_cluster(other, writer)
+
+    async def _follow(self, reader: ExchangeReader, writer: ExportWriter) -> None:
+        until = await last_index(reader) if self._settings.once else None
+        stream = reader.drop_copy(after=writer.position.index, until=until, updates=True, gaps=True)
+        self._report(writer.position)
+        async with aclosing(portions(stream)) as journal:
+            async for entries in journal:
+                if entries.complete_since:
+                    await self._pass_gap(entries, reader.cluster.id, writer)
+                elif (reader.cluster.id, entries.index) != (writer.position.cluster, writer.position.index):
+                    self._written += await writer.add(entries, reader.cluster.id)
+                if self._away_since_s is not None:
+                    self._away_since_s = None
+                    self._tell("the export goes on")
+                self._report(writer.position)
+
+    async def _pass_gap(self, gap: LogEntries, cluster: str, writer: ExportWriter) -> None:
+        lost = no_longer_kept(f"log entries {gap.after + 1} to {gap.index}", gap.complete_since)
+        is_start = not gap.after and writer.generation == 1
+        if not is_start and gap.after != self._settings.accept_gap:
+            raise GapError(
+                f"{lost}; {self._target.name} lacks them. Give --addresses a node that has them, "
+                f"or go on without them: --accept-gap {gap.after}",
+                gap.complete_since,
+            )
+        behind = ExportPosition(cluster, gap.index, writer.position.time)
+        await writer.skip("start" if is_start else "gap", behind, gap.complete_since)
+        self._tell(f"{lost}; the export {'begins' if is_start else 'goes on'} behind them, see {self._target.breaks}")
+
+    async def _change_cluster(self, reader: ExchangeReader, writer: ExportWriter) -> None:
+        old, found = writer.position, reader.cluster.id
+        if self._settings.accept_cluster != (found or NO_IDENTITY):
+            raise RefusedError(
+                f"{self._target.name} has rows of {cluster_name(old.cluster)} that the nodes lack; they answer for "
+                f"{cluster_name(found)}. Correct --addresses, or use another {self._target.option}. If the cluster "
+                f"was restored or recovered, go on with it: --accept-cluster {found or NO_IDENTITY}"
+            )
+        await writer.skip("cluster", ExportPosition(found, await index_behind(reader, old)))
+        self._tell(f"generation {writer.generation} begins with {cluster_name(found)}, see {self._target.breaks}")
+
+    def _report(self, position: ExportPosition) -> None:
+        written = {kind: self._written[kind] for kind in self._target.kinds}
+        self._on_progress(ExportProgress(written, position))
+
+    def _wait_for(self, what: str, error: Exception) -> None:
+        """Say why the export waits; raises the error once that has taken too long."""
+        if self._away_since_s is None:
+            self._away_since_s = time.monotonic()
+        if time.monotonic() - self._away_since_s >= self._settings.timeout_s:
+            raise error from None
+        self._tell(f"waiting for {what}: {error}")
+
+    def _tell(self, text: str) -> None:
+        if text != self._reason:
+            self._reason = text
+            self._on_notice(text)

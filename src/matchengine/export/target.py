@@ -1,0 +1,50 @@
+"""What an export needs of the system that it writes to."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import AbstractAsyncContextManager
+from typing import Literal, Protocol, TypeAlias
+
+from matchengine.errors import StorageError
+from matchengine.export.following import ExportPosition
+from matchengine.venue.client.drop_copy import LogEntries
+
+#: A start behind the retention, a gap, or another cluster.
+BreakKind: TypeAlias = Literal["start", "gap", "cluster"]
+
+
+class TargetAwayError(StorageError):
+    """The target has failed in a way that may pass.  Only a new connection tells what it has kept."""
+
+
+class PositionMovedError(Exception):
+    """Another exporter has written since this one read the position; nothing was changed."""
+
+
+class ExportWriter(Protocol):
+    """A connection to a target.  Each method stores its rows and the position behind them together, or neither."""
+
+    position: ExportPosition
+    #: Counts the clusters whose rows the target has, because a restored cluster gives ids a second time.
+    generation: int
+
+    async def add(self, entries: LogEntries, cluster: str) -> Counter[str]:
+        """Write the rows of the entries that follow the position; returns their number by kind."""
+
+    async def skip(self, kind: BreakKind, to: ExportPosition, complete_since: int = 0) -> None:
+        """Go on at another position, and record that.  Another cluster begins a generation."""
+
+
+class ExportTarget(Protocol):
+    """A system that takes these ``kinds`` of rows."""
+
+    kinds: Sequence[str]
+    #: For messages: the target, where it records breaks, and the option that begins a separate export.
+    name: str
+    breaks: str
+    option: str
+
+    def connect(self) -> AbstractAsyncContextManager[ExportWriter]:
+        """A writer at the stored position.  Errors of the target that may pass leave as TargetAwayError."""

@@ -1,0 +1,49 @@
+"""The Java libraries of tests, which Maven copies into ``build``."""
+
+from __future__ import annotations
+
+import fcntl
+import shutil
+import subprocess
+from pathlib import Path
+
+from missing import skip_unless_required
+
+BUILD = Path(__file__).resolve().parents[1] / "build"
+#: This version needs fewer plugins of its own than Maven's default.
+COPY = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+
+
+def fetch(sources: Path) -> Path:
+    """The directory with what the pom.xml in ``sources`` names, copied by one process; raises CalledProcessError."""
+    fetched = BUILD / sources.name
+    fetched.mkdir(parents=True, exist_ok=True)
+    with (fetched / ".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        wanted = (sources / "pom.xml").read_text()
+        done = fetched / "pom.xml"
+        if not done.exists() or done.read_text() != wanted:
+            for outdated in fetched.glob("*.jar"):
+                outdated.unlink()
+            command = ["mvn", "-q", "-B", "-f", str(sources), COPY, f"-DoutputDirectory={fetched}"]
+            subprocess.run(command, check=True, capture_output=True, text=True)
+            done.write_text(wanted)
+    return fetched
+
+
+def libraries(sources: Path) -> Path:
+    """As :func:`fetch`; without Java a test is skipped, or fails where Java is required."""
+    reason = f"Java or Maven is not installed; they run {sources.name}"
+    if shutil.which("java") and shutil.which("mvn"):
+        try:
+            return fetch(sources)
+        except subprocess.CalledProcessError as error:
+            reason = f"Maven cannot fetch {sources.name}: {error.stdout[-500:]}{error.stderr[-500:]}"
+    return skip_unless_required("MATCHENGINE_REQUIRE_JAVA", reason)
+
+
+def command_of(program: Path) -> list[str]:
+    """The command of a source file beside a pom.xml."""
+    # It runs for seconds only, which the second compiler and other collectors would not repay.
+    options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+    return ["java", *options, "-cp", f"{libraries(program.parent)}/*", str(program)]
