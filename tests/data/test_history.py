@@ -31,6 +31,16 @@ def test_a_table_has_all_pages_with_the_places_of_the_finest():
     }
 
 
+def test_a_table_tells_the_kinds_of_stops_and_market_orders_apart():
+    reports = [pb.Report(take_profit=True), pb.Report(activation_price="10.5"), pb.Report(by_amount=True)]
+    with serving(Node({b"": ReportPage(reports=reports)})) as addresses, ExchangeReader(addresses) as reader:
+        assert data.orders(reader).select(["take_profit", "activation_price", "by_amount"]).to_pydict() == {
+            "take_profit": [True, False, False],
+            "activation_price": [None, Decimal("10.5"), None],
+            "by_amount": [False, False, True],
+        }
+
+
 def test_a_notional_of_any_size_is_exact():
     notionals = ["0.25", "9" * 40 + ".5"]
     pages = {

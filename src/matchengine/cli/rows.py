@@ -38,7 +38,7 @@ REPORT_CSV: Final = _pick(
     "time sequence account symbol side order_id client_id orig_client_id exec_type ord_status reason "
     "trade_id last_qty last_px fee liquidity position order_qty price leaves_qty cum_qty avg_px cum_notional "
     "entry_time ord_type time_in_force expire_time stop_price trail display_quantity min_quantity "
-    "peg peg_offset floating post_only self_trade partner fee_asset busted",
+    "peg peg_offset floating post_only self_trade partner fee_asset take_profit by_amount activation_price busted",
 )
 ORDER_TABLE: Final = _pick(
     _REPORT_CELLS, "entry_time account order_id client_id symbol side order_qty price cum_qty avg_px status attributes"

@@ -90,6 +90,8 @@ REPORT_COLUMNS: Final = _by_name(
     _words("self_trade", pb.SelfTrade),
     Column("partner", CellType.ID),
     Column("fee_asset", CellType.TEXT),
+    *_columns(CellType.FLAG, "take_profit by_amount"),
+    Column("activation_price", CellType.DECIMAL),
 )
 #: Of the fills and the trades in a page of the journal.  A feed has told of a trade before it is busted.
 BUSTED: Final = Column("busted", CellType.FLAG)
