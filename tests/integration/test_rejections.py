@@ -64,6 +64,21 @@ def test_a_rejected_command_says_what_is_wrong(exchange):
     assert other.code == 0 and "ACME is listed as well" in other.err
 
 
+@pytest.mark.parametrize(
+    ("phase", "kind", "time_in_force", "words"),
+    [
+        ("OPENING_AUCTION", "MARKET", "IOC", "opening auction: its time in force is ioc; choose another, such as day"),
+        ("CONTINUOUS", "MARKET", "AT_THE_CLOSE", "its time in force is at the close; choose another, such as day"),
+        ("CONTINUOUS", "LIMIT", "AT_THE_CLOSE", "in the phase continuous"),
+        ("HALTED", "LIMIT", "GTC", "in the phase halted"),
+    ],
+)
+def test_a_time_in_force_is_named_if_the_phase_takes_others(phase, kind, time_in_force, words):
+    order = pb.NewOrder(symbol="ACME", ord_type=f"ORD_TYPE_{kind}", time_in_force=f"TIME_IN_FORCE_{time_in_force}")
+    facts = RejectionFacts(status=pb.InstrumentStatusResponse(rules={"phase": f"PHASE_{phase}"}))
+    assert explain_rejection(pb.Command(new_order=order), "NOT_IN_THIS_PHASE", facts).endswith(words)
+
+
 def test_what_the_level_lacks_names_the_upgrade(exchange):
     run = exchange("--feature-level", "0.0")
     upgrade = ", and the cluster is at 0; `matchengine cluster upgrade` raises it"

@@ -17,6 +17,7 @@ from matchengine.exchange.client_ids import FIRST_TEXT, MAX_TEXT_ID, number_of
 from matchengine.exchange.decimals import MAX_TEXT, parse_price, parse_quantity
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import MAX_ACCOUNTS, MAX_INSTRUMENTS
+from matchengine.exchange.phases import PHASES
 from matchengine.exchange.types import MAX_FLOATING_OFFSET, MAX_PARTS, Reason
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import DAY, FOK, ExchangeReader
@@ -75,7 +76,7 @@ _RULES: Final = {
     ),
     "INSUFFICIENT_FUNDS": "account {account} lacks the funds for this order in {symbol}",
     "NO_LIQUIDITY": "the book of {symbol} has no price at which the amount could be spent",
-    "NOT_IN_THIS_PHASE": "{symbol} does not accept this order in the phase {phase}",
+    "NOT_IN_THIS_PHASE": "{symbol} does not accept this order in the phase {phase}{refused_time_in_force}",
     "INVALID_PARTNER": (
         "partner {partner} is not an open order of account {account} in {symbol} that can be paired with this "
         "one, or the change raises the quantity of an order that has a partner"
@@ -275,6 +276,18 @@ class _Rejected:
         fields_and_values = " or ".join(f"{field} {_shown(text)}" for field, text in given)
         return fields_and_values and f"{fields_and_values} {_OF_NUMBERS[fault].format(step=step)}"
 
+    def _refused_time_in_force(self, rules: pb.InstrumentRules) -> str:
+        """Words for it, if that is what the phase refuses: the sender may have left it to a default."""
+        accepted = next((each for phase, each in PHASES.items() if phase.value == rules.phase), None)
+        if not (accepted and accepted.ord_types and rules.HasField("phase") and self._command.HasField("new_order")):
+            return ""
+        is_market = self._order.ord_type == pb.ORD_TYPE_MARKET
+        allowed = accepted.market_times_in_force if is_market else accepted.times_in_force
+        given = _name("TIME_IN_FORCE_", pb.TimeInForce.items(), self._order.time_in_force)
+        if given in (each.name.lower().replace("_", " ") for each in allowed):
+            return ""
+        return f": its time in force is {given}; choose another, such as day"
+
     def words(self) -> dict[str, object]:
         """What the texts of rules may name."""
         command, order = self._command, self._order
@@ -292,6 +305,7 @@ class _Rejected:
             "type": _name("ORD_TYPE_", pb.OrdType.items(), order.ord_type),
             "time_in_force": _name("TIME_IN_FORCE_", pb.TimeInForce.items(), order.time_in_force),
             "phase": _name("PHASE_", pb.Phase.items(), rules.phase) if rules.HasField("phase") else "that it is in",
+            "refused_time_in_force": self._refused_time_in_force(rules),
             "price": self._price or "of the order",
             "quantity": self._quantity or "of the order",
             "stop": " and ".join(filter(None, (self._stop_price, order.trail))),
