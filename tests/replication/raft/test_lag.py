@@ -34,6 +34,16 @@ def test_the_follower_that_a_majority_does_not_need_gets_its_entries_together() 
     assert sizes(bench, "n3") == [LAG]
 
 
+def test_so_does_a_nonvoter() -> None:
+    bench = Bench(max_lag_ticks=LAG).lead()
+    bench.propose(ChangeMembership(ChangeKind.DEMOTE_VOTER, "n3"))
+    bench.accept("n2")
+    bench.propose(Command(b"x"))
+    assert (sizes(bench, "n2"), sizes(bench, "n3")) == ([1], [])
+    bench.tick(LAG)
+    assert sizes(bench, "n3") == [2]
+
+
 def test_it_takes_the_place_of_a_follower_that_is_silent() -> None:
     bench = leader()
     bench.propose(Command(b"x"))
@@ -106,6 +116,17 @@ def test_the_commit_index_waits_for_the_next_entries_only_if_appends_follow_clos
     bench.accept("n2")
     bench.tick()
     assert sizes(bench, "n2") == [0]
+
+
+def test_between_distant_servers_a_command_behind_another_takes_one_round_trip() -> None:
+    bench = leader()
+    bench.propose(Command(b"x"))
+    bench.tick(LAG + 1)
+    bench.accept("n2")
+    assert sizes(bench, "n2") == [0]
+    for _ in range(2):
+        bench.propose(Command(b"x"))
+        assert sizes(bench, "n2") == [0, 1]
 
 
 def writing(committed: bytes = b"x") -> Bench:

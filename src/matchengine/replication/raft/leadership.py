@@ -189,9 +189,9 @@ class Leadership:
         self._need_all()
 
     def _need_all(self) -> None:
-        """No follower is spare until the next acknowledgement."""
+        """No voter is spare until the next acknowledgement; non-voters always are."""
         for progress in self.peers.values():
-            progress.is_spare = False
+            progress.is_spare = not progress.is_voter
 
     def _mark_spares(self) -> None:
         voters = self._core.membership.voters

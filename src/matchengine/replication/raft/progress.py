@@ -93,7 +93,7 @@ class Progress:
         #: When the last append was sent, and how long after the one before.
         self.last_append = now
         self.append_gap = 0
-        #: Whether other voters are ahead and make a majority (see ``replication.py``).
+        #: Whether it has no vote, or other voters are ahead and make a majority (see ``replication.py``).
         self.is_spare = False
         self.last_contact = now
         #: Whether a call failed since the last answer: then the time between two answers says nothing.
@@ -115,6 +115,11 @@ class Progress:
     def is_voter(self) -> bool:
         """Whether the follower votes and counts for commitment."""
         return self.server.suffrage is Suffrage.VOTER
+
+    @property
+    def has_entries_in_flight(self) -> bool:
+        """In REPLICATE: whether entries were sent that the follower has not acknowledged."""
+        return self.match < self.next - 1
 
     def is_in_grace(self, now: int) -> bool:
         """Whether the follower was added so recently that its silence means nothing yet."""

@@ -38,7 +38,10 @@ def is_due(core: Core, progress: Progress) -> bool:
     if progress.next > core.log.last_index:
         return _news_is_due(core, progress)
     # Small appends wait while others are in flight: what arrives meanwhile shares one request and one sync of the disk.
-    if progress.inflight_requests < config.max_partial_requests and not entries_can_wait(core, progress):
+    # They do not wait for the commit index alone, which needs no sync.  Between distant servers it leaves with each
+    # commit, and a client's next command would take two round trips.
+    has_room = progress.inflight_requests < config.max_partial_requests or not progress.has_entries_in_flight
+    if has_room and not entries_can_wait(core, progress):
         return True
     # A full one never waits.  A spare follower would get only one per lag, and fall further and further behind.
     return _fills_a_request(core, progress)
@@ -148,7 +151,7 @@ def send_heartbeat(core: Core, progress: Progress, read_round: int) -> None:
 # Work for which no commit waits is put off while small appends follow each other closely.  An append, its sync and its
 # answer cost the same for one entry as for many.  So:
 #
-# * voters that a majority does not need get their entries together;
+# * non-voters, and voters that a majority does not need, get their entries together;
 # * a new commit index waits for the next entries, which carry it;
 # * a follower acknowledges new entries before it applies older ones.
 #
