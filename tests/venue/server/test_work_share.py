@@ -8,8 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from matchengine.replication.raft.types import Server, Suffrage
 from matchengine.venue.server import work_share
-from matchengine.venue.server.work_share import AT_ONCE_S, SHARE, TRADERS_SHARE, WorkShare
+from matchengine.venue.server.work_share import AT_ONCE_S, NONVOTERS_SHARE, SHARE, TRADERS_SHARE, WorkShare
 
 
 @pytest.fixture
@@ -51,6 +52,17 @@ async def part_taken(clock, share):
 async def test_readers_of_a_busy_node_get_their_share(clock, load, part):
     clock.load = load
     assert await part_taken(clock, WorkShare(part)) == pytest.approx(part, rel=0.05)
+
+
+async def test_readers_get_more_while_the_node_has_no_vote(node, monkeypatch):
+    monkeypatch.setattr(work_share, "_POLL_S", 0)
+    share = WorkShare()
+    following = asyncio.create_task(work_share.follow_suffrage(node.status, share))
+    for suffrage, part in ((Suffrage.NONVOTER, NONVOTERS_SHARE), (Suffrage.VOTER, SHARE)):
+        node.engine.servers = (Server(node.config.id, node.config.address, suffrage),)
+        while share.part != part:  # noqa: ASYNC110 - the test's time limit bounds it
+            await asyncio.sleep(0)
+    following.cancel()
 
 
 async def test_readers_catch_up_when_the_load_has_ended(clock):

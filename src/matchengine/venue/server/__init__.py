@@ -20,6 +20,7 @@ from matchengine.venue.server.node_exchange import add_exchange_metrics, recorde
 from matchengine.venue.server.order_entry import add_order_entry
 from matchengine.venue.server.subscribers import Subscribers
 from matchengine.venue.server.trading_time import add_trading_time
+from matchengine.venue.server.work_share import follow_suffrage
 
 if TYPE_CHECKING:
     import grpc
@@ -55,5 +56,6 @@ def _add_feeds_and_journal(node: RaftNode, server: grpc.aio.Server) -> Sequence[
     subscribers, pages = Subscribers(node, exchange), JournalPages(node, exchange)
     add_FeedsServicer_to_server(feeds.FeedsService(subscribers, pages), server)
     add_JournalServicer_to_server(journal.JournalService(subscribers, pages), server)
+    node.run_until_stopped(follow_suffrage(node.status, subscribers.share, pages.share))
     keep_up(node, exchange.keeper)
     return feeds.SERVICE, journal.SERVICE

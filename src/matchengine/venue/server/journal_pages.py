@@ -63,7 +63,7 @@ class JournalPages:
         self._node = node
         self._exchange = exchange
         self._engine = exchange.engine
-        self._share = WorkShare()
+        self.share = WorkShare()
         self._long_search = asyncio.Lock()
 
     async def read(
@@ -89,7 +89,7 @@ class JournalPages:
 
     async def _on_thread(self, work: Callable[[], R]) -> R:
         try:
-            return await self._share.on_thread(work)
+            return await self.share.on_thread(work)
         except InputError as error:
             raise InvalidArgumentError(str(error)) from None
 
@@ -108,8 +108,8 @@ class JournalPages:
     async def _translate(self, rows: Sequence[R], add: Callable[[Sequence[R]], object]) -> None:
         """Call ``add`` with some rows at a time, and let the node do other work in between."""
         for start in range(0, len(rows), REPORTS_AT_ONCE):
-            await self._share.wait()
-            with self._share.working():
+            await self.share.wait()
+            with self.share.working():
                 add(rows[start : start + REPORTS_AT_ONCE])
             await asyncio.sleep(0)
 

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
 from typing import Final, TypeVar
 
+from matchengine.errors import MatchEngineError
+from matchengine.replication.contracts.backend import EngineStatus
 from matchengine.util.shielding import shield
 
 T = TypeVar("T")
 
 #: The part of a busy node's time that readers may take.
 SHARE: Final = 0.1
+#: The same at a non-voter, for which no order waits.  Feeds and queries together leave a fifth for the log.
+NONVOTERS_SHARE: Final = 0.4
 #: The same for the latest reports of accounts: those who trade have to hear of their fills before they go on.
 TRADERS_SHARE: Final = 0.5
 #: So many seconds of work need no pause.
@@ -23,16 +27,18 @@ BUSY: Final = 0.2
 #: What it takes to send a message, and each of its bytes, with the work of gRPC and of the system.
 _SEND_S: Final = 0.0001
 _BYTE_S: Final = 2e-9
+#: How often a node looks whether it has a vote.
+_POLL_S: Final = 1.0
 
 
 class WorkShare:
-    """Counts the processor time of readers, and lets them pause so that they take ``share`` of a busy node's time.
+    """Counts the processor time of readers, and lets them pause so that they take ``part`` of a busy node's time.
 
     Those who wait fall behind, and read more at a time.
     """
 
-    def __init__(self, share: float = SHARE) -> None:
-        self._share = share
+    def __init__(self, part: float = SHARE) -> None:
+        self.part = part
         #: The readers' work since the last pause.
         self._worked_s = 0.0
         #: How long the event loop had run when that pause began, and when it ended.
@@ -88,7 +94,18 @@ class WorkShare:
         worked_s, ran_s = self._worked_s, time.thread_time()
         others_s = ran_s - self._ran_s - worked_s
         # What others do in this pause makes the next one longer or shorter, so those of an idle node vanish.
-        round_s = min(worked_s / self._share, worked_s + others_s / BUSY)
+        round_s = min(worked_s / self.part, worked_s + others_s / BUSY)
         await asyncio.sleep(max(self._resumed_at + round_s - time.monotonic(), 0))
         self._worked_s -= worked_s
         self._ran_s, self._resumed_at = ran_s, time.monotonic()
+
+
+async def follow_suffrage(status: Callable[[], Awaitable[EngineStatus]], *shares: WorkShare) -> None:
+    """Give readers the larger part while the node is a member without a vote; runs until cancelled."""
+    while True:
+        await asyncio.sleep(_POLL_S)
+        with suppress(MatchEngineError):  # the node starts or stops
+            own = await status()
+            is_nonvoter = own.configuration.get(own.id) is not None and not own.configuration.is_voter(own.id)
+            for share in shares:
+                share.part = NONVOTERS_SHARE if is_nonvoter else SHARE
