@@ -1,4 +1,4 @@
-"""Run the benchmarks, and write their figures into docs/performance.md and the README.
+"""Run the benchmarks, and write their figures into docs/performance.md, docs/scaling.md and the README.
 
 With names of parts, or with --quick, the figures are only printed.  Example: python -m benchmarks batches fix
 """
@@ -14,14 +14,21 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from benchmarks import batches, engines, etcd, gateways, go_nodes, journal, recovery, single_orders
+from benchmarks import batches, distance, engines, etcd, gateways, go_nodes, journal, readers, recovery, single_orders
 from benchmarks.cluster import Plan
 from benchmarks.flow import ROOT, full_flow, generated_flow
 from benchmarks.pages import Samples, headlines, rewrite, table
 from benchmarks.releases import earlier_release
 from matchengine.cli.loop import run
 
-#: Each is an asynchronous generator of (row, {column: figure} or a reason), and has a table of its name in the page.
+#: The parts of docs/scaling.md.
+SCALING = {
+    "nonvoters": readers.nonvoters,
+    "crowd": readers.crowd,
+    "growth": journal.growth,
+    "distance": distance.round_trips,
+}
+#: Each is an asynchronous generator of (row, {column: figure} or a reason), and has a table of its name in a page.
 PARTS = {
     "batches": batches.cluster,
     "subscribers": batches.subscribers,
@@ -36,10 +43,11 @@ PARTS = {
     "failover": recovery.failover,
     "book": recovery.large_book,
     "go": go_nodes.word_trackers,
+    **SCALING,
 }
 #: These take too long for every round.
-_ONCE = ("subscribers", "drop_copy", "journal", "exchange_core", "book")
-LIMIT_S = 470
+_ONCE = ("subscribers", "drop_copy", "journal", "exchange_core", "book", *SCALING)
+LIMIT_S = 640
 #: A round begins only if it would end within the limit even if it took so many times as long as the last one.
 _MARGIN = 1.25
 
@@ -92,17 +100,32 @@ def main(arguments: list[str]) -> None:
     except ValueError as error:
         parser.error(f"--beside: {error}")
     if options.quick:
-        plan = Plan(generated_flow(10_000), beside, seconds=0.2, kills=1, resting_orders=10_000, kept_reports=200_000)
+        plan = Plan(
+            generated_flow(10_000),
+            beside,
+            seconds=0.2,
+            kills=1,
+            resting_orders=10_000,
+            kept_reports=200_000,
+            crowds=(10,),
+        )
     else:
         data = ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")
         plan = Plan(full_flow(data), beside)
     measuring = measure(plan, options.parts or [*PARTS], 1 if options.quick else options.rounds)
-    samples, rounds = run(asyncio.wait_for(measuring, LIMIT_S))
+    # Only a part that hangs takes so long; a slow machine does not lose its first round.
+    samples, rounds = run(asyncio.wait_for(measuring, 2 * LIMIT_S))
     blocks = {"conditions": conditions(plan, rounds)} | {part: table(rows) for part, rows in samples.items()}
     print("\n\n".join(f"{name}\n{text}" for name, text in blocks.items()))
     if not (options.parts or options.quick):
-        rewrite({ROOT / "docs/performance.md": blocks, ROOT / "README.md": {"headlines": headlines(samples)}})
-        print("wrote docs/performance.md and README.md", file=sys.stderr)
+        scaling = {part: blocks.pop(part) for part in SCALING}
+        pages = {
+            "docs/performance.md": blocks,
+            "docs/scaling.md": scaling,
+            "README.md": {"headlines": headlines(samples)},
+        }
+        rewrite({ROOT / name: own for name, own in pages.items()})
+        print(f"wrote {', '.join(pages)}", file=sys.stderr)
 
 
 if __name__ == "__main__":

@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import os
-import sys
 import time
 from collections.abc import Iterator
 from itertools import cycle, islice
-from subprocess import PIPE, Popen
 from unittest.mock import patch
 
 from benchmarks import flow
-from benchmarks.cluster import NEEDS_GO, Plan, Rows, batch_client, has_go_programs, running_cluster, submit_all
-from benchmarks.flow import BATCH, FEE_ACCOUNT, ONE_ACCOUNT, ROOT, VENUE, WITHOUT_BALANCES, engine_after
+from benchmarks.cluster import (
+    NEEDS_GO,
+    Plan,
+    Rows,
+    batch_client,
+    has_go_programs,
+    running_cluster,
+    submit_all,
+    subscriber,
+)
+from benchmarks.flow import BATCH, FEE_ACCOUNT, ONE_ACCOUNT, VENUE, WITHOUT_BALANCES, engine_after
 from benchmarks.pages import Figures
 from matchengine.cluster.local import ClusterEngine
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES
@@ -32,10 +38,11 @@ async def cluster(plan: Plan) -> Rows:
     yield WITHOUT_BALANCES, unfunded
     yield ONE_ACCOUNT, await _compared(plan, ONE_ACCOUNT)
     yield "one account, with TLS", {"messages/s": await _throughput(plan, ONE_ACCOUNT, tls=True)}
-    result = NEEDS_GO
-    if has_go_programs():
-        result = {"messages/s": await _throughput(plan, ONE_ACCOUNT, backend=ClusterEngine.HASHICORP)}
-    yield "one account, HashiCorp backend", result
+    for name in (VENUE, ONE_ACCOUNT):
+        result = NEEDS_GO
+        if has_go_programs():
+            result = {"messages/s": await _throughput(plan, name, backend=ClusterEngine.HASHICORP)}
+        yield f"{name}, HashiCorp backend", result
 
 
 async def _compared(plan: Plan, name: str) -> Figures:
@@ -107,20 +114,15 @@ async def drop_copy(plan: Plan) -> Rows:
 async def _followed(plan: Plan, name: str, what: str) -> tuple[float, list[bytes], Figures, Figures, float]:
     """The throughput, the batches, a subscriber's counts behind the load and in the end, and the seconds between."""
     batches = plan.flow.batches[name]
-    async with running_cluster() as (nodes, _), batch_client(nodes, flow.settings(name)) as client:
-        command = (sys.executable, "-m", "benchmarks.subscriber", what, *nodes.addresses)
-        # uvloop's own subprocesses fork, which gRPC's threads do not allow.
-        with await asyncio.to_thread(Popen, command, cwd=ROOT, stdin=PIPE, stdout=PIPE, bufsize=0) as subscriber:
-
-            async def received() -> Figures:
-                subscriber.stdin.write(b"\n")
-                return json.loads(await asyncio.to_thread(subscriber.stdout.readline))
-
-            await received()
-            rate, sent = await _full_load(plan, client, batches)
-            ended = time.monotonic()
-            at_end = latest = await received()
-            while time.monotonic() < max(ended, latest["at"]) + plan.seconds / 2:
-                await asyncio.sleep(plan.warm_up_s)
-                latest = await received()
+    async with (
+        running_cluster() as (nodes, _),
+        batch_client(nodes, flow.settings(name)) as client,
+        subscriber(what, *nodes.addresses) as received,
+    ):
+        rate, sent = await _full_load(plan, client, batches)
+        ended = time.monotonic()
+        at_end = latest = await received()
+        while time.monotonic() < max(ended, latest["at"]) + plan.seconds / 2:
+            await asyncio.sleep(plan.warm_up_s)
+            latest = await received()
     return rate, [*islice(cycle(batches), sent)], at_end, latest, max(latest["at"] - ended, 0)

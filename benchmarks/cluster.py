@@ -1,19 +1,23 @@
-"""What all parts share: the sizes of a run, and a temporary cluster."""
+"""What all parts share: the sizes of a run, a temporary cluster, and the processes beside it."""
 
 from __future__ import annotations
 
+import asyncio
+import json
+import sys
 from collections import deque
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
+from subprocess import PIPE, Popen
 
 from benchmarks.flow import ROOT, SYMBOL, Flow
-from benchmarks.pages import Result
+from benchmarks.pages import Figures, Result
 from benchmarks.releases import Release
 from matchengine.cluster.directories import work_directory
-from matchengine.cluster.local import ClusterEngine, LocalCluster
-from matchengine.cluster.processes import ChildProcess, NodeProcess, node_command
+from matchengine.cluster.local import ClusterEngine, LocalCluster, engine_of
+from matchengine.cluster.processes import ChildProcess, NodeProcess, free_addresses, node_command
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, answer_header, unpack_report
 from matchengine.exchange.layout import KIND_ORDERS, MONEY_KINDS
 from matchengine.exchange.money_codec import unpack_outcomes
@@ -24,6 +28,7 @@ from matchengine.venue.client.exchange import ExchangeClient
 
 GO_PROGRAMS = ROOT / "build" / "engine"
 NEEDS_GO = "needs Go"
+BACKENDS = {"native backend": ClusterEngine.MATCHENGINE, "HashiCorp backend": ClusterEngine.HASHICORP}
 Rows = AsyncIterator[tuple[str, Result]]
 
 
@@ -37,15 +42,25 @@ class Plan:
     kills: int = 2
     resting_orders: int = 1_000_000
     kept_reports: int = 20_000_000
+    crowds: tuple[int, ...] = (100, 1_000)
 
     @property
     def warm_up_s(self) -> float:
         return self.seconds / 5
 
+    @property
+    def brief(self) -> Plan:
+        """For figures that vary little from call to call."""
+        return replace(self, seconds=self.seconds / 2)
+
 
 def has_go_programs() -> bool:
     """Whether ``make engine`` has built them."""
     return (GO_PROGRAMS / "matchengine-hashicorp").exists()
+
+
+def can_run(backend: ClusterEngine) -> bool:
+    return backend is ClusterEngine.MATCHENGINE or has_go_programs()
 
 
 @asynccontextmanager
@@ -54,19 +69,25 @@ async def running_cluster(
     *,
     tls: bool = False,
     order_entry: bool = False,
+    nonvoters: int = 0,
     release: Release | None = None,
 ) -> AsyncIterator[tuple[LocalCluster, ExchangeClient]]:
-    """Three new nodes with one instrument, and a client of theirs; everything is gone afterwards.
+    """Three new voters with one instrument, and a client of theirs; everything is gone afterwards.
 
-    The nodes of another ``release`` take none of the other options.
+    The nodes of another ``release`` take none of the other options, and ``nonvoters`` only the backend.
     """
     with work_directory(None) as directory:
         certificates = _certify(directory / "certificates") if tls else None
-        cluster = LocalCluster(3, directory, backend, "fast", order_entry=order_entry, certificates=certificates)
+        cluster = LocalCluster(3, directory, backend, order_entry=order_entry, certificates=certificates)
         if release is not None:
             cluster.nodes = [_ReleasedNode(release, node, directory) for node in cluster.nodes]
         try:
             await cluster.start()
+            for number, address in enumerate(free_addresses(nonvoters), 4):
+                engine = engine_of(backend, number)
+                await cluster.add_nonvoter(
+                    NodeProcess(f"node{number}", address, directory, bootstrap=False, engine=engine)
+                )
             async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
                 await client.add_instrument(SYMBOL, "1", "1")
                 yield cluster, client
@@ -90,6 +111,33 @@ def _certify(directory: Path) -> Path:
         authority.issue(Identity(AccessRole.NODE, f"node{number}"), (), 365)
     authority.issue(Identity(AccessRole.ADMIN, "operator"), (), 365)
     return directory
+
+
+@asynccontextmanager
+async def program(module: str, *arguments: str) -> AsyncIterator[Popen]:
+    """A process of a module of the benchmarks, with pipes to and from it."""
+    command = (sys.executable, "-m", f"benchmarks.{module}", *arguments)
+    # uvloop's own subprocesses fork, which gRPC's threads do not allow.
+    with await asyncio.to_thread(Popen, command, cwd=ROOT, stdin=PIPE, stdout=PIPE, bufsize=0) as process:
+        try:
+            yield process
+            if process.poll() is not None:
+                raise RuntimeError(f"benchmarks/{module}.py has ended by itself")
+        finally:
+            process.kill()
+
+
+@asynccontextmanager
+async def subscriber(*arguments: str) -> AsyncIterator[Callable[[], Awaitable[Figures]]]:
+    """benchmarks/subscriber.py, once its streams have begun, as a function that returns its counts."""
+    async with program("subscriber", *arguments) as process:
+
+        async def received() -> Figures:
+            process.stdin.write(b"\n")
+            return json.loads(await asyncio.to_thread(process.stdout.readline))
+
+        await received()
+        yield received
 
 
 @asynccontextmanager

@@ -17,10 +17,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from functools import partial
 
-from benchmarks.cluster import Plan, Rows, running_cluster
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs, running_cluster
 from benchmarks.flow import SYMBOL
-from benchmarks.single_orders import closed_loop
+from benchmarks.single_orders import Caller, closed_loop
 from matchengine.cluster.directories import work_directory
+from matchengine.cluster.local import ClusterEngine
 from matchengine.cluster.processes import ChildProcess, free_addresses
 from matchengine.gateways.fix.codec import frame, pack
 from matchengine.gateways.fix.times import format_time
@@ -32,7 +33,9 @@ _Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 @asynccontextmanager
-async def _gateway(*arguments: str) -> AsyncIterator[Callable[[], Awaitable[_Connection]]]:
+async def _gateway(
+    *arguments: str, backend: ClusterEngine = ClusterEngine.MATCHENGINE
+) -> AsyncIterator[Callable[[], Awaitable[_Connection]]]:
     """A gateway before new nodes; gives a function that connects to it as soon as it listens."""
     (address,) = free_addresses(1)
     writers = []
@@ -48,7 +51,7 @@ async def _gateway(*arguments: str) -> AsyncIterator[Callable[[], Awaitable[_Con
                 return reader, writer
         raise RuntimeError(f"the gateway has ended: {gateway.last_words()}")
 
-    async with running_cluster() as (cluster, _):
+    async with running_cluster(backend) as (cluster, _):
         command = [*_COMMAND, *arguments, "--listen", address, "--addresses", ",".join(cluster.addresses)]
         gateway = ChildProcess("gateway", command, cluster.nodes[0].log.with_name("gateway.log"))
         gateway.start()
@@ -93,16 +96,27 @@ class _FixSession(asyncio.Protocol):
             self._in_flight.popleft().set_result(None)
 
 
-async def fix(plan: Plan) -> Rows:
-    """From a NewOrderSingle to its first ExecutionReport."""
+@asynccontextmanager
+async def _fix_callers(backend: ClusterEngine) -> AsyncIterator[list[Caller]]:
     accounts = range(1, 101)
-    async with _gateway("fix", *(f"--session=S{account}={account}" for account in accounts)) as connect:
+    options = (f"--session=S{account}={account}" for account in accounts)
+    async with _gateway("fix", *options, backend=backend) as connect:
         sessions = [_FixSession(f"S{account}", await connect()) for account in accounts]
         await asyncio.gather(*(session.logged_on.wait() for session in sessions))
-        callers = [session.order for session in sessions]
+        yield [session.order for session in sessions]
+
+
+async def fix(plan: Plan) -> Rows:
+    """From a NewOrderSingle to its first ExecutionReport."""
+    async with _fix_callers(ClusterEngine.MATCHENGINE) as callers:
         yield "1 session, 1 order in flight", await closed_loop(plan, callers[:1])
         yield "100 sessions, 1 order in flight each", await closed_loop(plan, callers)
         yield "100 sessions, 32 orders in flight each", await closed_loop(plan, callers * 32)
+    result = NEEDS_GO
+    if has_go_programs():
+        async with _fix_callers(ClusterEngine.HASHICORP) as callers:
+            result = await closed_loop(plan, callers * 32)
+    yield "the same, HashiCorp backend", result
 
 
 async def web(plan: Plan) -> Rows:

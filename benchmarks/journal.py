@@ -1,22 +1,23 @@
-"""A node with a large journal: its start, its memory, and the time of queries."""
+"""How fast a journal grows, and a node with a large one: its start, its memory, and the time of queries."""
 
 from __future__ import annotations
 
 import random
 import time
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable, Iterable
 from itertools import chain, cycle
 from pathlib import Path
 from statistics import median
 
 from benchmarks.cluster import Plan, Rows
-from benchmarks.flow import VENUE, VENUE_INSTRUMENTS, settings
+from benchmarks.flow import ACCOUNTS, BATCH, VENUE, VENUE_INSTRUMENTS, settings, single_order
 from benchmarks.pages import Figures
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess
 from matchengine.exchange.levels import NEWEST_LEVEL
-from matchengine.replication.backends.native.founding import restore_backup
+from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.replication.backends.backup_restore import restore_backup
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionMachine
@@ -29,6 +30,48 @@ from matchengine.venue.journal_keeper import DIRECTORY
 
 _QUERIES = 25
 _PAGE_ROWS = 100
+_BATCHES, _SINGLE_ORDERS = 500, 20_000
+
+
+async def growth(plan: Plan) -> Rows:
+    """The bytes on disk for the messages of a venue, beyond those for its settings."""
+    batches = plan.flow.batches[VENUE][:_BATCHES]
+    # Only the accounts that trade in the first instrument have its shares.
+    accounts = cycle(ACCOUNTS[3::4])
+    singles = [single_order(next(accounts), name) for name in range(1, _SINGLE_ORDERS + 1)]
+    for name, entries, messages in (
+        ("a venue, in batches", batches, len(batches) * BATCH),
+        ("single orders that all trade", singles, len(singles)),
+    ):
+        size = (_disk_bytes(entries) - _disk_bytes([])) / messages
+        yield name, {"bytes a message": size, "GB a day at 1,000 messages/s": size * 1_000 * 86_400 / 1e9}
+
+
+def _disk_bytes(batches: list[bytes]) -> int:
+    with work_directory(None) as directory:
+        exchange, _ = _record(directory, "node1", batches, lambda _: False)
+        return exchange.journal.view.disk_bytes
+
+
+def _record(
+    directory: Path, node_id: str, batches: Iterable[bytes], is_enough: Callable[[MatchingEngine], bool]
+) -> tuple[RecordedExchange, int]:
+    """A venue that has written the journal of its settings and of the batches, and its last index.
+
+    Without a log and a network, this takes a fraction of a node's time.
+    """
+    exchange = RecordedExchange(retention=Retention())
+    keeper = exchange.keeper
+    keeper.open(str(directory), node_id, str)
+    first = settings(VENUE)
+    for index, batch in enumerate(chain(first, batches), 1):
+        exchange.apply([Entry(index, 1, data=batch, appended_at=time.time_ns(), level=NEWEST_LEVEL)])
+        if write := keeper.passed(index):
+            write()
+        if index > len(first) and is_enough(exchange.engine):
+            break
+    keeper.seal(index, index)()
+    return exchange, index
 
 
 async def large_journal(plan: Plan) -> Rows:
@@ -56,21 +99,10 @@ async def large_journal(plan: Plan) -> Rows:
 
 
 def _prepare(node: NodeProcess, directory: Path, batches: list[bytes], reports: int) -> int:
-    """Write the node's directory as if it had executed the batches again and again; returns the number of orders.
-
-    Without a log and a network, this takes a fraction of the time.
-    """
-    exchange = RecordedExchange(retention=Retention())
-    keeper = exchange.keeper
-    keeper.open(str(directory), node.id, str)
-    first = settings(VENUE)
-    for index, batch in enumerate(chain(first, cycle(batches)), 1):
-        exchange.apply([Entry(index, 1, data=batch, appended_at=time.time_ns(), level=NEWEST_LEVEL)])
-        if write := keeper.passed(index):
-            write()
-        if index > len(first) and sum(map(exchange.engine.book_sequence, VENUE_INSTRUMENTS)) >= reports:
-            break
-    keeper.seal(index, index)()
+    """Write the node's directory as if it had executed the batches again and again; returns the number of orders."""
+    exchange, index = _record(
+        directory, node.id, cycle(batches), lambda engine: sum(map(engine.book_sequence, VENUE_INSTRUMENTS)) >= reports
+    )
     backup, data = directory / "backup", directory / node.id
     write_moment(backup, exchange, index)
     machine = SessionMachine(ExchangeStateMachine(is_recorded=True))

@@ -14,13 +14,29 @@ Figures = dict[str, float]
 Result = Figures | str
 Samples = dict[str, list[Result]]
 
-#: What the README states: its words, and the part, row and column of the figure.
+#: What the README states: its words, the part and the column of the figures, and their rows for the two backends.
 HEADLINES = {
-    "a venue's orders in batches: 1,000 accounts, balances, limits, fees": ("batches", "a venue", "messages/s"),
-    "the same orders from one account without rules": ("batches", "one account", "messages/s"),
-    "a single order": ("single", "1 caller", "ms, median"),
-    "100 FIX sessions through one gateway": ("fix", "100 sessions, 32 orders in flight each", "orders/s"),
-    "from the kill of the leader to the next acknowledged order": ("failover", "native backend", "ms"),
+    "a venue's orders in batches: 1,000 accounts, balances, limits, fees": (
+        "batches",
+        "messages/s",
+        ("a venue", "a venue, HashiCorp backend"),
+    ),
+    "the same orders from one account without rules": (
+        "batches",
+        "messages/s",
+        ("one account", "one account, HashiCorp backend"),
+    ),
+    "a single order": ("single", "ms, median", ("1 caller", "1 caller, HashiCorp backend")),
+    "100 FIX sessions through one gateway": (
+        "fix",
+        "orders/s",
+        ("100 sessions, 32 orders in flight each", "the same, HashiCorp backend"),
+    ),
+    "from the kill of the leader to the next acknowledged order": (
+        "failover",
+        "ms",
+        ("native backend", "HashiCorp backend"),
+    ),
 }
 
 
@@ -43,16 +59,26 @@ def table(samples: Samples) -> str:
         else:
             cells = [f"not run: {row[0]}", *[""] * (len(columns) - 1)]
         lines.append([name, *cells])
+    return _markdown(lines)
+
+
+def _markdown(lines: list[list[str]]) -> str:
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 
 
 def headlines(samples: dict[str, Samples]) -> str:
     """The table of the README."""
-    lines = [f"| three nodes and their clients on {len(os.sched_getaffinity(0))} cores | median |", "| --- | --- |"]
-    for words, (part, row, column) in HEADLINES.items():
-        figure = median(figures[column] for figures in samples[part][row])
-        lines.append(f"| {words} | {rounded(figure)} {column.removesuffix(', median')} |")
-    return "\n".join(lines)
+    cores = len(os.sched_getaffinity(0))
+    lines = [[f"three nodes and their clients on {cores} cores, medians", "native Raft", "HashiCorp Raft"], ["---"] * 3]
+    for words, (part, column, rows) in HEADLINES.items():
+        lines.append([words, *(_headline(samples[part][row], column) for row in rows)])
+    return _markdown(lines)
+
+
+def _headline(row: list[Result], column: str) -> str:
+    if isinstance(row[0], str):
+        return f"not run: {row[0]}"
+    return f"{rounded(median(figures[column] for figures in row))} {column.removesuffix(', median')}"
 
 
 def filled(text: str, blocks: dict[str, str]) -> str:

@@ -5,34 +5,40 @@ from __future__ import annotations
 import time
 
 from benchmarks import flow
-from benchmarks.cluster import NEEDS_GO, Plan, Rows, batch_client, has_go_programs, running_cluster, submit_all
+from benchmarks.cluster import BACKENDS, NEEDS_GO, Plan, Rows, batch_client, can_run, running_cluster, submit_all
 from benchmarks.engines import bytes_of_an_order
 from benchmarks.single_orders import order
-from matchengine.cluster.local import ClusterEngine
+from matchengine.cluster.local import LocalCluster
+from matchengine.venue.client.exchange import ExchangeClient
 
 
 async def failover(plan: Plan) -> Rows:
-    """From SIGKILL to the next acknowledged order; each kill is a sample."""
-    for name, backend in (
-        ("native backend", ClusterEngine.MATCHENGINE),
-        ("HashiCorp backend", ClusterEngine.HASHICORP),
-    ):
-        if backend is ClusterEngine.HASHICORP and not has_go_programs():
+    """Each kill is a sample."""
+    for name, backend in BACKENDS.items():
+        if not can_run(backend):
             yield name, NEEDS_GO
             continue
         async with running_cluster(backend) as (cluster, client):
-            for kill in range(plan.kills):
-                for node in cluster.nodes:
-                    if not node.running:
-                        node.start()
-                for node in cluster.nodes:
-                    await cluster.caught_up(node)
-                await order(client, 2 * kill + 1)
-                leader = await cluster.leader()
-                began = time.perf_counter()
-                leader.kill()
-                await order(client, 2 * kill + 2)
-                yield name, {"ms": 1000 * (time.perf_counter() - began)}
+            for ms in await failovers_ms(cluster, client, plan.kills):
+                yield name, {"ms": ms}
+
+
+async def failovers_ms(cluster: LocalCluster, client: ExchangeClient, kills: int) -> list[float]:
+    """The times from SIGKILL of the leader to the next acknowledged order."""
+    took_ms = []
+    for kill in range(kills):
+        for node in cluster.nodes:
+            if not node.running:
+                node.start()
+        for node in cluster.nodes:
+            await cluster.caught_up(node)
+        await order(client, 2 * kill + 1)
+        leader = await cluster.leader()
+        began = time.perf_counter()
+        leader.kill()
+        await order(client, 2 * kill + 2)
+        took_ms.append(1000 * (time.perf_counter() - began))
+    return took_ms
 
 
 async def large_book(plan: Plan) -> Rows:

@@ -12,7 +12,7 @@ from itertools import count
 from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs, running_cluster
 from benchmarks.flow import SYMBOL, single_order
 from benchmarks.pages import Figures
-from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.cluster.local import ClusterEngine
 from matchengine.exchange.codec import unpack_answer
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 
@@ -65,9 +65,12 @@ async def clients(plan: Plan) -> Rows:
     async with running_cluster(order_entry=True) as (cluster, client):
         yield "1 caller", await closed_loop(plan, [partial(order, client)])
         yield "256 callers that share a client", await closed_loop(plan, [partial(order, client)] * 256)
-        yield "64 clients, gRPC", await _own_clients(plan, cluster, 64, order_entry=False)
+        yield "64 clients, gRPC", await own_clients(plan, cluster.addresses, 64, order_entry=False)
         for number in CLIENTS:
-            yield f"{counted(number)}, binary order entry", await _own_clients(plan, cluster, number, order_entry=True)
+            yield (
+                f"{counted(number)}, binary order entry",
+                await own_clients(plan, cluster.addresses, number, order_entry=True),
+            )
     yield "1 caller, with TLS", await _alone(plan, tls=True)
     yield (
         "1 caller, HashiCorp backend",
@@ -80,9 +83,10 @@ async def _alone(plan: Plan, **options) -> Figures:
         return await closed_loop(plan, [partial(order, client)])
 
 
-async def _own_clients(plan: Plan, cluster: LocalCluster, number: int, *, order_entry: bool) -> Figures:
+async def own_clients(plan: Plan, addresses: list[str], number: int, *, order_entry: bool) -> Figures:
+    """So many callers, each with a client and an account of its own."""
     async with AsyncExitStack() as stack:
         # One by one: on a busy machine, hundreds that open at once delay each other until every attempt times out.
-        connect = partial(ExchangeClient, cluster.addresses, order_entry=order_entry)
+        connect = partial(ExchangeClient, addresses, order_entry=order_entry)
         own = [await stack.enter_async_context(connect(account=1 + each)) for each in range(number)]
         return await closed_loop(plan, [partial(_packed_order, client) for client in own])

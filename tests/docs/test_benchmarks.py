@@ -60,14 +60,21 @@ def test_pages_are_written_together_or_not_at_all(tmp_path):
     assert page.read_text() == old.replace("old", "\nnew\n")
 
 
-def test_the_page_has_a_place_for_each_part_and_the_readme_has_its_figures():
-    page, readme = (ROOT / "docs/performance.md").read_text(), (ROOT / "README.md").read_text()
-    blocks = dict(re.findall(r"<!-- make bench: (\w+) -->(.*?)<!-- end -->", page, re.DOTALL))
-    assert list(blocks) == ["conditions", *bench.PARTS]
-    figures = re.findall(r"\| ([\d,.]+) \S+ \|", re.search(r"bench: headlines -->(.*?)<!-- end", readme, re.DOTALL)[1])
-    assert len(figures) == len(pages.HEADLINES)
-    for part, row, _ in pages.HEADLINES.values():
-        assert set(figures) & set(re.search(rf"\| {row} \|(.*)", blocks[part])[1].split())
+def blocks_of(page):
+    return dict(re.findall(r"<!-- make bench: (\w+) -->(.*?)<!-- end -->", (ROOT / page).read_text(), re.DOTALL))
+
+
+def test_the_pages_have_a_place_for_each_part():
+    assert [*blocks_of("docs/scaling.md")] == [*bench.SCALING]
+    assert [*blocks_of("docs/performance.md"), *bench.SCALING] == ["conditions", *bench.PARTS]
+
+
+def test_the_readme_has_the_figures_of_the_page_for_both_backends():
+    blocks, headlines = blocks_of("docs/performance.md"), blocks_of("README.md")["headlines"]
+    for words, (part, _, rows) in pages.HEADLINES.items():
+        cells = re.search(rf"\| {words} \|(.*)\|", headlines)[1].split("|")
+        for row, cell in zip(rows, cells, strict=True):
+            assert cell.split()[0] in re.search(rf"\| {row} \|(.*)", blocks[part])[1].split()
 
 
 @pytest.mark.parametrize(
@@ -93,10 +100,12 @@ def test_a_release_runs_its_own_source(tmp_path):
 @pytest.mark.timeout(400)
 def test_the_parts_run():
     """But for those that take long to set up.  This version stands in for an earlier one."""
-    parts = [part for part in bench.PARTS if part not in ("book", "go", "drop_copy", "etcd", "exchange_core")]
+    parts = [
+        part for part in bench.PARTS if part not in ("book", "go", "distance", "drop_copy", "etcd", "exchange_core")
+    ]
     command = [sys.executable, "-m", "benchmarks", "--quick", "--beside", ROOT, *parts]
     printed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
     assert re.findall(r"^(\w+)\n\| ", printed, re.MULTILINE) == parts
     assert printed.count(f"| {ROOT.name} | % of that |") == printed.count("| % of the time without balances |") == 2
-    for _, row, _ in pages.HEADLINES.values():
+    for _, _, (row, _) in pages.HEADLINES.values():
         assert re.search(rf"^\| {row} \| [1-9]", printed, re.MULTILINE)
