@@ -34,7 +34,7 @@ KUBECTL = """kubectl() {
 
 
 class Trader(threading.Thread):
-    """Sends orders without ids, so that nothing but its session keeps them from being doubled."""
+    """Buys and sells in turn.  An order that came twice would be rejected for its id, or be on record twice."""
 
     def __init__(self):
         super().__init__(daemon=True)
@@ -47,7 +47,9 @@ class Trader(threading.Thread):
         async with ExchangeClient(ADDRESSES, tls=TLS, timeout_s=240) as client:
             while not self.must_stop and self.orders < 100_000:
                 began = time.monotonic()
-                await client.new_order("ACME", (pb.SIDE_BUY, pb.SIDE_SELL)[self.orders % 2], "1", "10")
+                side = (pb.SIDE_BUY, pb.SIDE_SELL)[self.orders % 2]
+                answer = await client.new_order("ACME", side, "1", "10", cl_ord_id=self.orders + 1)
+                assert answer[0].exec_type == "0", answer
                 self.orders += 1
                 self.longest_s = max(self.longest_s, time.monotonic() - began)
                 await asyncio.sleep(0.02)
