@@ -14,7 +14,7 @@ UNIT = "matchengine@.service"
 MOST_EXPOSED = 15
 
 
-@pytest.fixture(params=[UNIT, "matchengine-gateway@.service"])
+@pytest.fixture(params=[UNIT, "matchengine-gateway@.service", "matchengine-export@.service"])
 def analyze(tmp_path, request):
     """Runs ``systemd-analyze`` on a unit, with a program that is there, and perhaps one more change."""
     program = shutil.which("systemd-analyze")
