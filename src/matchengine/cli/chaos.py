@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import secrets
+import shutil
 import sys
+from importlib import import_module
 from pathlib import Path
 from typing import Annotated, Final
 
 from cyclopts import Parameter
 
-from matchengine.cli.exits import Exit, complain
+from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.loop import run, stop_at_eof
 from matchengine.cli.options import Json, Whole
 from matchengine.cluster.local import ClusterEngine, require_engine
+from matchengine.errors import ClusterError
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.tools.chaos.nodes import backends_named
 from matchengine.tools.chaos.run import Options, run_chaos
@@ -29,6 +32,7 @@ def chaos(
     minutes: float = 1.0,
     seed: Whole = 0,
     nodes: Whole = 3,
+    nonvoters: Whole = 1,
     clients: Whole = 8,
     rate: Whole = 100,
     engine: str = "matchengine",
@@ -37,6 +41,7 @@ def chaos(
     work_dir: Path | None = None,
     history: Path | None = None,
     postgres: str = "",
+    kafka: Path | None = None,
     inside: Annotated[bool, _HIDDEN] = False,
 ) -> int:
     """Run real processes under real faults while clients trade and read, then check the whole history.
@@ -56,6 +61,8 @@ def chaos(
         Determines faults and orders; 0 chooses a random seed and prints it.
     nodes
         Number of voters at the start; one more may be added.
+    nonvoters
+        Number of members without a vote, at which gateways, exporters and half of the clients read.
     clients
         Number of clients that trade and read.
     rate
@@ -74,10 +81,18 @@ def chaos(
     postgres
         URL of a database at a Unix socket, in which the run makes and drops a schema.  By default the run starts a
         server of its own, if PostgreSQL is installed.
+    kafka
+        Directory with the jars of Apache Kafka, its `libs`.  The run starts a broker of them, and exports to it.
 
     """
-    limits = (("minutes", minutes, 0.05, 24 * 60), ("nodes", nodes, 3, 7), ("clients", clients, 1, 64))
-    for name, value, low, high in (*limits, ("rate", rate, 1, 2000), ("seed", seed, 0, 2**63 - 1)):
+    for name, value, low, high in (
+        ("minutes", minutes, 0.05, 24 * 60),
+        ("nodes", nodes, 3, 7),
+        ("clients", clients, 1, 64),
+        ("nonvoters", nonvoters, 0, 3),
+        ("rate", rate, 1, 2000),
+        ("seed", seed, 0, 2**63 - 1),
+    ):
         if not low <= value <= high:
             complain(f"--{name} {value:g} is not from {low:g} to {high:g}")
             return Exit.USAGE
@@ -89,8 +104,23 @@ def chaos(
     except ValueError as error:
         complain(f"--{error}")
         return Exit.USAGE
+    if kafka is not None:
+        _require_kafka(kafka)
     seed = seed or secrets.randbelow(2**31) + 1
-    options = Options(minutes, seed, nodes, clients, rate, backends, work_dir, history, lanes, postgres=postgres)
+    options = Options(
+        minutes,
+        seed,
+        nodes,
+        clients,
+        rate,
+        backends,
+        work_dir,
+        history,
+        lanes,
+        postgres=postgres,
+        kafka=kafka,
+        nonvoters=nonvoters,
+    )
     if inside:
         stop_at_eof()
         return run_and_print(options, json=json)
@@ -109,12 +139,23 @@ def run_and_print(options: Options, *, json: bool) -> int:
     return Exit.OK if report.good else Exit.FAILED
 
 
+def _require_kafka(libraries: Path) -> None:
+    if not any(libraries.glob("kafka_*.jar")):
+        raise ValueError(f"--kafka {libraries} has no kafka_*.jar; give the directory libs of Apache Kafka")
+    if shutil.which("java") is None:
+        raise ClusterError("--kafka needs Java 17 or newer (Debian: default-jre-headless)")
+    try:
+        import_module("confluent_kafka")
+    except ModuleNotFoundError as error:
+        raise missing_package(error, "kafka") from error
+
+
 def _same_command(options: Options, engine: str, faults: str, *, json: bool) -> list[str]:
     command = [sys.executable, "-m", "matchengine.cli.main", "chaos", "--inside", "--engine", engine]
     command += ["--faults", faults]
-    for name in ("minutes", "seed", "nodes", "clients", "rate"):
+    for name in ("minutes", "seed", "nodes", "nonvoters", "clients", "rate"):
         command += [f"--{name}", str(getattr(options, name))]
-    for name in ("work_dir", "history", "postgres"):
+    for name in ("work_dir", "history", "postgres", "kafka"):
         value = getattr(options, name)
         command += [f"--{name.replace('_', '-')}", str(value)] if value else []
     return [*command, "--json"] if json else command

@@ -1,6 +1,7 @@
-"""A chaos run that ends when enough has happened: ``python short_run.py RULE ENGINE SEED DIRECTORY``; prints a report.
+"""A chaos run that ends when enough has happened: ``python short_run.py RULE ENGINE SEED DIRECTORY [KAFKA]``.
 
-RULE is one that the nodes break (``faulty_node.py``), or nothing.
+It prints a report.  RULE is one that the nodes break (``faulty_node.py``), or nothing.  With the jars in KAFKA, the run
+is a whole one on either engine, and goes on until both exporters and their targets have been killed.
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ KILLS = (Lane("processes", (FaultKind.KILL,), (2.0, 4.0), (0.5, 1.0)),)
 RESTART = (Lane("processes", (FaultKind.KILL_ALL,), (0.0, 0.0), (0.0, 0.0)),)
 #: What every record has to outlast.
 FOR_THE_RECORD = frozenset({FaultKind.KILL, FaultKind.ROLLING_RESTART, FaultKind.SNAPSHOT_INSTALL, FaultKind.READD})
+EXPORTS = frozenset({FaultKind.POSTGRES_EXPORTER, FaultKind.DATABASE, FaultKind.KAFKA_EXPORTER, FaultKind.BROKER})
 #: The tests ask for 100 writes, and a run may count more answers than its report has writes.
 ANSWERS = 200
 NODE = Path(__file__).with_name("faulty_node.py")
@@ -52,19 +54,21 @@ def hurried(lane: Lane, seed: int) -> Lane:
     return replace(lane, deck=tuple(deck), pause_s=(0.2, 3.0 if lane.name == "network" else 1.0), hold_s=(0.2, 1.5))
 
 
-def options(rule: str, engine: BackendName, seed: int, directory: Path) -> Options:
+def options(rule: str, engine: BackendName, seed: int, directory: Path, kafka: Path | None = None) -> Options:
     """Without a broken rule, the run ends with the least that it must contain; otherwise when a check has failed."""
-    if engine == BackendName.HASHICORP:
+    if engine == BackendName.HASHICORP and not kafka:
         least = Least(faults=2, answers=ANSWERS, books=1)
         return Options(
             0, seed, 3, 4, 60, (BackendChoice(engine),), directory, lanes=KILLS, least=least, with_programs=False
         )
     if not rule:
-        least = Least(faults=12, answers=ANSWERS, books=2, kinds=FOR_THE_RECORD, busts=1)
+        least = Least(
+            faults=12, answers=ANSWERS, books=2, kinds=FOR_THE_RECORD | EXPORTS if kafka else FOR_THE_RECORD, busts=1
+        )
         lanes = tuple(hurried(lane, seed) for lane in LANES)
-        return Options(0, seed, 3, 8, 100, (BackendChoice(engine),), directory, lanes=lanes, least=least)
+        return Options(0, seed, 3, 8, 100, (BackendChoice(engine),), directory, lanes=lanes, least=least, kafka=kafka)
     broken = Options(4, seed, 3, 8, 150, (FaultyEngine(rule),), directory, lanes=FEARED, recovery_s=10, catch_up_s=0)
-    broken = replace(broken, with_programs=False)
+    broken = replace(broken, with_programs=False, nonvoters=0)
     if rule == "orders outlast their time":
         return replace(broken, nodes=1, lanes=())  # it shows without a fault
     if rule == "nothing is committed after a restart":
@@ -75,5 +79,5 @@ def options(rule: str, engine: BackendName, seed: int, directory: Path) -> Optio
 if __name__ == "__main__":
     if sys.argv[1] != "--inside":
         sys.exit(run_inside([sys.executable, __file__, "--inside", *sys.argv[1:]]))
-    _, _, name, engine, number, where = sys.argv
-    sys.exit(run_and_print(options(name, BackendName(engine), int(number), Path(where)), json=True))
+    _, _, name, engine, number, *paths = sys.argv
+    sys.exit(run_and_print(options(name, BackendName(engine), int(number), *map(Path, paths)), json=True))

@@ -200,6 +200,8 @@ def test_without_namespaces_the_command_says_what_is_missing(monkeypatch, capsys
     [
         (["--minutes", "0"], "--minutes 0 is not from 0.05 to 1440"),
         (["--nodes", "2"], "--nodes 2 is not from 3 to 7"),
+        (["--nonvoters", "4"], "--nonvoters 4 is not from 0 to 3"),
+        (["--kafka", "absent"], "--kafka absent has no kafka_*.jar"),
         (["--clients", "0"], "--clients 0 is not from 1 to 64"),
         (["--engine", "raft"], "--engine 'raft' is not one of"),
         (["--seed", "-1"], "--seed -1 is not from 0"),

@@ -14,7 +14,10 @@ from pathlib import Path
 
 import pytest
 
+from java_libraries import libraries
+from kafka_broker import KAFKA
 from matchengine.tools.chaos.database import find_server
+from missing import skip_unless_required
 
 ROOT = Path(__file__).resolve().parents[3]
 COMMAND = [sys.executable, "-m", "matchengine.cli.main", "chaos"]
@@ -26,18 +29,18 @@ pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("namespaces")]
 
 
 def run(command):
-    done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=400, check=False)
+    done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=800, check=False)
     report = json.loads(done.stdout.splitlines()[-1]) if done.stdout.strip() else None
     return done.returncode, report, f"\n{done.stderr[-6000:]}\n{done.stdout[-6000:]}"
 
 
-def short_run(directory, seed, rule="", engine="matchengine"):
-    return run([sys.executable, str(SHORT), rule, engine, str(seed), str(directory)])
+def short_run(directory, seed, rule="", engine="matchengine", *more):
+    return run([sys.executable, str(SHORT), rule, engine, str(seed), str(directory), *more])
 
 
-@pytest.mark.long
-def test_everything_holds_under_a_fresh_seed(tmp_path) -> None:
-    code, report, story = short_run(tmp_path, secrets.randbelow(2**31) + 1)
+def whole_run(tmp_path, engine, *kafka):
+    """The report of a run under a fresh seed, in which everything has held."""
+    code, report, story = short_run(tmp_path, secrets.randbelow(2**31) + 1, "", engine, *kafka)
     assert code == 0, story  # the seed is its first line
     print(story)
     assert report["linearizability"]["verdict"] == "yes"
@@ -45,16 +48,36 @@ def test_everything_holds_under_a_fresh_seed(tmp_path) -> None:
     assert report["clients"] >= 8
     assert sum(report["faults"].values()) >= 12
     assert report["operations"]["writes"] >= 100 and report["operations"]["reads"] > 0
-    assert {"n1", "n2", "n3"} <= set(report["memory"]) <= set(report["disk"]) == {"n1", "n2", "n3", "n4"}
+    assert {"n1", "n2", "n3", "n4"} <= set(report["memory"]) <= set(report["disk"]) == {"n1", "n2", "n3", "n4", "n5"}
     assert report["feeds"]["books"] >= 2 and report["feeds"]["reports"] > 50
     assert {"killed", "rolling restart", "caught up by a snapshot", "member re-added, wiped"} <= set(report["faults"])
     executions = report["executions"]
     assert executions["total"] >= executions["answered"] > 20 and all(executions["equal"].values())
-    assert sum(route.startswith("query at ") for route in executions["equal"]) >= 3
+    assert sum(route.startswith("query at ") for route in executions["equal"]) >= 4
+    assert report["nonvoters"] == 1 and "query at n4-1" in executions["equal"]
     assert {"feed", "FIX session", "FIX trade capture", "REST", "Parquet"} <= set(executions["equal"])
     assert "PostgreSQL" in executions["equal" if find_server() else "not_compared"]
     assert all(report["money"].values())
     assert list(tmp_path.iterdir()) == []
+    return report
+
+
+@pytest.mark.long
+def test_everything_holds_under_a_fresh_seed(tmp_path) -> None:
+    whole_run(tmp_path, "matchengine")
+
+
+@pytest.mark.long
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
+def test_everything_holds_with_both_exporters(engine, go_programs, tmp_path) -> None:
+    if not find_server():
+        skip_unless_required("MATCHENGINE_REQUIRE_POSTGRES", "PostgreSQL is not installed: apt install postgresql")
+    report = whole_run(tmp_path, engine, libraries(KAFKA))
+    assert report["engines"] == [engine]
+    assert report["executions"]["equal"]["Kafka"] and not report["executions"]["not_compared"]
+    assert {"PostgreSQL exporter killed", "database crashed"} <= set(report["faults"])
+    assert {"Kafka exporter killed", "broker killed"} <= set(report["faults"])
 
 
 @pytest.mark.long
@@ -66,7 +89,7 @@ def test_everything_holds_on_hashicorp_raft(go_programs, tmp_path) -> None:
     assert report["faults"]["killed"] >= 2
     assert report["operations"]["writes"] >= 100
     assert report["feeds"]["books"] >= 1 and report["feeds"]["reports"] > 100
-    assert [*report["executions"]["equal"].values()] == [True] * 4  # the feed, and the query at each node
+    assert [*report["executions"]["equal"].values()] == [True] * 5  # the feed, and the query at each node
 
 
 def not_linearizable(report) -> bool:

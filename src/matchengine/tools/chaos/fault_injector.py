@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from itertools import permutations, product
 from typing import Final, TypeVar
@@ -18,6 +18,7 @@ from matchengine.cluster.processes import ChildProcess
 from matchengine.errors import MatchEngineError
 from matchengine.tools.chaos.network import HostNetwork, NetworkHost, Shape
 from matchengine.tools.chaos.nodes import TRAILING_ENTRIES, ChaosCluster, Place, occupied
+from matchengine.tools.chaos.routes import Routes
 from matchengine.tools.chaos.schedule import FaultKind, Lane, ScheduledFault
 from matchengine.tools.chaos.subscribers import ChaosSubscribers
 from matchengine.tools.chaos.traders import Trader, TradingProgress
@@ -36,10 +37,7 @@ _FULL_WORDS: Final = ("no space left", "enospc", "errno 28", "disk is full")
 
 
 class FaultInjector:
-    """``done`` counts the injected faults; ``problems`` lists failures that no fault explains.
-
-    ``programs`` are those beside the nodes, by the fault that kills them.
-    """
+    """``done`` counts the injected faults; ``problems`` lists failures that no fault explains."""
 
     def __init__(
         self,
@@ -47,7 +45,7 @@ class FaultInjector:
         network: HostNetwork,
         traders: Sequence[Trader],
         subscribers: ChaosSubscribers,
-        programs: Mapping[FaultKind, ChildProcess],
+        routes: Routes,
         progress: TradingProgress,
         on_progress: Callable[[str], None],
     ) -> None:
@@ -58,7 +56,7 @@ class FaultInjector:
         self._network = network
         self._traders = traders
         self._subscribers = subscribers
-        self._programs = programs
+        self._routes = routes
         self._killed: ChildProcess | None = None
         self._progress = progress
         self._on_progress = on_progress
@@ -84,7 +82,7 @@ class FaultInjector:
         """Report and restart nodes and programs that ended by themselves."""
         while not await _stopped(stop, _POLL_S):
             nodes = [place.process for place in self._cluster.places if place.is_expected_up]
-            for process in (*nodes, *self._programs.values()):
+            for process in (*nodes, *self._routes.programs.values()):
                 if process is not None and process is not self._killed and not process.running:
                     story = f"{process.id} ended by itself with code {process.exit_code}"
                     self.problems.append(f"{story}: {process.last_words()}")
@@ -408,7 +406,7 @@ class FaultInjector:
         return f"of account {account}"
 
     async def _kill_program(self, fault: ScheduledFault) -> str:
-        program = self._killed = self._programs.get(fault.kind)
+        program = self._killed = self._routes.victim(fault.kind)
         if program is None:
             return ""
         program.kill()

@@ -23,7 +23,6 @@ from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.leader_finder import LeaderFinder
 from matchengine.replication.contracts.backend import BackendName
-from matchengine.replication.raft.settings import HASHICORP
 from matchengine.tools.chaos.disks import SmallDisk
 from matchengine.tools.chaos.network import NetworkHost, inside
 from matchengine.v1.journal_pb2 import JournalStatusRequest
@@ -40,17 +39,26 @@ TRAILING_ENTRIES: Final = 16
 _POLL_S: Final = 0.05
 _CHANGE_S: Final = 20.0
 _VOTER: Final = GetConfigurationResponse.Server.VOTER
+_NONVOTER: Final = GetConfigurationResponse.Server.NONVOTER
 
 
 class Place:
     """Runs one node at a time.  If ``is_expected_up`` and the process has ended, the node ended by itself."""
 
     def __init__(
-        self, number: int, host: NetworkHost, backend: BackendChoice, directory: Path, certificates: Certificates
+        self,
+        number: int,
+        host: NetworkHost,
+        backend: BackendChoice,
+        directory: Path,
+        certificates: Certificates,
+        *,
+        is_voter: bool,
     ) -> None:
         self.name = f"n{number}"
         self.host = host
         self.address = f"{host.ip}:{PORT}"
+        self.is_voter = is_voter
         self.is_expected_up = False
         self.is_busy = False
         self.process: ChildProcess | None = None
@@ -121,10 +129,10 @@ class ChaosCluster:
         return [place for place in self.places if place.process is not None]
 
     async def start(self, size: int, timeout_s: float) -> None:
-        """Found the cluster with the first node, and make ``size`` nodes voters."""
+        """Found the cluster with the first node, and make the nodes of ``size`` places members."""
         for number, place in enumerate(self.places[:size]):
             place.move_in(bootstrap=number == 0)
-        await self.until("all nodes are voters", self.settle, timeout_s)
+        await self.until("all nodes are members", self.settle, timeout_s)
 
     async def stop(self) -> None:
         """Kill all processes."""
@@ -160,7 +168,7 @@ class ChaosCluster:
         return False
 
     async def settle(self) -> bool:
-        """One step towards a cluster whose voters are exactly the existing nodes; returns True when it is reached."""
+        """One step towards a cluster whose members are exactly the existing nodes; True when it is reached."""
         try:
             leader = await self.leader()
             members = await self._members()
@@ -169,8 +177,9 @@ class ChaosCluster:
                 await self.admin.remove_server(leader, gone)
                 return False
             for node_id, place in wanted.items():
-                if members.get(node_id) != _VOTER:
-                    await self.admin.add_voter(leader, node_id, place.address)
+                if members.get(node_id) != (_VOTER if place.is_voter else _NONVOTER):
+                    add = self.admin.add_voter if place.is_voter else self.admin.add_nonvoter
+                    await add(leader, node_id, place.address)
                     return False
         except (grpc.aio.AioRpcError, MatchEngineError):
             return False
@@ -220,30 +229,26 @@ async def occupied(place: Place) -> AsyncIterator[None]:
 
 
 class BackendChoice:
-    """Starts nodes on one backend; without ``profile``, with the backend's default."""
+    """Starts nodes on one backend."""
 
-    def __init__(self, backend: BackendName, profile: str = "") -> None:
+    def __init__(self, backend: BackendName) -> None:
         self.name = backend
         self._backend = backend
-        self._profile = profile
 
     def command(self, node_id: str, address: str, data_dir: Path, *, bootstrap: bool, tls: str = "") -> list[str]:
         """The command line for the first start and for every restart; ``tls`` is the directory of the certificate."""
-        options = node_command(
-            node_id, address, data_dir, bootstrap=bootstrap, engine=self._backend, profile=self._profile
-        )
+        options = node_command(node_id, address, data_dir, bootstrap=bootstrap, engine=self._backend)
         options += ["--trailing-entries", str(TRAILING_ENTRIES)]
         # Without certificates, the network is one of this run alone.
         return [*options, "--tls", tls] if tls else [*options, "--insecure"]
 
 
 def backends_named(names: Sequence[str]) -> tuple[BackendChoice, ...]:
-    """The backends with these names; different backends get the same timing.  Raises ValueError for an unknown name."""
+    """The backends with these names; raises ValueError for an unknown name."""
     for name in names:
         if name not in tuple(BackendName):
             raise ValueError(f"--engine {name!r} is not one of {', '.join(BackendName)}")
-    profile = HASHICORP.name if len(set(names)) > 1 else ""
-    return tuple(BackendChoice(BackendName(name), profile) for name in names)
+    return tuple(BackendChoice(BackendName(name)) for name in names)
 
 
 # --- certificates --------------------------------------------------------------------------

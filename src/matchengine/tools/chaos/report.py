@@ -120,6 +120,7 @@ class ChaosReport(msgspec.Struct, frozen=True):
     problems: tuple[str, ...]
     executions: ExecutionCounts = ExecutionCounts()
     money: MoneyCounts = MoneyCounts()
+    nonvoters: int = 0
 
     @property
     def good(self) -> bool:
@@ -132,7 +133,8 @@ class ChaosReport(msgspec.Struct, frozen=True):
         """The report as text."""
         operations, order, feeds = self.operations, self.linearizability, self.feeds
         lines = [
-            f"seed {self.seed}, {self.minutes:g} min, {self.nodes} nodes ({', '.join(self.engines)})",
+            f"seed {self.seed}, {self.minutes:g} min, {self.nodes} nodes ({', '.join(self.engines)})"
+            + f" and {self.nonvoters} without a vote" * bool(self.nonvoters),
             f"{self.clients} clients; delay and loss by {self.network}; disks: {self.disks}",
             f"operations: {operations.total:,}: {operations.writes:,} writes, {operations.reads:,} reads",
             f"outcome unknown: {operations.unknown}; sessions lost: {operations.sessions_lost}",

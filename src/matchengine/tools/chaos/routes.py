@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import sys
+import os
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import grpc
 
-from matchengine.cluster.processes import ChildProcess
+from matchengine.cluster.processes import PROGRAM, ChildProcess
 from matchengine.exchange.types import ExecType, Side
 from matchengine.gateways.web.keys import issue_key
 from matchengine.tools.chaos.executions import NS_IN_MS, FillsByAccount, NoAnswerError, Route, SeenFill
@@ -26,6 +26,7 @@ from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 
 if TYPE_CHECKING:
+    from matchengine.tools.chaos.broker import KafkaFollower
     from matchengine.tools.chaos.database import Database
 
 _QUERY_S: Final = 10.0
@@ -36,7 +37,7 @@ _COLUMNS: Final = ["account", "trade_id", "order_id", "symbol", "side", "last_px
 
 
 class Routes:
-    """Gateways, exporter, database and archive, with their files in ``directory`` and the certificate in ``tls``.
+    """Gateways, archive, exporters and their targets, with files in ``directory`` and the certificate in ``tls``.
 
     ``programs`` are by the fault that kills them.  ``absent`` has the reason for each route that cannot run here.
     """
@@ -55,8 +56,11 @@ class Routes:
         self._fix: dict[int, FixFollower] = {}
         self._rest: dict[int, RestFollower] = {}
         self._database: Database | None = None
+        self._kafka: KafkaFollower | None = None
+        #: How many executions it had at the last fault of each kind.
+        self._published = {FaultKind.KAFKA_EXPORTER: 0, FaultKind.BROKER: 0}
 
-    def start(self, postgres_url: str) -> None:
+    def start(self, postgres_url: str, kafka_libraries: Path | None) -> None:
         """Start the programs; without a URL, a server of the run's own.  Raises ClusterError."""
         self._start_fix()
         if self._has("REST", "web", "starlette", "uvicorn", "websockets"):
@@ -65,14 +69,32 @@ class Routes:
             self._start(FaultKind.ARCHIVE, "archive", "--dir", str(self._directory / "archive"), "--every", "1")
             self._routes.append(Route("Parquet", partial(asyncio.to_thread, self._by_parquet), may_be_late=True))
         if self._has("PostgreSQL", "postgres", "psycopg"):
-            self._start_export(postgres_url)
+            self._start_postgres(postgres_url)
+        if kafka_libraries is None:
+            self.absent["Kafka"] = "--kafka is not given"
+        else:
+            self._start_kafka(kafka_libraries)
 
     def stop(self) -> None:
         """Kill the programs, and remove what they have written into a database."""
+        if self._kafka is not None:
+            self._kafka.close()
         for program in self.programs.values():
             program.kill()
         if self._database is not None:
             self._database.drop()
+
+    def victim(self, fault: FaultKind) -> ChildProcess | None:
+        """The program that this fault kills now, if any.
+
+        A broker may take longer to start than its next fault to come, and then no fault would meet a transaction.  So
+        there is none until more has been published.
+        """
+        if self._kafka is not None and fault in self._published:
+            before, self._published[fault] = self._published[fault], len(self._kafka.executions())
+            if self._published[fault] == before:
+                return None
+        return self.programs.get(fault)
 
     async def follow(self) -> None:
         """Run the clients of the gateways, until cancelled."""
@@ -108,7 +130,7 @@ class Routes:
         return route not in self.absent
 
     def _start(self, fault: FaultKind, command: str, *options: str) -> None:
-        words = [sys.executable, "-m", "matchengine.cli.main", command, *options]
+        words = [*PROGRAM, *command.split(), *options]
         words += ["--addresses", ",".join(self._cluster.addresses), "--tls", self._tls]
         self.programs[fault] = ChildProcess(command, words, self._directory / f"{command}.log")
         self.programs[fault].start()
@@ -127,7 +149,7 @@ class Routes:
         self._start(FaultKind.WEB_GATEWAY, "web", *options)
         self._routes.append(Route("REST", self._by_rest))
 
-    def _start_export(self, url: str) -> None:
+    def _start_postgres(self, url: str) -> None:
         from matchengine.tools.chaos.database import Database, OwnServer, find_server  # noqa: PLC0415 - optional
 
         if url:
@@ -139,9 +161,20 @@ class Routes:
             self.absent["PostgreSQL"] = "its server is not installed, and --postgres names none"
             return
         database = self._database = Database(url or OwnServer.url)
-        self._start(FaultKind.EXPORTER, "export", "postgres", database.url, "--schema", database.schema)
+        self._start(FaultKind.POSTGRES_EXPORTER, "export postgres", database.url, "--schema", database.schema)
         read = partial(asyncio.to_thread, lambda: _by_account(database.executions()))
         self._routes.append(Route("PostgreSQL", read, may_be_late=True))
+
+    def _start_kafka(self, libraries: Path) -> None:
+        from matchengine.tools.chaos.broker import KafkaFollower, OwnBroker  # noqa: PLC0415 - optional
+
+        broker = self.programs[FaultKind.BROKER] = OwnBroker(libraries, self._directory / "kafka")
+        broker.start()
+        # The environment may name the properties of a real export.
+        self._start(FaultKind.KAFKA_EXPORTER, "export kafka", broker.address, "--properties", os.devnull)
+        follower = self._kafka = KafkaFollower(broker.address)
+        read = partial(asyncio.to_thread, lambda: _by_account(follower.executions()))
+        self._routes.append(Route("Kafka", read, may_be_late=True))
 
     # --- reading ---------------------------------------------------------------------------
 

@@ -102,10 +102,10 @@ class Options(msgspec.Struct, frozen=True):
 
     ``rate`` is the maximum number of calls per second of all clients together.  ``backends`` are assigned to the places
     in turn.  The faults of all ``lanes`` run at the same time.  After the last fault the cluster has ``recovery_s`` to
-    make all nodes voters again, as long to acknowledge an order, as long for each read, and as long until all nodes
+    make all nodes members again, as long to acknowledge an order, as long for each read, and as long until all nodes
     agree; then the subscribers of feeds have ``catch_up_s``, and the other routes ``recovery_s`` once more.
     ``history`` is the file for all calls, if given.  Gateways and exports run only ``with_programs``; ``postgres`` is
-    the URL of a database for them.
+    the URL of a database for them, and ``kafka`` has the jars of a broker.  ``nonvoters`` stand beside the ``nodes``.
     """
 
     minutes: float
@@ -122,6 +122,8 @@ class Options(msgspec.Struct, frozen=True):
     least: Least = Least()
     with_programs: bool = True
     postgres: str = ""
+    kafka: Path | None = None
+    nonvoters: int = 1
 
 
 async def run_chaos(options: Options, on_progress: Callable[[str], None]) -> ChaosReport:
@@ -133,7 +135,7 @@ async def run_chaos(options: Options, on_progress: Callable[[str], None]) -> Cha
     with work_directory(options.work_dir) as directory:
         async with _environment(options, directory) as (network, cluster, certificates):
             on_progress(f"delay and loss by {network.shaper}; disks: {cluster.places[0].disk.kind}")
-            await cluster.start(options.nodes, _START_S)
+            await cluster.start(options.nodes + options.nonvoters, _START_S)
             return await _Run(options, network, cluster, certificates, directory, on_progress).run()
 
 
@@ -142,7 +144,7 @@ async def _environment(
     options: Options, directory: Path
 ) -> AsyncIterator[tuple[HostNetwork, ChaosCluster, Certificates]]:
     relay = Relay(Random(f"{options.seed}/relay"))
-    names = [f"n{number}" for number in range(1, options.nodes + _SPARE_PLACES + 1)]
+    names = [f"n{number}" for number in range(1, options.nodes + options.nonvoters + _SPARE_PLACES + 1)]
     network = HostNetwork(names, relay)
     places: list[Place] = []
     certificates = Certificates(directory / "certs")
@@ -151,7 +153,8 @@ async def _environment(
         network.build()
         for number, host in enumerate(network.hosts, 1):
             backend = options.backends[(number - 1) % len(options.backends)]
-            places.append(Place(number, host, backend, directory, certificates))
+            is_voter = not options.nodes < number <= options.nodes + options.nonvoters
+            places.append(Place(number, host, backend, directory, certificates, is_voter=is_voter))
             places[-1].disk.mount()
         cluster = ChaosCluster(places, certificates.operator)
         yield network, cluster, certificates
@@ -203,7 +206,7 @@ class _Run:
         )
         self._routes = Routes(cluster, accounts, self._market, directory, certificates.operator)
         self._faults = FaultInjector(
-            cluster, network, self._traders, self._subscribers, self._routes.programs, self._progress, self._say
+            cluster, network, self._traders, self._subscribers, self._routes, self._progress, self._say
         )
         self._gauges = Gauges(cluster.places)
         self._has_failed = False
@@ -241,7 +244,7 @@ class _Run:
         clients: list[asyncio.Task[None]] = []
         try:
             if self._options.with_programs:
-                self._routes.start(self._options.postgres)
+                self._routes.start(self._options.postgres, self._options.kafka)
             clients.append(asyncio.create_task(self._routes.follow()))
             await self._cluster.until("the FIX clients are logged on", self._routes.are_logged_on, _START_S)
             return await self._run()
@@ -303,6 +306,7 @@ class _Run:
             ),
             executions,
             money,
+            options.nonvoters,
         )
 
     async def _until_the_end(self) -> _EndState:
@@ -383,9 +387,9 @@ class _Run:
         )
 
     async def _recover(self, closing: asyncio.Event, last: Sequence[asyncio.Task[None]]) -> float:
-        """Wait until all nodes are voters and orders are acknowledged again, then stop the traders."""
+        """Wait until all nodes are members and orders are acknowledged again, then stop the traders."""
         healed = time.monotonic()
-        await self._cluster.until("all nodes are voters again", self._cluster.settle, self._options.recovery_s)
+        await self._cluster.until("all nodes are members again", self._cluster.settle, self._options.recovery_s)
         acknowledged = self._progress.acknowledged
 
         async def trades() -> bool:

@@ -36,8 +36,10 @@ class FaultKind(StrEnum):
     FIX_GATEWAY = "FIX gateway killed"
     WEB_GATEWAY = "web gateway killed"
     ARCHIVE = "archive killed"
-    EXPORTER = "exporter killed"
+    POSTGRES_EXPORTER = "PostgreSQL exporter killed"
     DATABASE = "database crashed"
+    KAFKA_EXPORTER = "Kafka exporter killed"
+    BROKER = "broker killed"
 
 
 class ScheduledFault(msgspec.Struct, frozen=True):
@@ -119,8 +121,10 @@ LANES: Final = (
             FaultKind.FIX_GATEWAY,
             FaultKind.WEB_GATEWAY,
             FaultKind.ARCHIVE,
-            FaultKind.EXPORTER,
+            FaultKind.POSTGRES_EXPORTER,
             FaultKind.DATABASE,
+            FaultKind.KAFKA_EXPORTER,
+            FaultKind.BROKER,
         ),
         (1.0, 3.0),
         (0.0, 2.0),

@@ -14,7 +14,7 @@ from matchengine.errors import GapError, RefusedError
 from matchengine.exchange.types import ExecType
 from matchengine.tools.chaos.call_history import PriceQueue, SeenReport, price_of, quantity_of, row_of
 from matchengine.tools.chaos.executions import FillsByAccount, SeenFill
-from matchengine.tools.chaos.traders import ChaosMarket
+from matchengine.tools.chaos.traders import ChaosMarket, prefers_nonvoters
 from matchengine.tools.chaos.views import FeedView, PriceLadder, Trade
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
@@ -76,7 +76,12 @@ class ChaosSubscribers:
         # Each begins at another node.  However long none answers, it waits.
         self._new_readers = {
             account: partial(
-                ExchangeReader, [*addresses[start:], *addresses[:start]], account=account, timeout_s=math.inf, tls=tls
+                ExchangeReader,
+                [*addresses[start:], *addresses[:start]],
+                account=account,
+                timeout_s=math.inf,
+                tls=tls,
+                prefer_nonvoters=prefers_nonvoters(account),
             )
             for start, account in zip(cycle(range(len(addresses))), accounts, strict=False)
         }

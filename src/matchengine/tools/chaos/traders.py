@@ -164,6 +164,11 @@ class ChaosMarket:
         self.symbols = symbols
 
 
+def prefers_nonvoters(account: int) -> bool:
+    """Whether its readers do.  The others read at every node, so that stale reads of a deposed leader would show."""
+    return account % 2 == 0
+
+
 class Trader:
     """One account with its own session; a restart abandons all calls in flight.
 
@@ -214,7 +219,13 @@ class Trader:
 
     async def run(self, stop: asyncio.Event) -> None:
         """Trade until ``stop``, then wait for calls in flight."""
-        reader = ExchangeReader(self._addresses, account=self.number, timeout_s=_READ_S, tls=self._reader_tls)
+        reader = ExchangeReader(
+            self._addresses,
+            account=self.number,
+            timeout_s=_READ_S,
+            tls=self._reader_tls,
+            prefer_nonvoters=prefers_nonvoters(self.number),
+        )
         async with reader:
             while not stop.is_set():
                 name = f"trader-{self.number}"
