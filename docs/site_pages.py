@@ -94,7 +94,7 @@ CONFIGURATION = f"""# Configuration of a node
 Each option of `matchengine node` can also stand in the file that `--config` names, and in a variable of the
 environment: `--data-dir DIR` is the key `data_dir` and the variable `{PREFIX}DATA_DIR`. Options take precedence over
 variables, and variables over the file. `--print-config` prints the result.
-[Operations](operations.md#run-a-node-as-a-service) has an example.
+[Deployment](deployment.md#settings) has an example.
 
 """
 

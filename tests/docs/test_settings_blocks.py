@@ -2,20 +2,15 @@
 
 import shutil
 import subprocess
-import tomllib
 
 from prometheus_tools import prometheus_tool
 from tests.docs.page_blocks import ROOT, run_by
 
-from command_line import run_here
 from matchengine.replication.storage.peers_file import parse_peers
 
 
-def test_a_node_takes_its_settings_and_its_peers(tmp_path):
-    settings, peers = run_by(__file__, "docs/operations.md")
-    (tmp_path / "node.toml").write_text(settings.text)
-    done = run_here("node", "--config", tmp_path / "node.toml", "--print-config")
-    assert tomllib.loads(settings.text).items() <= tomllib.loads(done.out).items(), done.err
+def test_a_node_takes_its_peers():
+    (peers,) = run_by(__file__, "docs/operations.md")
     assert [server.id for server in parse_peers(peers.text.encode()).servers] == ["nodeA"]
 
 

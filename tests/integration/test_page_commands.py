@@ -21,7 +21,8 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
 @pytest.mark.long
 def test_sessions_are_closed_and_the_log_of_the_stopped_node_is_read(run_blocks, start_node, matchengine, tmp_path):
-    _, show_log, start_again, close = run_by(__file__, "docs/operations.md")
+    _, show_log, close = run_by(__file__, "docs/operations.md")
+    (start_again,) = run_by(__file__, "docs/deployment.md")
     node = start_node("nodeA", "--bootstrap").leads()
     with ExchangeClient(node.address, name="desk-7") as desk, ExchangeClient(node.address, name="other") as other:
         desk.add_instrument("ACME", "0.01", "1")

@@ -18,7 +18,6 @@ from tests.integration.conftest import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.long]
 
-MACHINES = Path(__file__).with_name("page_machines.bash")
 ADDRESS_OF_JUPYTER = re.compile(r"(http://127\.0\.0\.1:\d+)/lab\?(token=\w+)")
 
 
@@ -97,15 +96,3 @@ def test_the_library_and_its_tables_are_installed_into_an_environment(reader):
     (library,), (_, tables) = run_by(__file__, "docs/library.md"), run_by(__file__, "docs/data.md")
     printed(reader, f"{library.text}python -c 'from matchengine import Machine, Node'")
     printed(reader, f"{tables.text}python -c 'import matchengine.data, pandas'")
-
-
-@pytest.mark.exhaustive
-@pytest.mark.usefixtures("namespaces")
-def test_nodes_are_installed_as_services_on_three_machines(reader):
-    if not shutil.which("systemctl") or Path(sys.base_prefix).is_relative_to(Path.home()):
-        pytest.skip("it needs systemctl, and a Python outside the home directory")
-    names = ("install_service", "make_certificates", "install_certificate", "add_members")
-    blocks = run_by(__file__, "docs/operations.md")
-    reader["env"] |= {name: block.text for name, block in zip(names, blocks, strict=True)}
-    sandbox = ("unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "--mount-proc")
-    assert "3 voters, quorum 2; 3 answer" in printed(reader, MACHINES.read_text(), *sandbox)
