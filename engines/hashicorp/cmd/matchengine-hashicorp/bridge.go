@@ -46,8 +46,9 @@ type bridge struct {
 	logs      raft.LogStore
 	snapshots *snapshotStore
 
-	lock      sync.Mutex // of writer, through and restoring
+	lock      sync.Mutex // of writer, batch, through and restoring
 	writer    *bufio.Writer
+	batch     entryBatch
 	through   uint64
 	restoring bool // no entry leaves: the state on its way is newer than all that could
 	flushing  chan struct{}
@@ -292,26 +293,25 @@ func (b *bridge) ApplyBatch(entries []*raft.Log) []any {
 func (b *bridge) handOver(entries []*raft.Log) {
 	b.lock.Lock()
 	defer b.lock.Unlock()
-	var batch entryBatch
 	for _, entry := range entries {
 		if entry.Index <= b.through {
 			b.failLocked(fmt.Errorf("entry %d would be applied twice: %d was handed over already", entry.Index, b.through))
 		}
 		for b.through+1 < entry.Index {
-			b.pass(&batch, b.through+1)
+			b.pass(b.through + 1)
 		}
-		b.add(&batch, entry)
+		b.add(entry)
 	}
-	b.writeBatch(&batch)
+	b.writeBatch()
 }
 
 // pass adds an entry that Raft keeps to itself; a command there would have been skipped.
-func (b *bridge) pass(batch *entryBatch, index uint64) {
+func (b *bridge) pass(index uint64) {
 	entry, err := b.silent(index)
 	if err != nil {
 		b.failLocked(fmt.Errorf("entry %d would be skipped: %w", index, err))
 	}
-	b.add(batch, entry)
+	b.add(entry)
 }
 
 // silent gives the no-op or barrier at this index, without its data.
@@ -334,15 +334,14 @@ func (b *bridge) silent(index uint64) (*raft.Log, error) {
 func (b *bridge) settle(upTo uint64) uint64 {
 	b.lock.Lock()
 	defer b.lock.Unlock()
-	var batch entryBatch
 	for b.through < upTo && !b.restoring {
 		entry, err := b.silent(b.through + 1)
 		if err != nil {
 			break // a command, whose turn comes
 		}
-		b.add(&batch, entry)
+		b.add(entry)
 	}
-	b.writeBatch(&batch)
+	b.writeBatch()
 	return b.through
 }
 
@@ -352,17 +351,17 @@ func (b *bridge) failLocked(err error) {
 }
 
 // add needs the lock.
-func (b *bridge) add(batch *entryBatch, entry *raft.Log) {
-	batch.add(entry)
+func (b *bridge) add(entry *raft.Log) {
+	b.batch.add(entry)
 	b.through = entry.Index
-	if len(batch.body) >= entriesTarget {
-		b.writeBatch(batch)
+	if len(b.batch.body) >= entriesTarget {
+		b.writeBatch()
 	}
 }
 
-func (b *bridge) writeBatch(batch *entryBatch) {
-	if batch.count > 0 {
-		b.write(frameEntries, batch.take())
+func (b *bridge) writeBatch() {
+	if b.batch.count > 0 {
+		b.write(frameEntries, b.batch.take())
 	}
 }
 
@@ -376,7 +375,7 @@ type entryBatch struct {
 
 func (e *entryBatch) add(entry *raft.Log) {
 	if e.count == 0 {
-		e.body = make([]byte, 4, 4096)
+		e.body = append(e.body[:0], 0, 0, 0, 0)
 	}
 	e.count++
 	var stamp int64
@@ -393,10 +392,11 @@ func (e *entryBatch) add(entry *raft.Log) {
 	e.body = append(body, entry.Extensions...)
 }
 
+// take returns a body that is valid until the next add, which uses its memory again.
 func (e *entryBatch) take() []byte {
 	body := e.body
 	binary.LittleEndian.PutUint32(body, e.count)
-	*e = entryBatch{}
+	e.count = 0
 	return body
 }
 

@@ -41,11 +41,14 @@ func (m *memoryLimit) enforce() {
 }
 
 func (m *memoryLimit) check() {
-	isOver := m.resident() > m.threshold
-	if isOver && (m.shed(m.port.ofHeaviestClient) || m.shed(m.port.ofClients)) {
-		return
-	}
 	used := m.resident()
+	isOver := used > m.threshold
+	if isOver {
+		if m.shed(m.port.ofHeaviestClient) || m.shed(m.port.ofClients) {
+			return
+		}
+		used = m.resident()
+	}
 	aboveUsed := max(m.limit, used+m.limit/16)
 	m.threshold = min(m.threshold, aboveUsed)
 	if isOver {

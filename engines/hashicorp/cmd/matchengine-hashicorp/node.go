@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	transport "github.com/Jille/raft-grpc-transport"
 	"github.com/hashicorp/go-hclog"
@@ -60,7 +61,7 @@ func openWal(directory string, stop func(error)) (*stores, error) {
 
 // openNode starts Raft on these stores.
 func openNode(s settings, machine raft.FSM, kept *stores, dial ...grpc.DialOption) (*node, error) {
-	peers := transport.New(raft.ServerAddress(s.address), append(reconnecting(s.electionTimeout), dial...))
+	peers := transport.New(raft.ServerAddress(s.address), slices.Concat(reconnecting(s.electionTimeout), forBatches(), dial))
 	r, err := raft.NewRaft(configure(s), machine, kept.logs, kept.stable, kept.snapshots, peers.Transport())
 	if err != nil {
 		return nil, fmt.Errorf("raft: %w", err)

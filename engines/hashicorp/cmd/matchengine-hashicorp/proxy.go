@@ -25,6 +25,15 @@ const (
 	maxHeaders = 16 << 10 // as in the other half; gRPC by itself keeps 16 MiB for each connection
 )
 
+// forBatches are options for the few connections that this process opens.  By itself gRPC makes a system call for every
+// 32 KiB, and sends pings to find the size of its windows.
+func forBatches() []grpc.DialOption {
+	return []grpc.DialOption{
+		grpc.WithInitialWindowSize(window), grpc.WithInitialConnWindowSize(window),
+		grpc.WithReadBufferSize(chunkSize), grpc.WithWriteBufferSize(chunkSize),
+	}
+}
+
 // payload is a message that passes as it is.
 type payload []byte
 
@@ -67,20 +76,18 @@ func newProxy(directory string) (*proxy, error) {
 		return nil, err
 	}
 	pauses := backoff.Config{BaseDelay: 10 * time.Millisecond, Multiplier: 1.5, MaxDelay: 200 * time.Millisecond}
-	services, err := grpc.NewClient("passthrough:///services",
+	services, err := grpc.NewClient("passthrough:///services", append(forBatches(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			var dialer net.Dialer
 			return dialer.DialContext(ctx, "unix", socket)
 		}),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: time.Second}),
-		grpc.WithInitialWindowSize(window),
-		grpc.WithInitialConnWindowSize(window),
 		// The address answers before the services do: a call that comes in between waits as long as its caller does.
 		grpc.WithDefaultCallOptions(
 			grpc.WaitForReady(true), grpc.ForceCodec(codec{}),
 			grpc.MaxCallRecvMsgSize(maxAnswer), grpc.MaxCallSendMsgSize(maxRequest)),
-	)
+	)...)
 	if err != nil {
 		return nil, err
 	}
