@@ -50,7 +50,7 @@ def python_of(package: Path) -> str:
 
 
 def try_package(package: Path) -> str:
-    """What has happened; raises CalledProcessError or AssertionError if the package is of no use."""
+    """What has happened; raises AssertionError if the package is of no use."""
     # The source archive is installed as where no compiler is.  Nothing of this checkout is imported.
     # Python compiles what is used when it is first used.
     environment = {**os.environ, "MATCHENGINE_COMPILE": "0", "PYTHONPATH": "", "PYTHONDONTWRITEBYTECODE": ""}
@@ -59,8 +59,9 @@ def try_package(package: Path) -> str:
 
         def run(*command: str | Path) -> str:
             done = subprocess.run(
-                command, cwd=directory, env=environment, stdout=subprocess.PIPE, text=True, check=True
+                command, cwd=directory, env=environment, stdout=subprocess.PIPE, text=True, check=False
             )
+            assert done.returncode == 0, f"{command} ended with {done.returncode}:\n{done.stdout}"
             return done.stdout
 
         run(python_of(package), "-m", "venv", "--without-pip", "venv")
