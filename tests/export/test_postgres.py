@@ -161,9 +161,9 @@ def test_rows_that_the_database_refuses_leave_neither_rows_nor_a_position(market
     query(url, "ALTER TABLE matchengine.trades DROP CONSTRAINT none")
     must(export(market, url))
     assert_equal_to_journal(market, url)
-    query(url, "UPDATE matchengine.export_position SET schema_version = 3")
+    query(url, "UPDATE matchengine.export_position SET schema_version = 4")
     done = export(market, url)
-    assert done.code == 3 and "has schema version 3, but this matchengine writes version 2" in done.err
+    assert done.code == 3 and "has schema version 4, but this matchengine writes version 3" in done.err
 
 
 @pytest.mark.long
@@ -282,6 +282,7 @@ def test_tables_of_version_1_go_on_with_movements_and_busts(exchange, url):
         "DROP TABLE matchengine.movements",
         "ALTER TABLE matchengine.executions DROP fee_asset, DROP busted",
         "ALTER TABLE matchengine.trades DROP busted",
+        "ALTER TABLE matchengine.orders DROP take_profit, DROP activation_price, DROP by_amount",
         "UPDATE matchengine.export_position SET schema_version = 1",
     ):
         query(url, back)

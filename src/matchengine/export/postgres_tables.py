@@ -22,7 +22,7 @@ from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.typed_records import ReportRow
 
-SCHEMA_VERSION: Final = 2
+SCHEMA_VERSION: Final = 3
 #: Any number that other programs are unlikely to use.
 _CREATION_LOCK: Final = int.from_bytes(b"matcheng")
 
@@ -70,6 +70,11 @@ CREATE INDEX ON movements (trade_id);
 CREATE INDEX ON movements USING brin (time);
 UPDATE export_position SET schema_version = 2;
 """
+_FROM_VERSION_2: Final = """
+ALTER TABLE orders ADD IF NOT EXISTS take_profit boolean, ADD IF NOT EXISTS activation_price numeric,
+    ADD IF NOT EXISTS by_amount boolean;
+UPDATE export_position SET schema_version = 3;
+"""
 #: A restored cluster may bust a trade of the generation before it.
 _MARK_BUSTED: Final = """
 UPDATE {0} SET busted = true WHERE (trade_id, generation) IN
@@ -98,9 +103,10 @@ class PostgresTables(ExportWriter):
             if table is None:
                 await self._connection.execute("".join(_definitions()) + _KEYS_AND_POSITION)
                 await self._connection.execute("INSERT INTO export_position VALUES (1, 1, '', 0, 0)")
-            older = await self._connection.execute("SELECT FROM export_position WHERE schema_version = 1 FOR UPDATE")
-            if older.rowcount:
-                await self._connection.execute("".join(_definitions()) + _FROM_VERSION_1)
+            for version, upgrade in enumerate((_FROM_VERSION_1, _FROM_VERSION_2), 1):
+                older = "SELECT FROM export_position WHERE schema_version = %s FOR UPDATE"
+                if (await self._connection.execute(older, [version])).rowcount:
+                    await self._connection.execute("".join(_definitions()) + upgrade)
             self.generation, self.position = await self._lock_position()
 
     async def add(self, entries: LogEntries, cluster: str) -> Counter[str]:

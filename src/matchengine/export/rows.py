@@ -68,7 +68,7 @@ _ORDER: Final = (
 )
 _ATTRIBUTES: Final = (
     "ord_type time_in_force expire_time stop_price trail display_quantity min_quantity post_only self_trade peg "
-    "peg_offset floating partner"
+    "peg_offset floating partner take_profit activation_price by_amount"
 )
 _FILL: Final = "sequence trade_id last_px last_qty liquidity fee position fee_asset"
 _MOVEMENT: Final = (
