@@ -9,6 +9,7 @@ from __future__ import annotations
 import ctypes
 import os
 import shutil
+import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -83,7 +84,9 @@ class Machine(Namespaces):
         network.machines.append(self)
         network.at_end.callback(self.end)
         network.ip(f"link add name {name} up master switch type veth peer name eth0 netns {self.first.pid}")
-        self.ip(f"address add {host}/16 dev eth0", "link set eth0 up")
+        # A replacement comes sooner than its neighbours forget the hardware address.
+        hardware = f"02:00:{socket.inet_aton(host).hex(':')}"
+        self.ip(f"address add {host}/16 dev eth0", f"link set eth0 address {hardware} up")
 
     def run(self, script, *, exit_code=0, outside=None):
         """What a script prints.  As in one terminal, it has the variables that earlier ones have set.
