@@ -36,7 +36,7 @@ KINDS = "trades", "executions", "movements"
 SECRET = "s3cret"
 #: The exporter, which stops itself when the broker has the records of its first transaction with a trade.
 STALLING = """
-import os, signal, sys
+import signal, sys
 import confluent_kafka
 
 class Producer(confluent_kafka.Producer):
@@ -50,7 +50,7 @@ class Producer(confluent_kafka.Producer):
         if Producer.has_trade and not Producer.has_stalled:
             Producer.has_stalled = True
             self.flush()
-            os.kill(os.getpid(), signal.SIGSTOP)
+            signal.raise_signal(signal.SIGSTOP)  # after os.kill, this thread might still commit
         super().commit_transaction(timeout)
 
 confluent_kafka.Producer = Producer
@@ -273,8 +273,11 @@ def test_each_event_arrives_once_through_kills_and_with_two_exporters(exchange, 
     assert fenced.wait() == 1 and "another exporter has taken over" in (exchange.directory / "log").read_text()
     load(exchange)
     exchange.until(lambda: sum(int(each["quantity"]) for each in topics.read("trades")["ACME"]) == 5 * 600, last)
+    broker.freeze()
+    exchange.callback(broker.thaw)
     last.terminate()
-    assert last.wait() == 0
+    assert last.wait(TIMEOUT_S) == 0
+    broker.thaw()
     assert_equal_to_journal(exchange, topics)
     assert len(topics.read("trades", "read_uncommitted")["COIN/USD"]) > len(topics.read("trades")["COIN/USD"])
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-import warnings
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -61,18 +60,16 @@ class KafkaConnection:
     def close(self) -> None:
         """Drop what is not sent yet."""
         self._thread.shutdown()
-        self._producer.purge()
-        # It warns of a transaction that it cannot abort.
-        with warnings.catch_warnings(action="ignore", category=RuntimeWarning):
-            self._producer.close()
-        self._consumer.close()
-        del self._admin
+        self._producer.purge(blocking=False)
+        # Their own close() waits for a broker that hangs.  They end with their last reference, which is why no call
+        # gets a bound method of theirs: a traceback would keep it.
+        del self._producer, self._consumer, self._admin
 
     # --- topics ----------------------------------------------------------------------------
 
     async def partitions(self, topic: str) -> list[int]:
         """Their numbers; none if the topic does not exist."""
-        found = (await self._call(partial(self._producer.list_topics, topic))).topics[topic]
+        found = (await self._call(lambda timeout_s: self._producer.list_topics(topic, timeout_s))).topics[topic]
         if found.error and found.error.code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
             raise KafkaException(KafkaError(found.error.code(), f"{topic}: {found.error.str()}"))
         return [*found.partitions]
@@ -90,8 +87,7 @@ class KafkaConnection:
     async def was_written(self, topic: str) -> bool:
         """Whether the topic has ever had a record."""
         for number in await self.partitions(topic):
-            _, end = await self._call(partial(self._consumer.get_watermark_offsets, TopicPartition(topic, number)))
-            if end:
+            if await self._call(partial(self._end_offset, TopicPartition(topic, number))):
                 return True
         return False
 
@@ -112,6 +108,9 @@ class KafkaConnection:
                 self._consumer.unassign()
                 return values
 
+    def _end_offset(self, partition: TopicPartition, timeout_s: float) -> int:
+        return self._consumer.get_watermark_offsets(partition, timeout_s)[1]
+
     def _next_record(self, timeout_s: float) -> Message:
         if (record := self._consumer.poll(timeout_s)) is None:
             raise TimeoutError
@@ -121,7 +120,7 @@ class KafkaConnection:
 
     async def fence(self) -> None:
         """End the open transaction of any earlier connection with this name, which can commit no other."""
-        await self._call(self._producer.init_transactions)
+        await self._call(self._init)
         self._producer.begin_transaction()
 
     async def send(self, topic: str, key: str, value: bytes, **more: Any) -> None:
@@ -134,17 +133,23 @@ class KafkaConnection:
         except KafkaException as error:
             if error.args[0].code() == KafkaError._STATE:
                 # An earlier record has failed.  Then a commit fails too, and only that tells why.
-                await self._call(self._producer.commit_transaction)
+                await self._call(self._commit)
             raise
 
     async def commit(self, topic: str, key: str, value: bytes) -> int:
         """Commit the transaction with a last record, for partition 0; returns its offset."""
         offsets: list[int] = []
         await self.send(topic, key, value, partition=0, on_delivery=lambda _, record: offsets.append(record.offset()))
-        await self._call(self._producer.commit_transaction)
+        await self._call(self._commit)
         # The brokers learn of it with its first record, so it does not time out while nothing happens.
         self._producer.begin_transaction()
         return offsets[0]
+
+    def _init(self, timeout_s: float) -> None:
+        self._producer.init_transactions(timeout_s)
+
+    def _commit(self, timeout_s: float) -> None:
+        self._producer.commit_transaction(timeout_s)
 
     def _flush(self, timeout_s: float) -> None:
         if self._producer.flush(timeout_s):
