@@ -228,7 +228,7 @@ notebook: $(COMPILED) notebook-packages ## Run docs/notebook.ipynb again, and ke
 screenshot: $(COMPILED) web-clients ## Take the picture of the page in the README; needs Chromium
 	PYTHONPATH=tests/gateways/web $(BIN)/python tests/gateways/web/take_screenshot.py
 
-bench: $(COMPILED) $(if $(shell command -v go),engine) ## Write docs/performance.md, in about seven minutes; PARTS="batches fix" prints some; BESIDE=COMMIT compares
+bench: $(COMPILED) $(if $(shell command -v go),engine) ## Write the figures of docs/performance.md and docs/scaling.md, in about ten minutes; PARTS="batches fix" prints some; BESIDE=COMMIT compares
 	$(BIN)/python -m benchmarks $(PARTS) $(if $(BESIDE),--beside $(BESIDE))
 
 # The compiled wheel has the kernel that is compiled already, for the Python of .venv. Every other Python in PYTHONS

@@ -48,7 +48,7 @@ def run_inside(command: Sequence[str]) -> int:
     Its standard input is a pipe that closes when this process ends.
     """
     process = subprocess.Popen([*_UNSHARE, *command], stdin=subprocess.PIPE, start_new_session=True)
-    with _passing_on(process):
+    with process, _passing_on(process):
         return process.wait()
 
 
