@@ -122,7 +122,7 @@ class Scenario:
         self.pods[leader].cut_off()
         self.trader.go_on("the loss of the leader's machine")
         self.shell(f"kubectl delete pod {leader}")
-        time.sleep(float(os.environ.get("AWAY_S", "5")))  # its name does not resolve meanwhile
+        time.sleep(15)  # its name does not resolve meanwhile
         self.trader.go_on("its absence")
         self.kubelet.pending.clear()
 
