@@ -127,6 +127,8 @@ def commands(group=app, words="matchengine"):
     if group.default_command:
         yield words, []
         for argument in group.assemble_argument_collection(parse_docstring=False):
+            if argument.name == "*":
+                continue  # a class of shared options, each of which is an argument too
             flags = [name for name in argument.names if name.startswith("-")]
             place = [] if argument.index is None else [f"#{argument.index + 1}"]
             name = (place + flags)[0]
