@@ -1,4 +1,4 @@
-"""The Go programs that tests start, built when they are asked for; ``python tests/go_programs.py`` builds them all."""
+"""The Go programs that tests start, built when they are asked for; as a program, it builds those that CI needs."""
 
 from __future__ import annotations
 
@@ -58,7 +58,6 @@ def module_directory(name: str) -> Path:
 
 
 if __name__ == "__main__":
-    versions = sorted(file.stem.removeprefix("v") for file in MODULE.glob("versions/*.mod"))
     programs = GoPrograms()
-    for kind in ("go", *(f"go-{version}" for version in versions), "raftadmin-1.2.0", "quickfixgo"):
+    for kind in ("go", "go-1.1.2", "go-1.7.0", "raftadmin-1.2.0", "quickfixgo"):
         print(programs[kind])

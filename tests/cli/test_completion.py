@@ -26,6 +26,7 @@ echo "${COMPREPLY[*]}"
         (["cert", "client", "--role", ""], "viewer trader funder admin"),
     ],
 )
+@pytest.mark.long(every=4)
 def test_bash_completes_commands_options_and_values(capsys, typed, offered):
     assert main(["completion", "bash"]) == 0
     script = capsys.readouterr().out

@@ -113,6 +113,7 @@ def test_a_program_prints_what_the_page_says(output, name):
 
 
 @pytest.mark.usefixtures("_cluster")
+@pytest.mark.long
 def test_clients_of_the_three_nodes_print_what_the_page_says_and_a_node_is_replaced(output, start, directory):
     for name in ("use.py", "script.py"):
         assert output(name) == FILES[name][1]

@@ -75,6 +75,7 @@ def lengths(*directories: str) -> dict[str, int]:
     return found
 
 
+@pytest.mark.long
 def test_functions_are_short() -> None:
     found = lengths("src", "tests", "benchmarks", "examples")
     assert {name: n for name, n in found.items() if n > MAX_FUNCTION_LINES} == LONG_FUNCTIONS

@@ -63,6 +63,7 @@ class Writer1(Writer):
         return expire_sessions_envelope([LastEntry(info.id, last - self.random.randrange(2)), LastEntry(1, 1)])
 
 
+@pytest.mark.long
 def test_every_entry_has_the_answer_of_the_older_version_and_either_restores_the_others_snapshot(level_1_program):
     limits, entries = Writer1.limits, Writer1(2).write(6_000)
     head, tail = entries[:3_000], entries[3_000:]

@@ -69,6 +69,7 @@ def block_with(text):
 
 
 @pytest.mark.long
+@pytest.mark.exhaustive
 def test_simulations_hold(run_blocks):
     block = block_with("--seconds 60")
     run_blocks([block.changed({"--seconds 60": "--seconds 1"})])
@@ -106,6 +107,7 @@ def test_a_follower_logs_its_leader_as_json(start_node, matchengine):
 
 @pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
+@pytest.mark.exhaustive
 def test_chaos_holds(run_blocks):
     block = block_with("--minutes 1")
     run_blocks([block.changed({"--minutes 1": "--minutes 0.05"})])

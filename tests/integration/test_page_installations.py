@@ -85,6 +85,7 @@ def test_the_commands_for_contributors_change_nothing_in_a_clean_checkout(reader
     assert " passed in " in printed(reader, f"{installed}; git init -q; git add .\n{block.text}git diff --exit-code")
 
 
+@pytest.mark.exhaustive
 def test_the_commands_are_installed_into_the_home_directory(reader, tmp_path):
     (install,) = run_by(__file__, "docs/tutorial.md")
     found = printed(reader, f"{install.text}matchengine --version\ncommand -v matchengine")

@@ -18,6 +18,7 @@ def replace(cluster, leaving, newcomer):
     cluster.change("AddVoter", id=newcomer.id, address=newcomer.address)
 
 
+@pytest.mark.long
 def test_three_nodes_move_to_python_and_back(cluster):
     cluster.found([OLD] * 3)
     first = list(cluster.members)

@@ -167,6 +167,7 @@ async def called(services, certificates, directory, monkeypatch, callers, **engi
         await node.stop()
 
 
+@pytest.mark.long(every=2)
 def test_every_method_is_open_to_its_role_and_those_above_it_and_to_no_one_else(
     certificates, tmp_path, monkeypatch, engine
 ):

@@ -14,6 +14,7 @@ SCHEDULES = st.lists(st.tuples(st.sampled_from(sorted(set(ACTIONS))), st.integer
 
 @pytest.mark.long(every=4)
 @pytest.mark.parametrize("first", range(0, 160, 40))
+@pytest.mark.exhaustive(every=2)
 def test_seeds(first: int) -> None:
     """Fixed seeds: election safety, log matching, leader completeness, state-machine safety (figure 3)."""
     for seed in range(first, first + 40):
