@@ -119,7 +119,7 @@ def node(
     members: str = "",
     join: str = "",
     nonvoter: Annotated[bool, Parameter(negative="")] = False,
-    profile: Literal["fast", "hashicorp"] = "fast",
+    profile: Literal["fast", "hashicorp"] | None = None,
     engine: BackendName = BackendName.MATCHENGINE,
     feature_level: str = "",
     order_entry: str = "",
@@ -180,7 +180,7 @@ def node(
     nonvoter
         With `--join`: become a member without a vote.
     profile
-        Timeouts: `fast`, or `hashicorp`, five times as long, for slow links and for clusters with Go programs.
+        Timeouts: `fast` by default, or `hashicorp`, five times as long, for slow links and clusters with Go programs.
     engine
         The Raft backend: `matchengine`, or `hashicorp` for HashiCorp Raft.
     feature_level
@@ -267,7 +267,7 @@ def _node_config(settings: Mapping[str, Any]) -> NodeConfig:
     same = {name: settings[name] for name in NodeConfig.__struct_fields__ if name in settings}
     parsed = {
         "members": _parse_members(settings["members"]),
-        "timing": PROFILES[settings["profile"]],
+        "timing": PROFILES[settings["profile"] or "fast"],
         "feature_level": Levels.parse(settings["feature_level"]) if settings["feature_level"] else None,
     }
     return NodeConfig(**{**same, **parsed})

@@ -23,7 +23,7 @@ Addresses: TypeAlias = Annotated[
         name=("--addresses", "--target"),
         env_var="MATCHENGINE_ADDRESSES",
         help="Nodes as host:port, separated by commas, with or without `multi:///` before them; "
-        "one reachable node is enough.",
+        "name all voters, so that any of them may fail.",
     ),
 ]
 Tls: TypeAlias = Annotated[
