@@ -7,7 +7,6 @@ import logging
 import os
 import shutil
 import signal
-import subprocess
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,7 +15,6 @@ import pytest
 from hypothesis import settings
 
 import grpc_settings  # noqa: F401 - before any import of grpc
-from fork_server import ForkingPopen
 from go_programs import GoPrograms
 from long_tests import skip_marked
 from matchengine.cli.kernel_build import is_stale
@@ -48,7 +46,6 @@ def pytest_configure(config: pytest.Config) -> None:
         pytest.exit("the compiled kernel is older than its source; run make kernel", returncode=1)
     # What a script starts in the background ignores SIGINT, and so would every process that a test interrupts.
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    subprocess.Popen = ForkingPopen
     tune_interpreter()  # most nodes of the tests run in this process
 
 
@@ -79,6 +76,12 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for number, item in enumerate(waiting):
         items += [item, *others[number * step : (number + 1) * step]]
     items += others[len(waiting) * step :]
+
+
+@pytest.fixture(scope="session")
+def anyio_backend() -> str:
+    """anyio's plugin runs the async tests and fixtures, on asyncio only."""
+    return "asyncio"
 
 
 @pytest.fixture(autouse=True)
