@@ -1,0 +1,18 @@
+"""Puts single cases of a parametrized test into a later tier: ``[0, *nightly(range(1, 20))]``."""
+
+from __future__ import annotations
+
+import pytest
+
+
+def ci(cases):
+    return _marked(cases, pytest.mark.ci)
+
+
+def nightly(cases):
+    return _marked(cases, pytest.mark.nightly)
+
+
+def _marked(cases, mark):
+    """A tuple holds the values of several arguments."""
+    return [pytest.param(*(case if isinstance(case, tuple) else [case]), marks=mark) for case in cases]
