@@ -1,3 +1,3 @@
-"""The served nodes of the venue's tests, and their event loop."""
+"""The served nodes of the venue's tests."""
 
-from tests.venue.server.conftest import *  # noqa: F403 - hooks and fixtures
+from tests.venue.server.conftest import *  # noqa: F403 - fixtures

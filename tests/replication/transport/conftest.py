@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 from collections.abc import Callable
 
 import grpc
@@ -19,21 +18,6 @@ from matchengine.testing.memory_stores import MemorySnapshots
 TIMEOUT_S = 60
 #: No deadline passes on a busy machine; whoever wants one to pass brings a timing of its own.
 PATIENT = msgspec.structs.replace(FAST, heartbeat_timeout_ms=2000 * TIMEOUT_S, election_timeout_ms=2000 * TIMEOUT_S)
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
-    """Run coroutine tests in a loop of their own, with ``world`` made inside it."""
-    if not inspect.iscoroutinefunction(pyfuncitem.obj):
-        return None
-    arguments = {name: pyfuncitem.funcargs[name] for name in pyfuncitem._fixtureinfo.argnames}
-
-    async def run() -> None:
-        async with asyncio.timeout(TIMEOUT_S):
-            await pyfuncitem.obj(**arguments)
-
-    asyncio.run(run())
-    return True
 
 
 class Result:

@@ -1,12 +1,8 @@
-"""A node on a backend in memory, served over loopback gRPC; async tests on one event loop.
-
-gRPC's asyncio stack wants one loop per process, so all tests here share it.
-"""
+"""A node on a backend in memory, served over loopback gRPC."""
 
 from __future__ import annotations
 
 import asyncio
-import inspect
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from pathlib import Path
@@ -32,29 +28,6 @@ from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
 from matchengine.venue.server import node_exchange as order_endings
 from memory_backend import MemoryBackend, MemoryLog
-
-_RUNNER = pytest.StashKey[asyncio.Runner]()
-
-
-def pytest_configure(config: pytest.Config) -> None:
-    config.stash.setdefault(_RUNNER, asyncio.Runner())  # other directories import this file
-
-
-def pytest_unconfigure(config: pytest.Config) -> None:
-    config.stash[_RUNNER].close()
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool | None:
-    if not inspect.iscoroutinefunction(pyfuncitem.obj):
-        return None
-    arguments = {name: pyfuncitem.funcargs[name] for name in pyfuncitem._fixtureinfo.argnames}
-    pyfuncitem.config.stash[_RUNNER].run(asyncio.wait_for(_call(pyfuncitem.obj, arguments), 20))
-    return True
-
-
-async def _call(test: Callable[..., Any], arguments: dict[str, Any]) -> None:
-    await test(**arguments)
 
 
 class Counter:
