@@ -7,7 +7,6 @@ import logging
 import os
 import shutil
 import signal
-import zlib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,13 +15,13 @@ from hypothesis import settings
 
 import grpc_settings  # noqa: F401 - before any import of grpc
 from go_programs import GoPrograms
-from long_tests import skip_marked
 from matchengine.cli.kernel_build import is_stale
 from matchengine.replication.host.run_node import tune_interpreter
 from matchengine.tools.chaos.sandbox import what_is_missing
-from missing import skip_unless_required
 
 ROOT = Path(__file__).resolve().parents[1]
+#: An empty value leaves out the tests that read recorded data.
+DATA = os.environ.get("MATCHENGINE_DATA", "../shared/data")
 
 # A red test must be red for everybody, and a busy machine must not make one: no deadline, the same examples
 # everywhere.  HYPOTHESIS_PROFILE=explore looks for new ones.
@@ -37,7 +36,7 @@ os.environ.setdefault("MATCHENGINE_COMPILE", "0")
 def pytest_addoption(parser: pytest.Parser) -> None:
     """``--rewrite-traces`` writes what the cores say now into the golden traces; review it as a diff."""
     parser.addoption("--rewrite-traces", action="store_true", help="rewrite tests/replication/raft/traces")
-    parser.addoption("--skip", action="append", default=[], help="skip the tests with this mark: long or exhaustive")
+    parser.addoption("--no-skips", action="store_true", help="fail a test that lacks a tool or data, and is skipped")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -61,21 +60,25 @@ def pytest_collection() -> Iterator[None]:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Spread the tests that wait for processes among those that compute, so that the processors are always busy.
+    if not DATA:
+        config.hook.pytest_deselected(items=[item for item in items if "shared_data" in item.fixturenames])
+        items[:] = [item for item in items if "shared_data" not in item.fixturenames]
 
-    The last fifth of the others comes at the end, where a long test would leave the other workers idle.
-    """
-    for mark in config.getoption("--skip"):
-        skip_marked(items, mark)
-    waiting = [item for item in items if item.get_closest_marker("integration")]
-    # In a fixed order that mixes the files: those of one file often wait, or compute, all at the same time.
-    waiting.sort(key=lambda item: zlib.crc32(item.nodeid.encode()))
-    others = [item for item in items if not item.get_closest_marker("integration")]
-    step = len(others) * 4 // 5 // max(1, len(waiting))
-    items.clear()
-    for number, item in enumerate(waiting):
-        items += [item, *others[number * step : (number + 1) * step]]
-    items += others[len(waiting) * step :]
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
+    return failed_if_skipped(item.config, (yield))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector: pytest.Collector) -> Iterator[None]:
+    return failed_if_skipped(collector.config, (yield))
+
+
+def failed_if_skipped(config, report):
+    if report.skipped and config.getoption("--no-skips"):
+        report.outcome, report.longrepr = "failed", f"--no-skips: {report.longrepr[-1]}"
+    return report
 
 
 @pytest.fixture(scope="session")
@@ -98,14 +101,10 @@ def _own_log() -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def shared_data() -> Path:
-    """The directory of test data; without it a test is skipped, or fails where the data are required."""
-    directory = ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")
-    if directory.is_dir():
-        return directory
-    reason = f"no test data at {directory}; MATCHENGINE_DATA names another place"
-    if os.environ.get("MATCHENGINE_REQUIRE_DATA") == "1":
-        pytest.fail(reason)
-    pytest.skip(reason)
+    """The directory of recorded test data."""
+    if not (directory := ROOT / DATA).is_dir():
+        pytest.skip(f"no test data at {directory}; MATCHENGINE_DATA names another place")
+    return directory
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
@@ -124,12 +123,9 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
 
 @pytest.fixture(scope="session")
 def go_programs() -> GoPrograms:
-    """Directories of the Go programs by kind of node; without Go a test is skipped, or fails where Go is required."""
+    """Directories of the Go programs by kind of node."""
     if shutil.which("go") is None:
-        reason = "Go is not installed; it builds the nodes on HashiCorp Raft"
-        if os.environ.get("MATCHENGINE_REQUIRE_GO") == "1":
-            pytest.fail(reason)
-        pytest.skip(reason)
+        pytest.skip("Go is not installed; it builds the nodes on HashiCorp Raft")
     programs = GoPrograms()
     programs["go"]  # what the tests of the engine look for in the directory
     return programs
@@ -137,6 +133,5 @@ def go_programs() -> GoPrograms:
 
 @pytest.fixture(scope="session")
 def namespaces() -> None:
-    """Network namespaces; without them a test is skipped, or fails where they are required."""
     if missing := what_is_missing():
-        skip_unless_required("MATCHENGINE_REQUIRE_NETNS", missing)
+        pytest.skip(missing)

@@ -1,10 +1,11 @@
-"""The Java libraries of tests, which Maven copies into ``build``."""
+"""The Java libraries of tests, which Maven copies into ``build``.  As a program, it fetches those of its arguments."""
 
 from __future__ import annotations
 
 import fcntl
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 from missing import skip_unless_required
@@ -47,3 +48,8 @@ def command_of(program: Path) -> list[str]:
     # It runs for seconds only, which the second compiler and other collectors would not repay.
     options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
     return ["java", *options, "-cp", f"{libraries(program.parent)}/*", str(program)]
+
+
+if __name__ == "__main__":
+    for name in sys.argv[1:]:
+        fetch(Path(name))

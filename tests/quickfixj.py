@@ -1,10 +1,10 @@
-"""QuickFIX/J, which tests start as a foreign FIX client; ``python tests/quickfixj.py`` fetches it."""
+"""QuickFIX/J, which tests start as a foreign FIX client."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from java_libraries import command_of, fetch
+from java_libraries import command_of
 
 SOURCES = Path(__file__).resolve().parent / "interop" / "quickfixj"
 
@@ -12,7 +12,3 @@ SOURCES = Path(__file__).resolve().parent / "interop" / "quickfixj"
 def java_command(program: str) -> list[str]:
     """The command of a program in SOURCES."""
     return command_of(SOURCES / program)
-
-
-if __name__ == "__main__":
-    fetch(SOURCES)

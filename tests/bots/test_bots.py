@@ -10,7 +10,7 @@ from tests.docs.page_blocks import ROOT, run_by
 
 from missing import skip_unless_required
 
-pytestmark = [pytest.mark.integration, pytest.mark.long, pytest.mark.usefixtures("namespaces")]
+pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
 
 HERE = Path(__file__).parent
 #: Only loopback is there, so the ports of the pages are free and no program reaches Binance.  All processes end with
@@ -47,12 +47,14 @@ def test_freqtrade(tmp_path):
     trade_through_faults("freqtrade", tmp_path, ours.text)
 
 
+@pytest.mark.nightly
 def test_nautilus(tmp_path):
     (configuration,) = run_by(__file__, "docs/nautilus.md")
     (tmp_path / "configured.py").write_text(configuration.text)
     trade_through_faults("nautilus", tmp_path, "python -m nautilus_bot")
 
 
+@pytest.mark.nightly
 def test_hummingbot(tmp_path):
     (configuration,) = run_by(__file__, "docs/hummingbot.md")
     (tmp_path / "configured.py").write_text(configuration.text)

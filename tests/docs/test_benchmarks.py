@@ -80,6 +80,7 @@ def test_the_readme_has_the_figures_of_the_page_for_both_backends():
 @pytest.mark.parametrize(
     ("release", "error"), [("no-such-commit", "neither a directory nor"), ("docs", "has no .venv")]
 )
+@pytest.mark.ci
 def test_a_release_that_is_none_is_refused(release, error, capsys, monkeypatch):
     monkeypatch.chdir(ROOT)
     with pytest.raises(SystemExit, match="2"):
@@ -87,6 +88,7 @@ def test_a_release_that_is_none_is_refused(release, error, capsys, monkeypatch):
     assert error in capsys.readouterr().err
 
 
+@pytest.mark.ci
 def test_a_release_runs_its_own_source(tmp_path):
     (tmp_path / ".venv").symlink_to(sys.prefix)
     (tmp_path / "src").mkdir()
@@ -95,8 +97,7 @@ def test_a_release_runs_its_own_source(tmp_path):
     assert subprocess.check_output(command, text=True) == "earlier\n"
 
 
-@pytest.mark.exhaustive
-@pytest.mark.integration
+@pytest.mark.ci
 @pytest.mark.timeout(400)
 def test_the_parts_run():
     """But for those that take long to set up.  This version stands in for an earlier one."""

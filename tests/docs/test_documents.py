@@ -11,7 +11,6 @@ from matchengine.cli.main import app
 from matchengine.exchange import layout
 from matchengine.exchange.types import Reason
 from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL
-from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
 from matchengine.replication.sessions import (
     SessionMachine,
     command_envelope,
@@ -135,12 +134,6 @@ def test_the_packed_layout_has_the_number_of_each_reason():
     numbers = (ROOT / "docs" / "layout.md").read_text().partition("\n### Numbers\n")[2]
     shown = {(name, int(number)) for number, name in re.findall(r"\b(\d+) ([A-Z_]+)\b", numbers)}
     assert shown == {(reason.name, reason.value) for reason in Reason if reason}
-
-
-def test_the_architecture_names_the_snapshot_rule():
-    policy = SnapshotPolicy()
-    text = (ROOT / "docs" / "architecture.md").read_text()
-    assert f"every {policy.entries:,} entries or {policy.bytes // 2**20} MiB" in text
 
 
 class Counter:

@@ -16,7 +16,7 @@ NOTEBOOK = Path(__file__).resolve().parents[2] / "docs" / "notebook.ipynb"
 LONG, SHORT = "--seconds 15", "--seconds 2"
 
 
-@pytest.mark.integration
+@pytest.mark.ci
 def test_the_notebook_runs(tmp_path, monkeypatch):
     """Its assertion compares the fills with the orders that were sent while the leader was killed."""
     require_notebook_packages("ipykernel", "matplotlib", "nbclient", "pandas")

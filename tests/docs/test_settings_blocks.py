@@ -3,6 +3,7 @@
 import shutil
 import subprocess
 
+import pytest
 from prometheus_tools import prometheus_tool
 from tests.docs.page_blocks import ROOT, run_by
 
@@ -14,6 +15,7 @@ def test_a_node_takes_its_peers():
     assert [server.id for server in parse_peers(peers.text.encode()).servers] == ["nodeA"]
 
 
+@pytest.mark.ci
 def test_prometheus_takes_its_settings(tmp_path):
     (settings,) = run_by(__file__, "docs/monitoring.md")
     (tmp_path / "prometheus.yml").write_text(settings.text)

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-import os
 from unittest.mock import patch
 
 import pytest
 
 from matchengine.exchange import matching_engine
 from matchengine.exchange.matching_engine import IS_COMPILED, MatchingEngine
-
-if os.environ.get("MATCHENGINE_REQUIRE_COMPILED") == "1" and not IS_COMPILED:
-    raise RuntimeError("the kernel is not compiled; MATCHENGINE_REQUIRE_COMPILED asks for it")
 
 
 class ReferenceEngine(MatchingEngine):
@@ -21,7 +17,6 @@ class ReferenceEngine(MatchingEngine):
         super().__init__(seed, kernel=False, **options)
 
 
-#: The one that nodes use is first: of some long tests, a brief run has only the first case.
 BUILDS = ({"kernel": MatchingEngine} if IS_COMPILED else {}) | {"reference": ReferenceEngine}
 every_build = pytest.mark.parametrize("build", BUILDS.values(), ids=BUILDS)
 #: For comparisons, for what only the kernel promises, and for more orders than the reference book can take in a test.

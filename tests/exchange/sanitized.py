@@ -13,7 +13,7 @@ from large_history import large_history
 from told_events import play
 
 from matchengine.exchange.layout import COMMAND
-from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.matching_engine import IS_COMPILED, MatchingEngine
 from matchengine.exchange.types import CommandType
 
 
@@ -49,4 +49,5 @@ def digests(seeds):
 
 
 if __name__ == "__main__":
+    assert IS_COMPILED
     print(*digests(int(sys.argv[1])))

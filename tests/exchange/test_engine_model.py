@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 from itertools import chain
 
-import pytest
 from exchange_tools import (
     BATCH_HEADER,
     COMMAND,
@@ -136,7 +135,6 @@ commands = st.one_of(
 whole_commands = commands.filter(lambda records: records[-COMMAND.size] != CommandType.TERMS)
 
 
-@pytest.mark.long(every=2)
 @every_build
 @given(st.lists(whole_commands, max_size=80), st.data())
 @settings(max_examples=60)
@@ -153,7 +151,6 @@ def test_state_hash_and_reports_do_not_depend_on_batches(build, records, data):
     assert one.state_hash() == many.state_hash()
 
 
-@pytest.mark.long(every=2)
 @every_build
 @given(st.lists(commands, max_size=60), st.lists(commands, max_size=40), st.integers(1, 70))
 @settings(max_examples=60)
@@ -171,7 +168,6 @@ def test_a_restored_engine_behaves_the_same(build, before, after, chunk):
     assert other.state_hash() == engine.state_hash()
 
 
-@pytest.mark.long(every=2)
 @every_build
 @given(st.lists(st.one_of(told_rules, *(9 * (commands,))), max_size=80))
 @settings(max_examples=60)

@@ -20,20 +20,17 @@ SEEDS = range(96)
 
 
 @needs_kernel
-@pytest.mark.long(every=7)
 @pytest.mark.parametrize("seed", SEEDS)
 def test_in_a_random_history(seed):
     compare(seed)
 
 
 @needs_kernel
-@pytest.mark.long
 def test_where_texts_are_forgotten():
     compare(0, batches=16, forgets_texts=True)
 
 
 @needs_kernel
-@pytest.mark.long
 def test_with_thousands_of_orders_of_each_kind():
     engines, longest = [build(is_recorded=True) for build in BUILDS.values()], 0
     for index, event in enumerate(large_history()):
@@ -45,7 +42,6 @@ def test_with_thousands_of_orders_of_each_kind():
 
 
 @needs_kernel
-@pytest.mark.long
 def test_the_histories_reach_every_report_about_an_order():
     chunks = (told.get("full reports", b"") for seed in SEEDS for *_, told in on_kernel(seed))
     seen = {(report.exec_type, report.reason) for chunk in chunks for report in unpack_full_reports(chunk)}
@@ -65,7 +61,6 @@ def test_the_histories_reach_every_report_about_an_order():
 
 
 @needs_kernel
-@pytest.mark.long(every=4)
 @pytest.mark.parametrize("part", range(4))
 def test_after_a_damaged_snapshot(part):
     accepted = 0
@@ -86,7 +81,6 @@ def _collecting(build, last_price, *rules):
 
 
 @needs_kernel
-@pytest.mark.long(every=4)
 @pytest.mark.parametrize(("last_price", "step"), [*product((15, 0, 11, 30), (0, 2))])
 def test_in_every_auction_of_a_small_book(last_price, step):
     """Random quantities seldom leave an equal surplus on both sides, and only then does the last price count."""

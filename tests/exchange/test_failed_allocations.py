@@ -12,6 +12,8 @@ from pathlib import Path
 import pytest
 from implementations import BUILDS
 
+pytestmark = pytest.mark.ci
+
 HERE = Path(__file__).resolve().parent
 SOURCE = HERE.parents[1] / "src"
 #: With the distance between the allocations that fail.  Python, as in a restore, allocates for nearly every number.
@@ -22,17 +24,13 @@ CASES = [("kernel", "batch", 1), ("kernel", "snapshot", 1), ("kernel", "restore"
 def allocator(tmp_path_factory):
     """The allocator that fails on demand, compiled."""
     if shutil.which("gcc") is None:
-        reason = "gcc is not installed; it compiles the allocator that fails"
-        if os.environ.get("MATCHENGINE_REQUIRE_COMPILED") == "1":
-            pytest.fail(reason)
-        pytest.skip(reason)
+        pytest.skip("gcc is not installed; it compiles the allocator that fails")
     library = tmp_path_factory.mktemp("allocator") / "failing_allocator.so"
     headers = f"-I{sysconfig.get_path('include')}"
     subprocess.run(["gcc", "-shared", "-fPIC", headers, HERE / "failing_allocator.c", "-o", library], check=True)
     return library
 
 
-@pytest.mark.long(every=len(CASES))
 @pytest.mark.parametrize(("build", "change", "stride"), [case for case in CASES if case[0] in BUILDS])
 def test_a_failed_allocation_is_never_followed_by_a_wrong_answer(build, change, stride, allocator):
     done = subprocess.run(

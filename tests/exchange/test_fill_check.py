@@ -64,7 +64,6 @@ def random_demand(chance, name):
     return batch(terms(least=least) + new(name, BUY, quantity, price, tif=pick((GTC, IOC)), flags=flags)), least
 
 
-@pytest.mark.long(every=3)
 @pytest.mark.parametrize("level", [NEWEST_LEVEL, 3, 4])
 def test_what_was_demanded_trades_or_nothing_does(level):
     fills, parts = 0, 0

@@ -26,9 +26,9 @@ def _answers(engine, workload, size):
         yield RecordedAnswer(start, engine.execute(workload.batch(start, end), 0))
 
 
-@pytest.mark.long(every=6)
 @pytest.mark.parametrize("name", HASHES)
 @every_build
+@pytest.mark.ci
 def test_recorded_streams(shared_data, build, name):
     recording = flash.load_flash(shared_data / "flash" / f"{name}.bin.xz")
     outcome = flash.judge_flash(recording, _answers(build(), recording.workload, 1000), None)

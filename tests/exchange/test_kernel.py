@@ -69,7 +69,6 @@ takes = st.builds(_take, sides, st.integers(1, 12), st.sampled_from(instruments)
 crowds = st.lists(st.one_of(rests, rests, rests, rests, moves, cancels, cancels, takes), min_size=30, max_size=150)
 
 
-@pytest.mark.long
 @needs_kernel
 @given(crowds)
 @settings(max_examples=60)

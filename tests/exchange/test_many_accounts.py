@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import struct
 
-import pytest
 from exchange_tools import BUY, SELL, batch, listed, new, reports, rules_batch, terms
 from implementations import every_build
 
@@ -36,7 +35,6 @@ def _reasons(engine, *commands):
     return [Reason(report.reason).name for report in reports(engine.execute(batch(*commands), 0))]
 
 
-@pytest.mark.long(every=2)
 @every_build
 def test_also_within_a_batch_and_for_a_cancellation(build):
     """Accounts that are known may go on, and a rejection does not count."""
@@ -48,7 +46,6 @@ def test_also_within_a_batch_and_for_a_cancellation(build):
     assert told == ["QUANTITY_ZERO", *3 * ["NONE"], *2 * ["TOO_MANY_ACCOUNTS"], "NONE"]
 
 
-@pytest.mark.long
 @every_build
 def test_accounts_that_level_1_has_let_in_beyond_the_limit_only_cancel(build):
     """They have no positions."""

@@ -355,7 +355,6 @@ def test_icebergs_of_level_1_stay_but_do_not_grow(build):
     assert lines(engine, replace(1, 299, 101)) == ["REPLACED NEW #1 leaves=299 cum=0"]
 
 
-@pytest.mark.long(every=2)
 @every_build
 def test_at_most_a_thousand_orders_share_another_one(build):
     """They stay in the book, so that every order of a batch could trade with all of them."""

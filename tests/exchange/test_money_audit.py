@@ -16,7 +16,7 @@ def new_engine():
     return MatchingEngine(1, level=NEWEST_LEVEL, is_recorded=True)
 
 
-@pytest.mark.parametrize("seed", [0, 1, *[pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 10)]])
+@pytest.mark.parametrize("seed", range(10))
 def test_it_accepts_the_exchange_from_the_beginning_and_from_any_state(seed):
     engine, count = new_engine(), 0
     whole = late = MoneyAudit(engine.instrument_assets)

@@ -51,7 +51,6 @@ def told(exchange, index):
     return exchange.index, [*exchange.journal.view.tables[-1].batches(index - 1)], changes
 
 
-@pytest.mark.long(every=2)
 @pytest.mark.parametrize("seed", range(4))
 def test_answers_journal_and_state_are_those_of_steps(seed):
     chance, pair, time = random.Random(seed), Pair(level=NEWEST_LEVEL - seed), 1

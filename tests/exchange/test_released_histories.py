@@ -15,14 +15,12 @@ LINES = [line.split() for line in Path(__file__).with_name("released_histories.t
 DIGESTS = {tuple(map(int, history)): released for *history, released in LINES}
 
 
-@pytest.mark.long(every=8)
 @pytest.mark.parametrize("history", HISTORIES, ids=str)
 def test_the_reference_book_tells_what_was_released(history):
     assert digest(ReferenceEngine, *history) == DIGESTS[history]
 
 
 @needs_kernel
-@pytest.mark.long(every=2)
 @pytest.mark.parametrize("history", [each for each in HISTORIES if each[1] >= KERNEL_LEVEL], ids=str)
 def test_the_kernel_tells_what_was_released(history):
     assert digest(MatchingEngine, *history) == DIGESTS[history]

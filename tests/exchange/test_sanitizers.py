@@ -12,12 +12,12 @@ import pytest
 from implementations import needs_kernel
 from sanitized import digests
 
+from tiers import ci, nightly
+
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 SANITIZERS = "-fsanitize=address,undefined"
 KERNEL = Path("src/matchengine/exchange/kernel")
-#: MATCHENGINE_SANITIZED_SEEDS asks for a longer run.
-SEEDS = int(os.environ.get("MATCHENGINE_SANITIZED_SEEDS", "24"))
 
 
 def _libraries():
@@ -30,12 +30,9 @@ def _libraries():
     return paths if all(map(os.path.isabs, paths)) else None
 
 
-@pytest.mark.skipif(
-    os.environ.get("MATCHENGINE_SANITIZE") != "1",
-    reason="compiling the kernel again takes most of a minute; .ci/run does it, as does MATCHENGINE_SANITIZE=1",
-)
+@pytest.mark.parametrize("seeds", [*ci([24]), *nightly([600])])
 @needs_kernel
-def test_the_compiled_kernel_keeps_to_its_memory(tmp_path):
+def test_the_compiled_kernel_keeps_to_its_memory(seeds, tmp_path):
     libraries = _libraries()
     if libraries is None:
         pytest.skip("gcc's libasan is not installed")
@@ -56,11 +53,10 @@ def test_the_compiled_kernel_keeps_to_its_memory(tmp_path):
     (module,) = (tmp_path / KERNEL).glob("*.so")
     assert b"__asan_report_load" in module.read_bytes()
     done = subprocess.run(
-        [sys.executable, HERE / "sanitized.py", str(SEEDS)],
+        [sys.executable, HERE / "sanitized.py", str(seeds)],
         env=os.environ
         | {
             "PYTHONPATH": str(tmp_path / "src"),
-            "MATCHENGINE_REQUIRE_COMPILED": "1",
             "LD_PRELOAD": " ".join(libraries),
             # Every allocation gets its own borders; the interpreter frees little at its end.
             "PYTHONMALLOC": "malloc",
@@ -72,4 +68,4 @@ def test_the_compiled_kernel_keeps_to_its_memory(tmp_path):
     )
     assert (done.returncode, done.stderr) == (0, "")
     # Plain Python is slow under the sanitizers, so other tests compare the same seeds with the reference book.
-    assert done.stdout.split() == digests(SEEDS)
+    assert done.stdout.split() == digests(seeds)

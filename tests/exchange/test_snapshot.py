@@ -348,6 +348,7 @@ def test_rubbish_is_refused(build, chunks):
         build().restore(chunks)
 
 
+@pytest.mark.ci
 def test_the_state_hash_does_not_depend_on_the_process():
     """Nothing may follow from the order of a set or the hash of a string."""
     program = (

@@ -15,6 +15,8 @@ from tracebook.conformance import (
 )
 from tracebook_adapter import TracebookAdapter
 
+from tiers import ci, nightly
+
 ADAPTER = Path(__file__).with_name("tracebook_adapter.py")
 CASES = 9
 #: Where our rules are others by choice: the first event that differs, and in what.  docs/testing.md has the reasons.
@@ -25,7 +27,7 @@ DIFFERENCES = {
 CAMPAIGNS = 4
 
 
-@pytest.mark.integration
+@pytest.mark.ci
 def test_the_suite_differs_only_where_we_chose_other_rules(tmp_path):
     suite = copy_bundled_conformance_suite(tmp_path / "suite", suite_version="v2")
     result = run_conformance_suite(suite, ExternalProcessAdapterFactory([sys.executable, str(ADAPTER)], 60))
@@ -38,9 +40,7 @@ def test_the_suite_differs_only_where_we_chose_other_rules(tmp_path):
     } == DIFFERENCES
 
 
-@pytest.mark.long
-@pytest.mark.exhaustive(every=CAMPAIGNS)
-@pytest.mark.parametrize("seed", range(CAMPAIGNS))
+@pytest.mark.parametrize("seed", [*ci([0]), *nightly(range(1, CAMPAIGNS))])
 @pytest.mark.parametrize("profile", campaign_profile_names())
 def test_generated_traces(profile, seed):
     """In this process, because to start one for each trace would take longer than the trace."""

@@ -27,14 +27,12 @@ def _trade(engine, seed):
         rules.check(packed, *executed(engine, packed, time))
 
 
-@pytest.mark.long(every=6)
 @pytest.mark.parametrize("seed", range(24))
 @every_build
 def test_the_rules_hold(build, seed):
     _trade(build(is_recorded=True), seed)
 
 
-@pytest.mark.long(every=7)
 @pytest.mark.parametrize("seed", range(2 * NEWEST_LEVEL))
 def test_they_hold_at_lower_levels(seed):
     _trade(MatchingEngine(level=NEWEST_LEVEL - 1 - seed % NEWEST_LEVEL, is_recorded=True), seed)

@@ -56,7 +56,6 @@ def test_what_was_found_is_refused(what):
     assert DECODERS[name].check(data) is False
 
 
-@pytest.mark.long(every=2)
 @pytest.mark.parametrize("name", DECODERS)
 def test_changed_bytes_are_taken_or_refused(name):
     decoder = DECODERS[name]
@@ -69,7 +68,6 @@ def test_changed_bytes_are_taken_or_refused(name):
             raise
 
 
-@pytest.mark.long
 def test_a_fix_session_takes_or_refuses_two_million_changed_bytes():
     decoder, random, left = DECODERS["FIX stream"], Random(0), 2_000_000
     while left > 0:
@@ -78,7 +76,6 @@ def test_a_fix_session_takes_or_refuses_two_million_changed_bytes():
         left -= len(data)
 
 
-@pytest.mark.long(every=11)
 @pytest.mark.parametrize("name", DECODERS)
 def test_any_bytes_are_taken_or_refused(name):
     decoder = DECODERS[name]
@@ -92,7 +89,6 @@ def test_any_bytes_are_taken_or_refused(name):
     run()
 
 
-@pytest.mark.long(every=44)
 @pytest.mark.parametrize("name", DECODERS)
 def test_no_length_field_gets_the_memory_that_it_asks_for(name):
     """Every field of four or eight bytes in turn is as large as it can be, and just below 4 GiB and 2 GiB."""

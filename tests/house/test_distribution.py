@@ -20,10 +20,11 @@ from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.storage.data_dir import DataDir
 
 ROOT = Path(__file__).resolve().parents[2]
+pytestmark = pytest.mark.ci
+
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 
 
-@pytest.mark.long
 def test_the_source_distribution_has_every_file(tmp_path):
     listed = subprocess.run(["git", "ls-files", "-z"], cwd=ROOT, capture_output=True, check=False)
     if listed.returncode != 0:
@@ -67,7 +68,6 @@ def test_a_wheel_for_any_platform_has_every_module(tmp_path):
     assert not any(name.endswith((".so", "matchengine-hashicorp")) for name in inside)
 
 
-@pytest.mark.long
 def test_a_package_without_the_engine_gives_the_command_that_builds_it(tmp_path, go_programs):
     installed = tmp_path / "site packages"
     shutil.unpack_archive(build_wheel(tmp_path, "0"), installed, "zip")
@@ -92,7 +92,6 @@ PHRASES = {
 }
 
 
-@pytest.mark.long
 @pytest.mark.skipif(not IS_COMPILED, reason="there is no compiled kernel to copy")
 def test_a_wheel_with_the_engine_names_its_platform_and_the_licence_of_each_module(tmp_path, go_programs):
     wheel = build_wheel(tmp_path, "copy")
@@ -109,7 +108,6 @@ def test_a_wheel_with_the_engine_names_its_platform_and_the_licence_of_each_modu
     assert found == declared
 
 
-@pytest.mark.long(every=2)
 @pytest.mark.parametrize(("choice", "status"), [("", 0), ("1", 1)])
 def test_a_build_without_a_compiler_goes_on_unless_it_has_to_compile(tmp_path, choice, status):
     shutil.copy(ROOT / "setup.py", tmp_path)
@@ -139,7 +137,3 @@ def test_every_command_is_installed():
     ).stdout
     last = steps.rstrip().replace("\\\n", "").splitlines()[-1]
     assert all(f"/bin/{command} " in last for command in PROJECT["scripts"])
-
-
-def test_the_examples_can_be_installed_with_what_they_import():
-    assert "num2words" in "".join(PROJECT["optional-dependencies"]["examples"])

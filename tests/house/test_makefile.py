@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.ci
+
 ROOT = Path(__file__).resolve().parents[2]
 KERNEL = "src/matchengine/exchange/kernel"
 #: Stands for the Python of .venv, and writes down what it was to run.

@@ -107,6 +107,7 @@ def test_errors_that_leave_the_library_are_defined_in_one_place():
     assert found - internal == set()
 
 
+@pytest.mark.ci
 def test_the_core_does_not_bring_grpc_along():
     program = "import sys, matchengine; sys.exit('grpc' in sys.modules)"
     subprocess.run([sys.executable, "-c", program], env={"PYTHONPATH": str(ROOT / "src")}, check=True)

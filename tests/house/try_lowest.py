@@ -10,7 +10,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 VENV = ROOT / "build" / "lowest"
-TOOLS = ("hypothesis", "ipykernel", "nbclient", "pytest", "pytest-timeout", "pytest-xdist")
+TOOLS = ("anyio", "hypothesis", "ipykernel", "nbclient", "pytest", "pytest-timeout", "pytest-xdist")
 #: Between them, these use every such package as the program does.
 TESTS = (
     "tests/cli",
@@ -45,8 +45,7 @@ def main() -> int:
     print("make: installing", *lowest(), flush=True)
     subprocess.run([*pip, "install", "--no-compile", *lowest(), *TOOLS, "-e", ROOT], check=True, env=environment)
     # Old versions warn of what newer ones of other packages have deprecated.  The tools of other tests are not here.
-    options = ["-q", "-n", "3", "--skip=long", "-W", "ignore::DeprecationWarning"]
-    environment = {name: value for name, value in environment.items() if not name.startswith("MATCHENGINE_REQUIRE")}
+    options = ["-q", "-n", "3", "-m", "not ci and not nightly", "-W", "ignore::DeprecationWarning"]
     return subprocess.run([python, "-m", "pytest", *options, *TESTS], cwd=ROOT, env=environment, check=False).returncode
 
 

@@ -18,7 +18,7 @@ from tests.integration.conftest import COMMAND, ENVIRONMENT, until
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web.keys import read_keys
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 FILE = Path(__file__).resolve().parents[2] / "ops" / "compose.yaml"
 #: Names and ports of services, as other services reach them.
@@ -105,7 +105,6 @@ def test_each_service_sees_only_its_own_key():
     assert "cert client web --role trader" in FILE.read_text()
 
 
-@pytest.mark.long
 def test_the_services_come_up_and_there_is_a_market(run):
     found = lists(FILE.read_text(), "command")
     assert {*found} == {"certificates", "node1", "node2", "node3", "setup", "web"}
@@ -148,6 +147,7 @@ def test_docker_compose_takes_the_file():
     reason="it needs a Docker engine, images from the network, and the file's ports; MATCHENGINE_CONTAINERS=1 runs it",
 )
 @pytest.mark.timeout(1800)
+@pytest.mark.nightly
 def test_the_containers_come_up_and_there_is_a_market():
     # Under the file's own name, the end of the test would remove the volumes of a user's cluster.
     environment = {**os.environ, "COMPOSE_PROJECT_NAME": "matchengine-test"}

@@ -8,7 +8,7 @@ import pytest
 
 from matchengine.cluster.processes import free_addresses
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 WITHOUT_LINUX = """
 import os, socket

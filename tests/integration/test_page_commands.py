@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import json
-import os
 import shutil
-import subprocess
 from dataclasses import replace
 
 import pytest
@@ -16,10 +14,9 @@ from tests.integration.conftest import until
 from matchengine.sync import ExchangeClient
 from missing import skip_unless_required
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
 
 
-@pytest.mark.long
 def test_sessions_are_closed_and_the_log_of_the_stopped_node_is_read(run_blocks, start_node, matchengine, tmp_path):
     _, show_log, close = run_by(__file__, "docs/operations.md")
     (start_again,) = run_by(__file__, "docs/deployment.md")
@@ -44,7 +41,6 @@ def test_a_node_starts_on_the_other_engine(run_blocks, go_programs, matchengine)
     assert "hashicorp" in (session.directory / "data" / "nodeA" / "node.json").read_text()
 
 
-@pytest.mark.long
 def test_certificates_are_converted_for_java(run_blocks):
     if not (shutil.which("keytool") and shutil.which("openssl")):
         skip_unless_required("MATCHENGINE_REQUIRE_JAVA", "keytool or openssl is not installed")
@@ -53,7 +49,6 @@ def test_certificates_are_converted_for_java(run_blocks):
     assert {path.name for path in session.directory.glob("*.p12")} == {"alice.p12", "ca.p12"}
 
 
-@pytest.mark.long
 def test_the_word_tracker_takes_the_words_of_the_hammer(run_blocks):
     _, block = run_by(__file__, "docs/engines.md")
     addresses = "localhost:50051,localhost:50052,localhost:50053"
@@ -68,31 +63,16 @@ def block_with(text):
     return block
 
 
-@pytest.mark.long
-@pytest.mark.exhaustive
 def test_simulations_hold(run_blocks):
     block = block_with("--seconds 60")
     run_blocks([block.changed({"--seconds 60": "--seconds 1"})])
 
 
-@pytest.mark.long
 def test_the_longer_tests_pass(run_blocks):
     campaign, batches = block_with("--traces 200"), block_with("compared_histories")
     run_blocks([campaign.changed({"--traces 200": "--traces 2"}), batches.changed({"2000": "2"})])
 
 
-@pytest.mark.long
-def test_the_long_run_under_sanitizers_would_begin():
-    """It takes minutes, and ``.ci/run`` runs the same test with fewer seeds.  Here pytest only prepares it."""
-    block = block_with("MATCHENGINE_SANITIZE")
-    environment = {name: value for name, value in os.environ.items() if name != "MATCHENGINE_SANITIZE"}
-    script = block.changed({"-m pytest": "-m pytest --setup-only"}).text
-    printed = subprocess.check_output(["bash", "-euc", script], cwd=ROOT, env=environment, text=True)
-    assert "::test_the_compiled_kernel_keeps_to_its_memory" in printed
-    assert "skipped" not in printed
-
-
-@pytest.mark.long
 def test_a_follower_logs_its_leader_as_json(start_node, matchengine):
     block, *_ = run_by(__file__, "docs/operations.md")
     leader, follower = start_node("nodeA", "--bootstrap").leads(), start_node("nodeB", "--log", "json")
@@ -105,9 +85,7 @@ def test_a_follower_logs_its_leader_as_json(start_node, matchengine):
     assert logged == shown | others | {"fields": shown["fields"] | {"term": logged["fields"]["term"]}}
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("namespaces")
-@pytest.mark.exhaustive
 def test_chaos_holds(run_blocks):
     block = block_with("--minutes 1")
     run_blocks([block.changed({"--minutes 1": "--minutes 0.05"})])

@@ -16,7 +16,7 @@ import pytest
 from tests.docs.page_blocks import ROOT, run_by
 from tests.integration.conftest import until
 
-pytestmark = [pytest.mark.integration, pytest.mark.long]
+pytestmark = [pytest.mark.ci, pytest.mark.long]
 
 ADDRESS_OF_JUPYTER = re.compile(r"(http://127\.0\.0\.1:\d+)/lab\?(token=\w+)")
 
@@ -63,7 +63,6 @@ def test_the_demonstration_runs(reader):
     assert lines.splitlines()[-1] == shown.text.splitlines()[-1]
 
 
-@pytest.mark.exhaustive
 def test_the_notebook_opens(reader):
     notebook, _ = run_by(__file__, "docs/data.md")
     with subprocess.Popen(["bash", "-c", notebook.text], **reader, stderr=subprocess.PIPE, process_group=0) as shell:
@@ -79,20 +78,21 @@ def test_the_commands_for_contributors_change_nothing_in_a_clean_checkout(reader
     """They use the environment of this test.  ``.ci/run`` has run the checks already, which take minutes."""
     (block,) = run_by(__file__, "CONTRIBUTING.md")
     block = block.changed(
-        {"make check ": "make check --dry-run ", "make test  ": "make test TESTS=tests/house/test_names.py WORKERS=0 "}
+        {
+            "make check ": "make check --dry-run ",
+            "make test  ": "make test TESTS=tests/exchange/test_days.py WORKERS=0 ",
+        }
     )
     installed = f"mkdir .venv; ln -s {sys.prefix}/* .venv; touch .venv/.runnable .venv/.installed"
     assert " passed in " in printed(reader, f"{installed}; git init -q; git add .\n{block.text}git diff --exit-code")
 
 
-@pytest.mark.exhaustive
 def test_the_commands_are_installed_into_the_home_directory(reader, tmp_path):
     (install,) = run_by(__file__, "docs/tutorial.md")
     found = printed(reader, f"{install.text}matchengine --version\ncommand -v matchengine")
     assert found.splitlines()[-1] == str(tmp_path / ".local" / "bin" / "matchengine")
 
 
-@pytest.mark.exhaustive
 def test_the_library_and_its_tables_are_installed_into_an_environment(reader):
     (library,), (_, tables) = run_by(__file__, "docs/library.md"), run_by(__file__, "docs/data.md")
     printed(reader, f"{library.text}python -c 'from matchengine import Machine, Node'")

@@ -16,7 +16,7 @@ from tests.integration.conftest import until
 from command_line import run_here
 from fix_client import FixClient
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
 
 BY_HAND = ROOT / "docs/by-hand.md"
 #: So that those who follow a market see something.
@@ -42,13 +42,11 @@ WITH_NODES = [
 ]
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("page", [page for page in WITH_NODES if page != BY_HAND], ids=lambda page: page.stem)
 def test_pages_that_start_nodes(run_blocks, page):
     run_blocks(RUN[page])
 
 
-@pytest.mark.long
 def test_pages_that_use_the_cluster_by_hand(run_blocks):
     start_first_node = RUN[BY_HAND][0].text.splitlines()[0]
     by_hand = run_blocks(RUN[BY_HAND], last=f"read -r\n{start_first_node}\n{MARKET}")

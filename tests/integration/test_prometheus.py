@@ -17,7 +17,7 @@ from tests.integration.conftest import TIMEOUT_S, until
 
 from matchengine.cluster.processes import free_addresses
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 
 class Prometheus:

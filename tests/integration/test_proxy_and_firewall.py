@@ -19,7 +19,7 @@ from matchengine.replication.auth.authority import found_authority
 from matchengine.replication.auth.identity import AccessRole, Identity
 from missing import skip_unless_required
 
-pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("namespaces")]
+pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
 
 ROOT = Path(__file__).parents[2]
 CLONE_NEWNET = 0x40000000
@@ -94,7 +94,6 @@ def logon():
     return message + b"10=%03d\1" % (sum(message) % 256)
 
 
-@pytest.mark.long
 def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
     nginx = program("nginx", ROOT / "build/nginx/usr/sbin", "`make nginx` unpacks it")
     authority = found_authority(tmp_path / "certs", 30)

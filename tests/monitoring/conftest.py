@@ -14,20 +14,6 @@ from matchengine.replication.sessions import SessionMachine
 from matchengine.service import exchange_services, serve
 from matchengine.venue.exchange_machine import RecordedExchange
 
-TIMEOUT_S = 120
-
-
-@pytest.fixture(scope="session")
-def run():
-    """Runs a scenario; all on one event loop, as gRPC likes it."""
-
-    async def bounded(scenario):
-        async with asyncio.timeout(TIMEOUT_S):
-            await scenario
-
-    with asyncio.Runner() as runner:
-        yield lambda scenario: runner.run(bounded(scenario))
-
 
 @pytest.fixture
 def exchange(tmp_path):

@@ -17,7 +17,7 @@ def prometheus_tool(name: str) -> str:
     unpacked = ROOT / "build" / "prometheus" / "usr" / "bin"
     found = shutil.which(name, path=os.pathsep.join((os.environ.get("PATH", ""), str(unpacked))))
     if found is None:
-        pytest.skip(f"{name} is not installed; `make prometheus` unpacks it")
+        pytest.skip(f"{name} is not installed; `tests/install.sh prometheus` unpacks it")
     return found
 
 

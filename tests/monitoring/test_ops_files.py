@@ -6,6 +6,7 @@ import json
 import re
 import subprocess
 
+import pytest
 from prometheus_client.parser import text_string_to_metric_families
 from prometheus_tools import ROOT, prometheus_tool
 
@@ -28,23 +29,19 @@ def expressions():
     return [target["expr"] for panel in panels for target in panel.get("targets", ())]
 
 
-def test_alerts_dashboard_and_documentation_have_the_names_of_the_metrics(run, exchange):
-    async def scenario():
-        async with exchange() as node:
-            page = (await MetricsPage(node).make()).decode()
-        served = {
-            family.name + ("_total" if family.type == "counter" else "")
-            for family in text_string_to_metric_families(page)
-        }
-        own = {name for name in served if name.startswith("matchengine_")}
-        used = families(NAME.findall(ALERTS.read_text() + " ".join(expressions())))
-        assert used - served == set()
-        assert own - used == set()
-        rows = [line.split("|")[1] for line in PAGE.read_text().splitlines() if line.startswith("| `")]
-        documented = {f"matchengine_{name}" for row in rows for name in re.findall(r"`([a-z_]+)", row)}
-        assert documented == own
-
-    run(scenario())
+async def test_alerts_dashboard_and_documentation_have_the_names_of_the_metrics(exchange):
+    async with exchange() as node:
+        page = (await MetricsPage(node).make()).decode()
+    served = {
+        family.name + ("_total" if family.type == "counter" else "") for family in text_string_to_metric_families(page)
+    }
+    own = {name for name in served if name.startswith("matchengine_")}
+    used = families(NAME.findall(ALERTS.read_text() + " ".join(expressions())))
+    assert used - served == set()
+    assert own - used == set()
+    rows = [line.split("|")[1] for line in PAGE.read_text().splitlines() if line.startswith("| `")]
+    documented = {f"matchengine_{name}" for row in rows for name in re.findall(r"`([a-z_]+)", row)}
+    assert documented == own
 
 
 def test_the_dashboard_is_whole():
@@ -150,6 +147,7 @@ def rule_test(alert, series, *, fires):
     }
 
 
+@pytest.mark.ci
 def test_every_alert_fires_when_it_should_and_only_then(tmp_path):
     assert re.findall(r"alert: Matchengine(\w+)", ALERTS.read_text()) == list(CASES)
     promtool = prometheus_tool("promtool")

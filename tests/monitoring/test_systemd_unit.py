@@ -31,12 +31,14 @@ def analyze(tmp_path, request):
     return run
 
 
+@pytest.mark.ci
 def test_the_unit_has_no_mistake(analyze):
     found = analyze("verify", "--man=no")
     assert (found.returncode, found.stderr) == (0, "")
     assert "Restrat" in analyze("verify", "--man=no", pattern="^Restart=", by="Restrat=").stderr
 
 
+@pytest.mark.ci
 def test_the_service_can_do_little_to_the_rest_of_the_machine(analyze):
     words = ("security", "--offline=true", f"--threshold={MOST_EXPOSED}", "--no-pager")
     assert analyze(*words).returncode == 0

@@ -59,7 +59,7 @@ def test_mistakes_without_effect_could_still_be_made_and_are_passed_over(monkeyp
     assert not chosen & WITHOUT_EFFECT.keys()
 
 
-@pytest.mark.long
+@pytest.mark.ci
 def test_a_mistake_survives_where_no_test_looks_at_it(tmp_path: Path) -> None:
     part = Part("src/matchengine/replication/raft", ("tests/replication/raft/test_configuration_codec.py",), 10_000)
     by_file = {Path(mutant.file).stem: mutant for mutant in mutants_of(part)}

@@ -14,7 +14,7 @@ from matchengine.tools.chaos.sandbox import run_inside
 from missing import skip_unless_required
 from postgres_server import postgres_server
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 EVERYTHING = (
     "image=test,nonvoters.replicas=2,voters.storageClass=fast,voters.args={--journal-days,7},"
@@ -82,7 +82,6 @@ def test_the_rules_are_the_alerts():
     assert rules["metadata"]["labels"]["team"] == "a"
 
 
-@pytest.mark.long
 def test_an_api_server_accepts_the_chart_and_refuses_mistakes(tmp_path):
     dry_run = "kubectl create --dry-run=server --warnings-as-errors -f -"
     with ControlPlane(tmp_path) as api:
@@ -99,8 +98,6 @@ def test_an_api_server_accepts_the_chart_and_refuses_mistakes(tmp_path):
             assert done.returncode and named in done.stderr
 
 
-@pytest.mark.long
-@pytest.mark.exhaustive
 @pytest.mark.usefixtures("namespaces", "go_programs")
 @pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
 def test_the_pods_live_through_the_manual(engine, tmp_path):

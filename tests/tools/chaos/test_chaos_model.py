@@ -96,7 +96,6 @@ def _settings(instrument, setting):
     return pack_limits(setting.account, instrument, pb.AccountLimits(**as_keyword(setting)))
 
 
-@pytest.mark.long(every=3)
 @pytest.mark.parametrize("seed", range(3))
 def test_every_call_of_traders_has_the_result_that_the_model_gives(seed, monkeypatch) -> None:
     exchange, model = Exchange(monkeypatch), BookModel()

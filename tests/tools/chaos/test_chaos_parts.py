@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import itertools
 import os
 import shutil
@@ -72,57 +73,40 @@ class Line:
         self.end.close()
 
 
-def on_a_line(scenario):
-    async def run():
-        line = Line()
-        try:
-            await scenario(line)
-        finally:
-            line.close()
-
-    asyncio.run(run())
+@pytest.fixture
+async def line():
+    with contextlib.closing(Line()) as line:
+        yield line
 
 
-def test_the_relay_passes_frames_on_to_the_host_that_they_are_for() -> None:
-    async def scenario(line):
-        (got,) = await line.passes_on(frame())
-        assert got[:6] == bytes.fromhex("02000000000b")
-        assert got[6:12] == bytes.fromhex("02000000ff01")
-        assert got[12:] == frame()[12:]
-
-    on_a_line(scenario)
+async def test_the_relay_passes_frames_on_to_the_host_that_they_are_for(line) -> None:
+    (got,) = await line.passes_on(frame())
+    assert got[:6] == bytes.fromhex("02000000000b")
+    assert got[6:12] == bytes.fromhex("02000000ff01")
+    assert got[12:] == frame()[12:]
 
 
-def test_the_relay_ignores_what_is_not_for_it() -> None:
-    async def scenario(line):
-        strange = (frame(target="02:00:00:00:00:0b"), frame(ethertype="86dd"), frame(target_ip="10.77.0.99"), b"x")
-        assert await line.passes_on(*strange) == []
-
-    on_a_line(scenario)
+async def test_the_relay_ignores_what_is_not_for_it(line) -> None:
+    strange = (frame(target="02:00:00:00:00:0b"), frame(ethertype="86dd"), frame(target_ip="10.77.0.99"), b"x")
+    assert await line.passes_on(*strange) == []
 
 
-def test_the_relay_loses_a_share_of_one_hosts_frames() -> None:
-    async def scenario(line):
-        line.relay.shape("10.77.0.1", (0.0, 0.0, 0.5))
-        mine = [frame(body=bytes([n])) for n in range(100)]
-        got = [await line.passes_on(*mine[start : start + 5]) for start in range(0, 100, 5)]
-        assert 30 < sum(map(len, got)) < 70
-        line.relay.shape("10.77.0.1", None)
-        assert len(await line.passes_on(*mine[:5])) == 5
-
-    on_a_line(scenario)
+async def test_the_relay_loses_a_share_of_one_hosts_frames(line) -> None:
+    line.relay.shape("10.77.0.1", (0.0, 0.0, 0.5))
+    mine = [frame(body=bytes([n])) for n in range(100)]
+    got = [await line.passes_on(*mine[start : start + 5]) for start in range(0, 100, 5)]
+    assert 30 < sum(map(len, got)) < 70
+    line.relay.shape("10.77.0.1", None)
+    assert len(await line.passes_on(*mine[:5])) == 5
 
 
-def test_the_relay_delays_frames() -> None:
-    async def scenario(line):
-        line.relay.shape("10.77.0.1", (300.0, 0.0, 0.0))
-        loop = asyncio.get_running_loop()
-        begun = loop.time()
-        line.end.send(frame())
-        await line.receive()
-        assert loop.time() - begun >= 0.29
-
-    on_a_line(scenario)
+async def test_the_relay_delays_frames(line) -> None:
+    line.relay.shape("10.77.0.1", (300.0, 0.0, 0.0))
+    loop = asyncio.get_running_loop()
+    begun = loop.time()
+    line.end.send(frame())
+    await line.receive()
+    assert loop.time() - begun >= 0.29
 
 
 @pytest.fixture
@@ -165,6 +149,7 @@ def tc_alone(run):
 
 
 @pytest.mark.skipif(shutil.which("tc") is None, reason="no tc")
+@pytest.mark.ci
 def test_what_netem_is_asked_is_what_tc_understands() -> None:
     """It reads all words before it looks for the device, which does not exist."""
 

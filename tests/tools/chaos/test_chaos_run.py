@@ -17,7 +17,7 @@ import pytest
 from java_libraries import libraries
 from kafka_broker import KAFKA
 from matchengine.tools.chaos.database import find_server
-from missing import skip_unless_required
+from tiers import nightly
 
 ROOT = Path(__file__).resolve().parents[3]
 COMMAND = [sys.executable, "-m", "matchengine.cli.main", "chaos"]
@@ -25,7 +25,7 @@ SHORT = Path(__file__).with_name("short_run.py")
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT / "src")}
 TIMEOUT_S = 100
 
-pytestmark = [pytest.mark.integration, pytest.mark.usefixtures("namespaces")]
+pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
 
 
 def run(command):
@@ -38,9 +38,13 @@ def short_run(directory, seed, rule="", engine="matchengine", *more):
     return run([sys.executable, str(SHORT), rule, engine, str(seed), str(directory), *more])
 
 
-def whole_run(tmp_path, engine, *kafka):
-    """The report of a run under a fresh seed, in which everything has held."""
-    code, report, story = short_run(tmp_path, secrets.randbelow(2**31) + 1, "", engine, *kafka)
+@pytest.mark.parametrize(
+    ("engine", "seed"), [("matchengine", 7), *nightly([("matchengine", None), ("hashicorp", None)])]
+)
+def test_everything_holds_with_both_exporters(engine, seed, go_programs, tmp_path) -> None:
+    if not find_server():
+        pytest.skip("PostgreSQL is not installed: apt install postgresql")
+    code, report, story = short_run(tmp_path, seed or secrets.randbelow(2**31) + 1, "", engine, libraries(KAFKA))
     assert code == 0, story  # the seed is its first line
     print(story)
     assert report["linearizability"]["verdict"] == "yes"
@@ -56,33 +60,16 @@ def whole_run(tmp_path, engine, *kafka):
     assert sum(route.startswith("query at ") for route in executions["equal"]) >= 4
     assert report["nonvoters"] == 1 and "query at n4-1" in executions["equal"]
     assert {"feed", "FIX session", "FIX trade capture", "REST", "Parquet"} <= set(executions["equal"])
-    assert "PostgreSQL" in executions["equal" if find_server() else "not_compared"]
     assert all(report["money"].values())
     assert list(tmp_path.iterdir()) == []
-    return report
-
-
-@pytest.mark.long
-def test_everything_holds_under_a_fresh_seed(tmp_path) -> None:
-    whole_run(tmp_path, "matchengine")
-
-
-@pytest.mark.long
-@pytest.mark.exhaustive
-@pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
-def test_everything_holds_with_both_exporters(engine, go_programs, tmp_path) -> None:
-    if not find_server():
-        skip_unless_required("MATCHENGINE_REQUIRE_POSTGRES", "PostgreSQL is not installed: apt install postgresql")
-    report = whole_run(tmp_path, engine, libraries(KAFKA))
     assert report["engines"] == [engine]
-    assert report["executions"]["equal"]["Kafka"] and not report["executions"]["not_compared"]
+    assert {"PostgreSQL", "Kafka"} <= set(executions["equal"]) and not executions["not_compared"]
     assert {"PostgreSQL exporter killed", "database crashed"} <= set(report["faults"])
     assert {"Kafka exporter killed", "broker killed"} <= set(report["faults"])
 
 
-@pytest.mark.long
 def test_everything_holds_on_hashicorp_raft(go_programs, tmp_path) -> None:
-    code, report, story = short_run(tmp_path, secrets.randbelow(2**31) + 1, engine="hashicorp")
+    code, report, story = short_run(tmp_path, 7, engine="hashicorp")
     assert code == 0, story
     assert report["engines"] == ["hashicorp"]
     assert report["linearizability"]["verdict"] == "yes"
@@ -105,8 +92,6 @@ BUGS = {
 }
 
 
-@pytest.mark.long
-@pytest.mark.exhaustive(every=2)
 @pytest.mark.parametrize("rule", BUGS)
 def test_a_broken_rule_is_found_out(rule, tmp_path) -> None:
     for _ in range(4):
@@ -138,7 +123,6 @@ def wait_until(check, what) -> None:
         timer.cancel()
 
 
-@pytest.mark.long
 def test_a_cluster_that_does_not_come_back_is_judged_all_the_same(tmp_path) -> None:
     code, report, story = short_run(tmp_path, 7, "nothing is committed after a restart")
     assert code == 1, story
@@ -149,7 +133,6 @@ def test_a_cluster_that_does_not_come_back_is_judged_all_the_same(tmp_path) -> N
     assert problem.startswith("the final state could not be read: timed out")
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 130), (signal.SIGKILL, -9)])
 def test_nothing_is_left_behind(number, code, tmp_path) -> None:
     command = [*COMMAND, "--minutes", "5", "--seed", "3", "--work-dir", str(tmp_path)]

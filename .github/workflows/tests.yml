@@ -1,0 +1,45 @@
+# This workflow passes actionlint, but has not run on GitHub yet.
+name: tests
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  quick:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - run: make test
+
+  whole:
+    name: ${{ github.event_name == 'schedule' && 'nightly' || 'ci' }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    # The tests create network namespaces and mount file systems, and the manual describes Debian 12.
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged
+    env:
+      # The recorded market data are not ours to publish. An empty value leaves out the tests that read them.
+      MATCHENGINE_DATA: ""
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The tests of upgrades run the releases from the history.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$PWD"
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/run
+      - if: github.event_name == 'schedule'
+        run: |
+          micromamba create -y -q -p "$PWD/build/python312" -c conda-forge python=3.12
+          make nightly PYTHON312="$PWD/build/python312/bin/python"

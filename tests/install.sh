@@ -1,0 +1,120 @@
+#!/usr/bin/env bash
+# Installs what tests and benchmarks need beyond make venv.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+usage() {
+    cat <<'END'
+usage: tests/install.sh NAME...        for example: tests/install.sh clients freqtrade
+
+  system         Debian's compiler, Go, Java, Maven, PostgreSQL, Chromium and network tools, if missing; needs root
+  clients        ccxt, python-binance, Playwright and the packages of the notebook, into .venv
+  go, java       the Go programs and the Java libraries (QuickFIX/J, Kafka) that tests start
+  nginx, prometheus, etcd
+                 Debian's programs, unpacked and not started; etcd is for make bench
+  kubernetes     Helm and a control plane from conda-forge; needs micromamba
+  freqtrade, nautilus, hummingbot
+                 a trading program in an environment of its own; the last two need Python 3.12 (set PYTHON312)
+  exchange-core  the Java engine for make bench
+
+All but the first two go into build/. Several names are installed side by side, so install system first.
+END
+}
+
+pip=(.venv/bin/python -m pip --quiet --disable-pip-version-check)
+
+# The package lists of a fresh machine are empty, and those of an old one are out of date.
+apt_get() {
+    export DEBIAN_FRONTEND=noninteractive
+    local command=(apt-get -y -qq --no-install-recommends -o APT::Sandbox::User=root "$@")
+    "${command[@]}" >/dev/null || { apt-get update -qq && "${command[@]}" >/dev/null; }
+}
+
+install_system() {
+    local pair packages=()
+    for pair in gcc:gcc git:git make:make curl:curl ip:iproute2 nft:nftables systemd-analyze:systemd go:golang-go \
+        java:default-jdk-headless mvn:maven chromium:chromium; do
+        command -v "${pair%:*}" >/dev/null || packages+=("${pair#*:}")
+    done
+    # The services of the operator's path cannot use a Python that is installed in a home directory.
+    /usr/bin/python3 -c 'import ensurepip, sysconfig; open(sysconfig.get_path("include") + "/Python.h")' 2>/dev/null \
+        || packages+=(python3-dev python3-venv)
+    if ! command -v initdb >/dev/null && ! compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null; then
+        # The tests start servers of their own, so the package need not create one.
+        apt_get install postgresql-common
+        echo "create_main_cluster = false" >>/etc/postgresql-common/createcluster.conf
+        packages+=(postgresql)
+    fi
+    ((${#packages[@]} == 0)) || apt_get install "${packages[@]}"
+    if ! printf '%s\n' go1.23 "$(go env GOVERSION)" | sort --check=quiet --version-sort; then
+        echo "tests/install.sh: the tests need Go 1.23 or newer, and this is $(go env GOVERSION)" >&2
+        exit 1
+    fi
+}
+
+# Installing these packages would start their servers.
+unpack() {
+    local directory=build/$1 file
+    shift
+    [[ ! -d $directory/usr ]] || return 0
+    mkdir -p "$directory"
+    (cd "$directory" && apt_get download "$@")
+    for file in "$directory"/*.deb; do
+        dpkg -x "$file" "$directory"
+        rm "$file"
+    done
+}
+
+# The requirements of the trading programs conflict. Where hummingbot has no wheel it is compiled, which is several
+# times faster without optimization. pyenv runs only the versions that are selected.
+install_bot() {
+    local directory=build/bots/$1 requirements=tests/bots/$1.txt
+    [[ ! $directory/.installed -nt $requirements ]] || return 0
+    PYENV_VERSION=3.12 "$2" -m venv --clear --without-pip "$directory"
+    CFLAGS=-O0 CXXFLAGS=-O0 "${pip[@]}" --python "$directory/bin/python" install --no-compile -r "$requirements"
+    touch "$directory/.installed"
+}
+
+install() {
+    case $1 in
+        system) install_system ;;
+        clients) "${pip[@]}" install -c constraints.txt --no-compile --group web-clients --group notebook ;;
+        go) GOGC=400 .venv/bin/python tests/go_programs.py >/dev/null ;;
+        java) .venv/bin/python tests/java_libraries.py tests/interop/quickfixj tests/export/kafka ;;
+        nginx) unpack nginx nginx libnginx-mod-stream ;;
+        prometheus) unpack prometheus prometheus ;;
+        etcd)
+            unpack etcd etcd-server
+            go build -C engines/hashicorp -o "$PWD/build/etcd/writers" "$PWD/benchmarks/writers.go"
+            ;;
+        kubernetes)
+            [[ -x build/kubernetes/bin/helm ]] || micromamba create -y -q -p "$PWD/build/kubernetes" -c conda-forge \
+                kubernetes-helm=4.2 kubernetes-server=1.34 kubernetes-client=1.34 etcd
+            .venv/bin/python tests/integration/kubernetes/control_plane.py
+            ;;
+        freqtrade) install_bot freqtrade .venv/bin/python ;;
+        nautilus | hummingbot) install_bot "$1" "${PYTHON312:-python3.12}" ;;
+        exchange-core)
+            mvn -q -B -f benchmarks/exchange_core org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies \
+                -DoutputDirectory="$PWD/build/exchange-core"
+            ;;
+        *)
+            echo "tests/install.sh: there is nothing named '$1'; --help lists the names" >&2
+            exit 2
+            ;;
+    esac
+    echo "tests/install.sh: $1 is installed"
+}
+
+case ${1:---help} in -h | --help) usage && exit ;; esac
+[[ $* == system ]] || make --silent .venv/.installed
+started=()
+for name; do
+    install "$name" &
+    started+=($!)
+done
+status=0
+for process in "${started[@]}"; do
+    wait "$process" || status=$?
+done
+exit "$status"
