@@ -1,6 +1,7 @@
 """Which journal a node takes for its own, and what a snapshot, a restore and a failing disk do to it."""
 
 import errno
+import re
 import shutil
 import stat
 
@@ -19,6 +20,8 @@ from matchengine.venue.journal import queries
 from matchengine.venue.journal.retention import Retention
 
 OURS, THEIRS = "00000000000000aa", "00000000000000bb"
+NOTHING, REPAIR = pack_batch(b""), pack_batch(b"", KIND_TIME)
+ORDER = pack_batch(CommandRecord(CommandType.NEW, 1, OrdType.LIMIT, TimeInForce.GTC, 0, 1, 7, 0, 1, 0, 100, 1).pack())
 
 
 class Life:
@@ -35,10 +38,10 @@ class Life:
             self.exchange.restore(chunks)
         run_now(self.keeper.resume(index))
 
-    def apply(self, *indexes, later_ns=0):
+    def apply(self, *indexes, later_ns=0, data=NOTHING, level=7):
         for index in indexes:
             stamp = index * 10**9 + later_ns
-            self.exchange.apply([Entry(index, 1, EntryType.COMMAND, pack_batch(b""), appended_at=stamp, level=7)])
+            self.exchange.apply([Entry(index, 1, EntryType.COMMAND, data, appended_at=stamp, level=level)])
             run_now(self.keeper.passed(index))
         return self
 
@@ -176,16 +179,35 @@ def test_nothing_is_written_once_the_directory_is_released(tmp_path):
 def test_a_snapshot_of_machine_level_0_tells_queries_that_orders_without_a_sequence_are_lacking(tmp_path):
     old = MatchingEngine(level=0)
     old.execute(instrument_batch(b"S"), 1)
-    order = CommandRecord(CommandType.NEW, 1, OrdType.LIMIT, TimeInForce.GTC, 0, 1, 7, 0, 1, 0, 100, 1)
-    old.execute(pack_batch(order.pack()), 2)
+    old.execute(ORDER, 2)
     upgraded = Life(tmp_path, (2, [*old.snapshot()])).apply(3)
     journal = Life(tmp_path, upgraded.snapshot(3)).keeper.journal
     *_, page = journal.search(queries.orders, queries.ReportQuery(account=7, sequence=0), queries.Paging(), 3)
     assert (page.rows, page.complete_since) == ([], 3)
 
 
-def test_a_node_starts_again_behind_a_repair_of_time(tmp_path):
-    life = Life(tmp_path).apply(1, later_ns=10**15)
-    life.snapshot(1)
-    life.exchange.apply([Entry(2, 1, EntryType.COMMAND, pack_batch(b"", KIND_TIME), appended_at=5, level=7)])
-    assert Life(tmp_path, life.snapshot(2)).indexes == [1, 2]
+@pytest.mark.parametrize("cluster", [OURS, ""])
+@pytest.mark.parametrize("start", [1, 2])
+@pytest.mark.parametrize("is_of_older_version", [False, True])
+def test_a_node_starts_again_on_either_side_of_a_repair_of_time(tmp_path, cluster, start, is_of_older_version):
+    """The power may go before the identity is written, or between the journal's mark and its snapshot."""
+    life = Life(tmp_path, cluster=cluster)
+    snapshots = [life.apply(1, later_ns=10**15, level=6).snapshot(1), life.apply(2, data=REPAIR).snapshot(2)]
+    if is_of_older_version:
+        owner = tmp_path / "journal/owner.json"
+        owner.write_text(re.sub(r',"may_time_fall":\w+', "", owner.read_text()))
+    assert Life(tmp_path, snapshots[start - 1], cluster=cluster).indexes == [1, 2][:start]
+
+
+def test_a_node_starts_on_an_installed_snapshot_from_behind_a_repair_of_time(tmp_path):
+    leader, follower = (Life(tmp_path / name, cluster="").apply(1, later_ns=10**15) for name in "lf")
+    follower.snapshot(1)
+    assert Life(tmp_path / "f", leader.apply(2, data=REPAIR).snapshot(2), cluster="").missing == [(1, 2)]
+
+
+@pytest.mark.parametrize(("level", "later_ns", "data"), [(6, 10**15, NOTHING), (7, 0, ORDER)], ids=["time", "orders"])
+def test_without_an_identity_a_journal_is_foreign_if_what_cannot_fall_has_fallen(tmp_path, level, later_ns, data):
+    own, foreign = (Life(tmp_path / name, cluster="").apply(1, data=instrument_batch(b"S"), level=6) for name in "of")
+    foreign.apply(2, later_ns=later_ns, data=data, level=level).snapshot(2)
+    with pytest.raises(DataDirError, match="records another history"):
+        Life(tmp_path / "f", own.apply(2, 3, level=level).snapshot(3), cluster="")

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from operator import gt
 from pathlib import Path
 from threading import Lock
 from typing import Final
@@ -17,6 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from matchengine.errors import DataDirError
+from matchengine.exchange.levels import TRADING_DAYS
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.contracts.keeper import Job, Keeper
 from matchengine.replication.raft.types import Index
@@ -52,6 +54,8 @@ class _Mark(msgspec.Struct, frozen=True):
     committed: Index
     time: int
     totals: tuple[int, int, int]
+    #: Whether the machine level lets the time be repaired.  Marks of earlier versions do not say.
+    may_time_fall: bool = True
 
 
 class Owner(msgspec.Struct, frozen=True):
@@ -188,7 +192,8 @@ class JournalKeeper(Keeper):
         return partial(self.journal.add_checkpoint, index, time, chunks)
 
     def _mark(self, index: Index, committed: Index) -> _Mark:
-        return _Mark(index, committed, self._engine.time, self._engine.totals())
+        engine = self._engine
+        return _Mark(index, committed, engine.time, engine.totals(), engine.level >= TRADING_DAYS)
 
     def _stand_at(self, state: _Mark) -> None:
         journal, marks = self.journal, self.owner.marks
@@ -201,9 +206,9 @@ class JournalKeeper(Keeper):
             forced = marks[-1].committed
             journal.stand_at(min(forced, state.entry), state.time)
             marks = tuple(each for each in marks if each.entry <= forced)
-        # Time can be repaired only at a level at which the cluster has an identity, and that tells a foreign journal.
-        may_time_fall = bool(self._cluster_id())
-        if not self._has_resumed and any(_contradicts(each, state, may_time_fall=may_time_fall) for each in marks):
+        # The identity of the cluster tells a foreign journal better, but a directory may not have it yet.
+        compared = [each for each in marks if each.entry == state.entry or not self._cluster_id()]
+        if not self._has_resumed and any(_contradicts(each, state) for each in compared):
             raise DataDirError(
                 f"{self.directory}: it records another history than the snapshot of entry {state.entry}; {_MOVE_AWAY}"
             )
@@ -224,13 +229,14 @@ def _is_same(mark: _Mark, state: _Mark) -> bool:
     return (mark.time, mark.totals) == (state.time, state.totals)
 
 
-def _contradicts(mark: _Mark, state: _Mark, *, may_time_fall: bool) -> bool:
+def _contradicts(mark: _Mark, state: _Mark) -> bool:
     """Whether the two cannot be of one log."""
     if mark.entry == state.entry:
         return not _is_same(mark, state)
-    if may_time_fall:
-        return False
-    return mark.time > state.time if mark.entry < state.entry else mark.time < state.time
+    earlier, later = (mark, state) if mark.entry < state.entry else (state, mark)
+    if later.may_time_fall:  # the numbers of accepted orders and of trades never do
+        return any(map(gt, earlier.totals[1:], later.totals[1:]))
+    return earlier.time > later.time
 
 
 def _claim(fs: FileSystem, directory: Path, node: Owner) -> Owner:
