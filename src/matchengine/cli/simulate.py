@@ -32,6 +32,7 @@ def simulate(
     keep: str = "",
     trace: bool = False,
     seconds: float = 60.0,
+    seeds: Whole = 0,
     workers: Whole = 1,
     json: Json = False,
 ) -> int:
@@ -39,9 +40,9 @@ def simulate(
 
     Example: `matchengine simulate --seed 7 --steps 20000 --nodes 3 --faults power,partition,pause`
 
-    With `--seed` one run is made, without it fresh seeds are run for `--seconds`.  For a failure the command prints
-    the seed, the command that repeats it, the smallest schedule of faults that still fails, and the trace with a
-    column for each node.  Exit code 0 if every rule held.
+    With `--seed` one run is made, without it fresh seeds are run: for `--seconds`, or as many as `--seeds` says.  For
+    a failure the command prints the seed, the command that repeats it, the smallest schedule of faults that still
+    fails, and the trace with a column for each node.  Exit code 0 if every rule held.
 
     Parameters
     ----------
@@ -59,6 +60,8 @@ def simulate(
         Print the whole trace.
     seconds
         How long to run fresh seeds.
+    seeds
+        How many seeds to run, however long that takes; with `--seed`, that one and those after it.
     workers
         Number of processes for fresh seeds.
     json
@@ -71,8 +74,8 @@ def simulate(
     if not 0 < seconds <= _LONGEST_S:
         raise ValueError(f"seconds: {seconds:g} is not above 0 and at most {_LONGEST_S:,}")
     plan = Plan(seed if seed is not None else secrets.randbits(40), steps, nodes, _kinds(faults), _numbers(keep))
-    if seed is None:
-        return _run_many(plan, seconds, max(1, workers), json=json)
+    if seed is None or seeds:
+        return _run_many(plan, seconds, seeds, max(1, workers), json=json)
     return _run_one(plan, trace=trace, json=json)
 
 
@@ -123,7 +126,7 @@ def _explain(result: Result) -> None:
     print(failure_report(result, shrink(result)), flush=True)
 
 
-def _run_many(plan: Plan, seconds: float, workers: int, *, json: bool) -> int:
+def _run_many(plan: Plan, seconds: float, seeds: int, workers: int, *, json: bool) -> int:
     reported_at = time.monotonic()
 
     def progress(found: Campaign) -> None:
@@ -131,9 +134,13 @@ def _run_many(plan: Plan, seconds: float, workers: int, *, json: bool) -> int:
         if time.monotonic() - reported_at >= _PROGRESS_S and not json:
             reported_at = time.monotonic()
             failed = ", ".join(str(result.plan.seed) for result in found.failures)
-            print(f"{found.seeds} seeds, failed: {failed or 'none'}", file=sys.stderr, flush=True)
+            print(
+                f"{found.seeds}{f' of {seeds}' if seeds else ''} seeds, failed: {failed or 'none'}",
+                file=sys.stderr,
+                flush=True,
+            )
 
-    found = campaign(plan, seconds, workers, progress)
+    found = campaign(plan, seconds, workers, progress, seeds=seeds)
     if json:
         facts = msgspec.structs.asdict(found) | {"failures": [_facts(r) for r in found.failures], "seed": plan.seed}
         print(json_line(facts))

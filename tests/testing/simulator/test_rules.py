@@ -1,5 +1,7 @@
 """The simulator's rules on histories that are right, but look wrong at first sight."""
 
+from contextlib import nullcontext
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -15,10 +17,13 @@ from matchengine.replication.raft.types import (
     SnapshotMeta,
     Suffrage,
 )
+from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.testing.simulator.invariants import Claims, InvariantError, Seen
+from matchengine.testing.simulator.journal_rules import KeptJournal
 from matchengine.testing.simulator.node_rules import ConfirmedReads, DurableClaims
 from matchengine.testing.simulator.rules import Durability
 from matchengine.testing.simulator.simulation import Plan, run
+from matchengine.venue.journal.journal import Journal
 
 MEMBERS = Configuration(tuple(Server(name, f"{name}:1", Suffrage.VOTER) for name in ("n1", "n2", "n3")))
 
@@ -89,6 +94,29 @@ def test_a_received_snapshot_holds_the_entries_that_it_covers(snapshot):
     else:
         with pytest.raises(InvariantError, match="acknowledges entry 3"):
             rule.answered(process, "n2", request, response)
+
+
+@pytest.mark.parametrize("applied", [0, 9])
+def test_a_journal_may_lose_what_is_behind_the_snapshot_of_its_start(monkeypatch, applied):
+    """It starts with entry 2 and is sent entry 9.  Once that is restored, what the journal has must stay."""
+    journal = Journal.open(files := SimulatedFileSystem(), Path("/journal"))
+    journal.reach(5), journal.stand_at(5, 0)
+    log = SimpleNamespace(snapshot=SnapshotMeta(2, 3, MEMBERS, 1))
+    process = SimpleNamespace(
+        id="n1",
+        host=SimpleNamespace(disk=SimpleNamespace(files=files, has_rot=False)),
+        keeper=SimpleNamespace(directory="/journal", journal=journal),
+        core=SimpleNamespace(log=log),
+        replica=SimpleNamespace(applied=applied),
+    )
+    monkeypatch.setattr(KeptJournal, "_executed", lambda _self: [])
+    rule = KeptJournal(SimpleNamespace(count=lambda *_: None), Seen(), None)
+    rule.installing(process, 9)
+    log.snapshot = SnapshotMeta(9, 3, MEMBERS, 1)
+    rule.ticked(process)
+    journal.stand_at(2, 0), journal.stand_at(9, 0)
+    with pytest.raises(InvariantError, match="behind 2 up to 9 without a cause") if applied else nullcontext():
+        rule.ticked(process)
 
 
 def test_a_client_that_knows_only_removed_servers_is_not_waited_for():

@@ -22,6 +22,10 @@ ROOT = Path(__file__).resolve().parents[3]
 #: Of this checkout, also where another one is installed.
 SOURCES = os.pathsep.join([str(ROOT / "src"), os.path.dirname(__file__)])
 TRACE_OF = Plan(seed=5, steps=6000)
+ONCE_FAILED = {
+    "a snapshot arrives before that of the start is restored": Plan(581889732240),
+    "a power loss behind a repair of time": Plan(854979061089, 7121, keep=(18, 46)),
+}
 
 
 @pytest.mark.long(every=12)
@@ -30,6 +34,13 @@ TRACE_OF = Plan(seed=5, steps=6000)
 def test_every_rule_holds(seed: int, nodes: int) -> None:
     """A few runs that are the same every time; test_fresh_seeds.py has many more."""
     plan = Plan(seed=1000 * nodes + seed, steps=8000, nodes=nodes)
+    assert run(plan).failure is None, command(plan)
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("plan", ONCE_FAILED.values(), ids=ONCE_FAILED)
+def test_a_seed_that_has_failed_holds(plan: Plan) -> None:
+    """A change of the simulator changes what a seed does, so each cause has a direct test as well."""
     assert run(plan).failure is None, command(plan)
 
 

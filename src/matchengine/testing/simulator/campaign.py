@@ -1,4 +1,4 @@
-"""Runs fresh seeds on several processes until the time is over, and measures the branches that they reach."""
+"""Runs many seeds on several processes, and measures the branches that they reach."""
 
 from __future__ import annotations
 
@@ -8,9 +8,11 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures import FIRST_COMPLETED, ProcessPoolExecutor, wait
 from importlib import import_module
 from importlib.util import find_spec
+from itertools import islice
+from math import inf
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, Self
@@ -21,7 +23,6 @@ from matchengine.testing.simulator.simulation import Plan, Result, run
 
 #: Under a tracer everything is slow, so coverage is taken from a few seeds only, for this part of the time.
 _COVERED: Final = 0.2
-_BATCH: Final = 4
 
 
 class Campaign(msgspec.Struct):
@@ -46,47 +47,54 @@ class Campaign(msgspec.Struct):
 
 
 def campaign(
-    plan: Plan, seconds: float, workers: int, progress: Callable[[Campaign], None] = lambda _campaign: None
+    plan: Plan,
+    seconds: float,
+    workers: int,
+    progress: Callable[[Campaign], None] = lambda _campaign: None,
+    *,
+    seeds: int = 0,
 ) -> Campaign:
-    """Run ``plan`` with its seed and those after it for about ``seconds``; ``progress`` hears of every few runs."""
+    """Run ``plan`` with its seed and those after it: for about ``seconds``, or so many ``seeds`` if that is given.
+
+    ``progress`` hears of every run.
+    """
     found = Campaign()
-    deadline = time.monotonic() + seconds
-    seeds = iter(range(plan.seed, plan.seed + 2**40))
+
+    def note(result: Result, cpu_s: float) -> None:
+        found.add(result)
+        found.cpu_s += cpu_s
+        progress(found)
+
+    deadline = inf if seeds else time.monotonic() + seconds
+    plans = (msgspec.structs.replace(plan, seed=seed) for seed in range(plan.seed, plan.seed + (seeds or 2**40)))
     covered_until = time.monotonic() + seconds * _COVERED / workers
     with BranchCoverage("matchengine.replication.raft") as coverage:
-        while coverage.works and time.monotonic() < covered_until:
-            _note(found, _several(_next(plan, seeds, 1)), progress)
+        for each in _until(covered_until, plans) if coverage.works else ():
+            note(*_timed(each))
     found.coverage = coverage.text
+    rest = _until(deadline, plans)
     if workers == 1:
-        while time.monotonic() < deadline:
-            _note(found, _several(_next(plan, seeds, 1)), progress)
+        for each in rest:
+            note(*_timed(each))
         return found
-    context = multiprocessing.get_context("spawn")
-    with ProcessPoolExecutor(workers, mp_context=context) as pool:
-        running = [pool.submit(_several, _next(plan, seeds, _BATCH)) for _ in range(workers)]
+    with ProcessPoolExecutor(workers, mp_context=multiprocessing.get_context("spawn")) as pool:
+        running = {pool.submit(_timed, each) for each in islice(rest, workers)}
         while running:
-            done = running.pop(0)
-            if time.monotonic() < deadline:
-                running.append(pool.submit(_several, _next(plan, seeds, _BATCH)))
-            _note(found, done.result(), progress)
+            done, running = wait(running, return_when=FIRST_COMPLETED)
+            running.update(pool.submit(_timed, each) for each in islice(rest, len(done)))
+            for future in done:
+                note(*future.result())
     return found
 
 
-def _next(plan: Plan, seeds: Iterator[int], count: int) -> list[Plan]:
-    return [msgspec.structs.replace(plan, seed=next(seeds)) for _ in range(count)]
+def _until(deadline: float, plans: Iterator[Plan]) -> Iterator[Plan]:
+    while time.monotonic() < deadline and (plan := next(plans, None)) is not None:
+        yield plan
 
 
-def _several(plans: list[Plan]) -> tuple[list[Result], float]:
+def _timed(plan: Plan) -> tuple[Result, float]:
     started = time.process_time()
-    return [run(plan) for plan in plans], time.process_time() - started
-
-
-def _note(found: Campaign, done: tuple[list[Result], float], progress: Callable[[Campaign], None]) -> None:
-    results, cpu_s = done
-    for result in results:
-        found.add(result)
-    found.cpu_s += cpu_s
-    progress(found)
+    return run(plan), time.process_time() - started
 
 
 # --- coverage ------------------------------------------------------------------------------

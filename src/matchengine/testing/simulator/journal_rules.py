@@ -90,9 +90,10 @@ class KeptJournal(Checker):
         if not process.host.disk.has_rot:
             self._check_excused(process.id, disk, view.missing, _snapshot_index(process), "lacks")
         if disk.excused:
-            # A start discards what is behind the snapshot.
+            # A start discards what is behind its snapshot, also if a newer one is installed before it is restored.
+            kept = min(_snapshot_index(process), process.replica.applied)
             for each in (each.summary for each in view.segments):
-                disk.excused.difference_update(range(each.after + 1, min(each.until, _snapshot_index(process)) + 1))
+                disk.excused.difference_update(range(each.after + 1, min(each.until, kept) + 1))
 
     def settled(self, process: SimulatedProcess) -> None:
         """See :class:`Checker`."""
