@@ -49,7 +49,7 @@ class Founder:
     def __init__(self, directory):
         (directory / "venue.toml").write_text(VENUE)
         self.file = read_venue(directory / "venue.toml")
-        self.place = NodeProcess("node1", free_addresses(1)[0], directory, bootstrap=True)
+        self.place = NodeConfig("node1", free_addresses(1)[0], directory / "node1", bootstrap=True)
         self.events = []
 
     def traders(self):

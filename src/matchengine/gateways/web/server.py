@@ -44,6 +44,11 @@ class EmbeddedServer(uvicorn.Server):
         return contextlib.nullcontext()
 
 
+class _Config(uvicorn.Config):
+    def configure_logging(self) -> None:
+        """Leave the loggers to the owner of the process, which may have a uvicorn of its own."""
+
+
 def listen(address: str) -> socket.socket:
     """A socket at ``address`` (host:port), where clients wait until it is served; RefusedError if it cannot be used."""
     check_address("listen", address)
@@ -76,11 +81,9 @@ def certificate_in(directory: str) -> ssl.SSLContext:
 
 
 def _server(gateway: WebGateway, certificate: ssl.SSLContext | None) -> EmbeddedServer:
-    # Its lines are not wanted: the addresses of requests have signatures in them.
-    logging.getLogger("uvicorn").setLevel(logging.WARNING)
     limits = ConnectionLimits(gateway.settings.limits.max_client_connections, certificate)
     return EmbeddedServer(
-        uvicorn.Config(
+        _Config(
             reporting_requests(make_application(gateway)),
             loop="none",
             http=cast("type[asyncio.Protocol]", limits.http),
@@ -90,8 +93,6 @@ def _server(gateway: WebGateway, certificate: ssl.SSLContext | None) -> Embedded
             ws_max_size=_MAX_MESSAGE_BYTES,
             ws_per_message_deflate=False,
             lifespan="on",
-            log_config=None,
-            access_log=False,
             proxy_headers=False,
             server_header=False,
             timeout_keep_alive=IDLE_TIMEOUT_S,
@@ -116,6 +117,9 @@ async def serving(settings: Settings, listening: socket.socket) -> AsyncIterator
 
 async def serve(settings: Settings, listening: socket.socket, certificate: ssl.SSLContext | None = None) -> None:
     """Answer there until SIGTERM or Ctrl-C, with TLS if there is a certificate."""
+    # Its lines are not wanted: the addresses of requests have signatures in them.
+    logging.getLogger("uvicorn").setLevel(logging.WARNING)
+    logging.getLogger("uvicorn.access").propagate = False  # without a handler, they are not even made
     server = _server(WebGateway(settings), certificate)
 
     def stop() -> None:

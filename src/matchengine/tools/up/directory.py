@@ -7,7 +7,7 @@ import csv
 import fcntl
 import io
 import os
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import IO, Final
@@ -72,7 +72,7 @@ def running_nodes(directory: Path) -> list[str]:
     return []
 
 
-def settle_addresses(file: VenueFile) -> VenueAddresses:
+def settle_addresses(file: VenueFile, find_free: Callable[[int], list[str]] = free_addresses) -> VenueAddresses:
     """The addresses of this start, where port 0 is the port of the last one, or a free one.
 
     ValueError if the cluster was founded with other nodes, and RefusedError if an address cannot be bound.
@@ -84,15 +84,15 @@ def settle_addresses(file: VenueFile) -> VenueAddresses:
         before = msgspec.json.decode(path.read_bytes(), type=VenueAddresses)
     nodes = [f"127.0.0.1:{settings.port + number}" for number in range(settings.nodes)]
     if not settings.port:
-        nodes = before.nodes or free_addresses(settings.nodes)
+        nodes = before.nodes or find_free(settings.nodes)
     if before.nodes and (nodes != before.nodes or len(nodes) != settings.nodes):
         raise ValueError(
             f"venue: nodes = {settings.nodes} and port = {settings.port} do not fit the cluster in "
             f"{settings.directory}, which has {', '.join(before.nodes)}; change them back, or remove that directory"
         )
     _check_engine(settings)
-    fix = _with_port(settings.fix, before.fix) if file.sessions else ""
-    chosen = VenueAddresses(nodes, _with_port(settings.web, before.web), fix)
+    fix = _with_port(settings.fix, before.fix, find_free) if file.sessions else ""
+    chosen = VenueAddresses(nodes, _with_port(settings.web, before.web, find_free), fix)
     fields = {f"venue.port (node{number})": address for number, address in enumerate(nodes, 1)}
     fields |= {"venue.web": chosen.web, "venue.fix": chosen.fix}
     try:
@@ -115,9 +115,9 @@ def _check_engine(settings: UpSettings) -> None:
                 )
 
 
-def _with_port(address: str, before: str) -> str:
+def _with_port(address: str, before: str, find_free: Callable[[int], list[str]]) -> str:
     host, _, port = address.rpartition(":")
-    return f"{host}:{(before or free_addresses(1)[0]).rpartition(':')[2]}" if port == "0" else address
+    return f"{host}:{(before or find_free(1)[0]).rpartition(':')[2]}" if port == "0" else address
 
 
 def key_table(keys: Mapping[str, ApiKey]) -> str:

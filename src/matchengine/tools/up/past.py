@@ -11,9 +11,11 @@ import secrets
 import shutil
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
 from typing import Final
 
-from matchengine.cluster.processes import NodeProcess
+from msgspec.structs import replace
+
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.clock_watch import ClockWatch
 from matchengine.replication.host.raft_node import RaftNode
@@ -49,15 +51,19 @@ class _PastClock(ClockWatch):
         """See :class:`ClockWatch`."""
 
 
+def exchange_node(config: NodeConfig) -> RaftNode:
+    """A node for this process, whose journal keeps everything."""
+    machine = SessionMachine(RecordedExchange(secrets.randbits(63), retention=Retention()))
+    return RaftNode(config, machine, [serve(exchange_services)])
+
+
 async def found_in_the_past(
-    founder: NodeProcess, flows: Sequence[SimulatedTraders], declare: Callable[[], Awaitable[None]], on_event: OnEvent
+    founder: NodeConfig, flows: Sequence[SimulatedTraders], declare: Callable[[], Awaitable[None]], on_event: OnEvent
 ) -> None:
     """Make the data directory of ``founder``.  ``declare`` lists the instruments, and each flow trades for its past."""
-    unfinished = founder.data_dir.with_suffix(".unfinished")
+    unfinished = Path(founder.data_dir).with_suffix(".unfinished")
     shutil.rmtree(unfinished, ignore_errors=True)
-    config = NodeConfig(founder.id, founder.address, unfinished, bootstrap=True, engine=founder.engine)
-    machine = SessionMachine(RecordedExchange(secrets.randbits(63), retention=Retention()))
-    node = RaftNode(config, machine, [serve(exchange_services)])
+    node = exchange_node(replace(founder, data_dir=unfinished))
     clock = node.group.clock = _PastClock(node.group)
     end_ns, longest_s = time.time_ns(), max(flow.past_s for flow in flows)
     clock.now_ns = end_ns - longest_s * _SECOND_NS

@@ -11,19 +11,15 @@ import contextlib
 from collections.abc import AsyncIterator, Iterator, Sequence
 from signal import SIGINT
 from typing import Final
-from urllib.parse import quote
 
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import PROGRAM, ChildProcess
 from matchengine.errors import ClusterError
-from matchengine.gateways.web.signatures import ApiKey
-from matchengine.tools.up.directory import VenueAddresses, key_table, locked, settle_addresses, write_private
+from matchengine.replication.config import NodeConfig
+from matchengine.tools.up.declared import DeclaredVenue
+from matchengine.tools.up.directory import VenueAddresses, locked, settle_addresses
 from matchengine.tools.up.events import OnEvent, VenueEvent
-from matchengine.tools.up.flows import InstrumentFlow, RecordedOrders, SimulatedTraders
-from matchengine.tools.up.past import found_in_the_past
-from matchengine.tools.up.recording import read_recorded_flow
-from matchengine.tools.venue_file.model import RecordedFlow, SimulatedFlow, VenueFile
-from matchengine.tools.venue_file.plan import apply, keys_of, plan
+from matchengine.tools.venue_file.model import VenueFile
 
 #: A child that was killed stays down for up to this time.
 _WATCH_S: Final = 1.0
@@ -49,45 +45,16 @@ async def open_venue(file: VenueFile, on_event: OnEvent = lambda _: None) -> Asy
             await venue.stop()
 
 
-class RunningVenue:
-    """What :func:`open_venue` gives.  ``web`` and ``fix`` are host:port; without FIX sessions, ``fix`` is ""."""
+class RunningVenue(DeclaredVenue):
+    """What :func:`open_venue` gives.  :meth:`wait` raises ClusterError for a child that has ended with an error."""
 
     def __init__(self, file: VenueFile, addresses: VenueAddresses, on_event: OnEvent) -> None:
-        self.file = file
-        self.directory = file.up.directory
-        self.web, self.fix = addresses.web, addresses.fix
-        #: Those of the file, by the names of their accounts and operators.
-        self.keys: dict[str, ApiKey] = {}
-        self.key_table = self.directory / "keys.csv"
-        self._on_event = on_event
-        self._flows = {flow.symbol: flow for flow in self._new_flows()}
+        super().__init__(file, addresses, on_event)
         self.cluster = LocalCluster(len(addresses.nodes), self.directory, file.up.engine, addresses=addresses.nodes)
         self._gateways = dict(self._new_gateways())
         self.children: list[ChildProcess] = [*self.cluster.nodes, *self._gateways.values()]
-        self._tasks: list[asyncio.Task[None]] = []
-
-    def jump(self, symbol: str, factor: float) -> bool:
-        """Let a simulated price jump to ``factor`` times itself at the next turn; False if it is not simulated."""
-        flow = self._flows.get(symbol)
-        if isinstance(flow, SimulatedTraders):
-            flow.jump(factor)
-        return isinstance(flow, SimulatedTraders)
-
-    async def wait(self) -> None:
-        """Wait until the venue fails, and raise the cause: ClusterError for a child that has ended with an error."""
-        failed, _ = await asyncio.wait(self._tasks, return_when=asyncio.FIRST_COMPLETED)
-        failed.pop().result()
 
     # --- start -----------------------------------------------------------------------------
-
-    def _new_flows(self) -> Iterator[InstrumentFlow]:
-        for each in self.file.instruments:
-            if isinstance(each.flow, SimulatedFlow):
-                yield SimulatedTraders(each.symbol, each.flow, self._on_event)
-            elif isinstance(each.flow, RecordedFlow):
-                recording = read_recorded_flow(each.flow.path, each.flow.format)
-                bookmark = self.directory / f"{quote(each.symbol, safe='')}.played"
-                yield RecordedOrders(each.symbol, recording, each.flow.speed, bookmark, self._on_event)
 
     def _new_gateways(self) -> Iterator[tuple[str, ChildProcess]]:
         """With their addresses."""
@@ -106,40 +73,23 @@ class RunningVenue:
         for child in self.children:
             child.inherited = (lock,)
         founder = self.cluster.nodes[0]
-        with_past = [flow for flow in self._flows.values() if isinstance(flow, SimulatedTraders) and flow.past_s]
-        if with_past and not founder.data_dir.exists():
-            await found_in_the_past(founder, with_past, lambda: self._apply([founder.address]), self._on_event)
+        config = NodeConfig(founder.id, founder.address, founder.data_dir, bootstrap=True, engine=founder.engine)
+        await self._trade_the_past(config)
         self._on_event(VenueEvent("starting", "starting the nodes and gateways ..."))
         await self.cluster.start()
         for node in self.cluster.nodes:
             await self.cluster.caught_up(node)
-        addresses = self.cluster.addresses
-        await self._apply(addresses)
-        self.keys = {key.operator or key.trader: key for key in keys_of(self.file, self.file.up.keys)}
-        write_private(self.key_table, key_table(self.keys))
+        await self._open_market(self.cluster.addresses)
         for gateway in self._gateways.values():
             gateway.start()
-        self._tasks = [asyncio.create_task(flow.run(addresses)) for flow in self._flows.values()]
         await self.cluster.until("the gateways listen, and orders flow", self._is_open)
         self._tasks.append(asyncio.create_task(self._watch()))
-
-    async def _apply(self, addresses: Sequence[str]) -> None:
-        planned = await plan(self.file, ",".join(addresses), self.file.up.keys)
-        for note in planned.notes:
-            self._on_event(VenueEvent("starting", note))
-        if planned.obstacles:  # their remedies are commands, which need the nodes
-            planned.obstacles.append("to start the venue, undo that in the file; `matchengine apply` changes it then")
-        await apply(planned)
 
     async def _is_open(self) -> bool:
         for gateway in self._gateways.values():
             if not gateway.running:
                 raise _failure(gateway)
-        for task in self._tasks:
-            if task.done():
-                task.result()
-        has_flow = all(flow.has_begun.is_set() for flow in self._flows.values())
-        return has_flow and all([await _listens(address) for address in self._gateways])
+        return self._has_flow() and all([await _listens(address) for address in self._gateways])
 
     # --- watching and stopping -------------------------------------------------------------
 
@@ -160,9 +110,7 @@ class RunningVenue:
     async def stop(self) -> None:
         """The gateways stop before the nodes, so that they can log their clients out."""
         try:
-            for task in self._tasks:
-                task.cancel()
-            await asyncio.gather(*self._tasks, return_exceptions=True)
+            await self._end_tasks()
             await _ask_to_stop([*self._gateways.values()])
             await _ask_to_stop(self.cluster.nodes)
         finally:

@@ -66,9 +66,12 @@ _MILLIONTHS: Final = " of millionths (1000 is 0.1 %)"
 _UNITS: Final = {**dict.fromkeys(_FEES, _MILLIONTHS), "auction_time": " of seconds"}
 
 
-def read_venue(path: str | Path) -> VenueFile:
-    """What a file declares; InputError names the line, the key, the value and the rule of its first mistake."""
-    return _Reader(Path(expand_home(path))).venue()
+def read_venue(path: str | Path, text: str | None = None) -> VenueFile:
+    """What a file declares; InputError names the line, the key, the value and the rule of its first mistake.
+
+    If its ``text`` is given, the file need not exist.
+    """
+    return _Reader(Path(expand_home(path))).venue(text)
 
 
 class _Reader:
@@ -86,8 +89,8 @@ class _Reader:
         self._keys: list[ApiKey] = []
         self._sessions: dict[str, SessionSettings] = {}
 
-    def venue(self) -> VenueFile:
-        top = read_table(self._path)
+    def venue(self, text: str | None) -> VenueFile:
+        top = read_table(self._path, text)
         sections = {
             "assets": self._asset,
             "calendars": self._calendar,

@@ -23,10 +23,10 @@ _SECRETS: Final = ("key", "secret", "password")
 _Place: TypeAlias = tuple[str, ...]
 
 
-def read_table(path: Path) -> TomlTable:
-    """The top of a file; InputError if it cannot be read."""
+def read_table(path: Path, text: str | None = None) -> TomlTable:
+    """The top of a file, which is read unless its ``text`` is given; InputError if that fails."""
     try:
-        text = read_text(path)
+        text = read_text(path) if text is None else text
     except ValueError as error:
         raise InputError(str(error)) from None
     if len(text) > MAX_CHARACTERS:

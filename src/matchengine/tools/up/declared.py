@@ -1,0 +1,92 @@
+"""What a venue does wherever its nodes and gateways run: it applies its file, and lets its orders flow."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from urllib.parse import quote
+
+from matchengine.gateways.web.signatures import ApiKey
+from matchengine.replication.config import NodeConfig
+from matchengine.tools.up.directory import VenueAddresses, key_table, write_private
+from matchengine.tools.up.events import OnEvent, VenueEvent
+from matchengine.tools.up.flows import InstrumentFlow, RecordedOrders, SimulatedTraders
+from matchengine.tools.up.past import found_in_the_past
+from matchengine.tools.up.recording import read_recorded_flow
+from matchengine.tools.venue_file.model import RecordedFlow, SimulatedFlow, VenueFile
+from matchengine.tools.venue_file.plan import apply, keys_of, plan
+
+
+class DeclaredVenue:
+    """The venue of a file.  ``web`` and ``fix`` are host:port; without FIX sessions, ``fix`` is ""."""
+
+    def __init__(self, file: VenueFile, addresses: VenueAddresses, on_event: OnEvent) -> None:
+        self.file = file
+        self.directory = file.up.directory
+        self.web, self.fix = addresses.web, addresses.fix
+        #: Those of the file, by the names of their accounts and operators.
+        self.keys: dict[str, ApiKey] = {}
+        self.key_table = self.directory / "keys.csv"
+        self._on_event = on_event
+        self._flows = {flow.symbol: flow for flow in self._new_flows()}
+        #: Each runs until it is cancelled, or the venue fails.
+        self._tasks: list[asyncio.Task[None]] = []
+
+    def jump(self, symbol: str, factor: float) -> bool:
+        """Let a simulated price jump to ``factor`` times itself at the next turn; False if it is not simulated."""
+        flow = self._flows.get(symbol)
+        if isinstance(flow, SimulatedTraders):
+            flow.jump(factor)
+        return isinstance(flow, SimulatedTraders)
+
+    async def wait(self) -> None:
+        """Wait until the venue fails, and raise the cause."""
+        failed, _ = await asyncio.wait(self._tasks, return_when=asyncio.FIRST_COMPLETED)
+        failed.pop().result()
+
+    def check_tasks(self) -> None:
+        """Raise the cause if the venue has failed."""
+        for task in self._tasks:
+            if task.done():
+                task.result()
+
+    def _new_flows(self) -> Iterator[InstrumentFlow]:
+        for each in self.file.instruments:
+            if isinstance(each.flow, SimulatedFlow):
+                yield SimulatedTraders(each.symbol, each.flow, self._on_event)
+            elif isinstance(each.flow, RecordedFlow):
+                recording = read_recorded_flow(each.flow.path, each.flow.format)
+                bookmark = self.directory / f"{quote(each.symbol, safe='')}.played"
+                yield RecordedOrders(each.symbol, recording, each.flow.speed, bookmark, self._on_event)
+
+    async def _trade_the_past(self, founder: NodeConfig) -> None:
+        """Found the cluster in the past, if it is new and a flow has one."""
+        with_past = [flow for flow in self._flows.values() if isinstance(flow, SimulatedTraders) and flow.past_s]
+        if with_past and not Path(founder.data_dir).exists():  # noqa: ASYNC240 - nothing else runs yet
+            await found_in_the_past(founder, with_past, lambda: self._apply([founder.address]), self._on_event)
+
+    async def _open_market(self, addresses: Sequence[str]) -> None:
+        """Apply the file to the nodes, hand out its keys, and start its flows."""
+        await self._apply(addresses)
+        self.keys = {key.operator or key.trader: key for key in keys_of(self.file, self.file.up.keys)}
+        write_private(self.key_table, key_table(self.keys))
+        self._tasks += [asyncio.create_task(flow.run(addresses)) for flow in self._flows.values()]
+
+    async def _apply(self, addresses: Sequence[str]) -> None:
+        planned = await plan(self.file, ",".join(addresses), self.file.up.keys)
+        for note in planned.notes:
+            self._on_event(VenueEvent("starting", note))
+        if planned.obstacles:  # their remedies are commands, which need the nodes
+            planned.obstacles.append("to start the venue, undo that in the file; `matchengine apply` changes it then")
+        await apply(planned)
+
+    def _has_flow(self) -> bool:
+        """Whether the books are filled; raises what has ended a task."""
+        self.check_tasks()
+        return all(flow.has_begun.is_set() for flow in self._flows.values())
+
+    async def _end_tasks(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
