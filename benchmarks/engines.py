@@ -48,7 +48,7 @@ async def speed(plan: Plan) -> Rows:
 async def exchange_core(plan: Plan) -> Rows:
     """The flow of a venue through both engines."""
     if not any(_JARS.glob("*.jar")):
-        yield "exchange-core", "needs `make exchange-core`"
+        yield "exchange-core", "needs `tests/install.sh exchange-core`"
         return
     batches = plan.flow.batches[flow.VENUE]
     ours = await _engine_pass(THIS, flow.settings(flow.VENUE), batches)

@@ -25,7 +25,7 @@ _POLL_S = 0.05
 async def single_writes(plan: Plan) -> Rows:
     """One cluster runs at a time, and the clients talk to its leader."""
     if not _WRITERS.exists():
-        yield "single writes", "needs `make etcd`"
+        yield "single writes", "needs `tests/install.sh etcd`"
         return
     async with running_cluster(order_entry=True) as (cluster, _):
         address = (await cluster.leader()).order_entry

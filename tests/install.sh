@@ -32,7 +32,7 @@ apt_get() {
 
 install_system() {
     local pair packages=()
-    for pair in gcc:gcc git:git make:make curl:curl ip:iproute2 nft:nftables systemd-analyze:systemd go:golang-go \
+    for pair in gcc:gcc g++:g++ git:git make:make curl:curl ip:iproute2 nft:nftables systemd-analyze:systemd go:golang-go \
         java:default-jdk-headless mvn:maven chromium:chromium; do
         command -v "${pair%:*}" >/dev/null || packages+=("${pair#*:}")
     done

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Names the libraries of Driver.java, which make exchange-core copies into build/exchange-core. -->
+<!-- Names the libraries of Driver.java, which tests/install.sh copies into build/exchange-core. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>matchengine</groupId>

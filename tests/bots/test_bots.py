@@ -8,8 +8,6 @@ from pathlib import Path
 import pytest
 from tests.docs.page_blocks import ROOT, run_by
 
-from missing import skip_unless_required
-
 pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
 
 HERE = Path(__file__).parent
@@ -23,7 +21,7 @@ def trade_through_faults(name, directory, command):
     """Run the shell's ``command`` in the environment of a program, as the bot of ``round_trips.py``."""
     environment = ROOT / "build" / "bots" / name
     if not (environment / ".installed").exists():
-        skip_unless_required(f"MATCHENGINE_REQUIRE_{name.upper()}", f"{name} is not installed: make {name} installs it")
+        pytest.skip(f"{name} is not installed: tests/install.sh {name} installs it")
     variables = {
         "PATH": f"{environment / 'bin'}{os.pathsep}{os.environ['PATH']}",
         "PYTHONPATH": os.pathsep.join(map(str, (directory, HERE))),

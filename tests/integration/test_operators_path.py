@@ -31,7 +31,8 @@ from missing import skip_unless_required
 
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(1800)]
 
-RELEASE = "263a4f69"
+#: The last release with a lower feature level than today's, so that the upgrade raises it.
+RELEASE = "7f92ef4c"
 HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
 NGINX = ROOT / "build/nginx/usr"
 (
@@ -96,6 +97,8 @@ def network(tmp_path, tmp_path_factory, namespaces):
     if Path(sys.base_prefix).is_relative_to(Path.home()):
         pytest.skip("services need a Python outside the home directory")
     release = program_at(RELEASE, tmp_path_factory, ".")
+    for name in ("matchengine-gateway@.service", "nginx.conf", "nftables.conf"):  # it had none
+        shutil.copy(ROOT / "ops" / name, release / "ops")
     git = ["git", f"--git-dir={tmp_path}/origin", "-c", "user.name=test", "-c", "user.email=test@localhost"]
     subprocess.run([*git, "init", "-q", "--bare"], check=True)
     for tag, tree in (("release", release), ("today", ROOT)):
