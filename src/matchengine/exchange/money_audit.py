@@ -141,7 +141,10 @@ class MoneyAudit:
         if report.exec_type == ExecType.TRADE:
             self._last_prices[report.instrument] = report.last_px
         if own := report.balance:
-            self._check_balance(report.account, own.asset, own.free, own.locked)
+            # A market buy holds nothing when it is triggered, whatever an auction may hold for it later.
+            triggered = self._orders.get(report.order_id) if report.exec_type == ExecType.TRIGGERED else None
+            priced = int(triggered is not None and not triggered.is_priced)
+            self._check_balance(report.account, own.asset, own.free, own.locked, priced)
         if other := report.settlement:
             self._check_balance(report.account, other.received_asset, other.free, other.locked)
 
@@ -153,13 +156,14 @@ class MoneyAudit:
             return order.assets
         return self._assets(report.instrument) if report.balance or report.exec_type == ExecType.NEW else None
 
-    def _check_balance(self, account: int, asset: int, free: int, locked: int) -> None:
+    def _check_balance(self, account: int, asset: int, free: int, locked: int, priced: int = 0) -> None:
+        """So many of its unpriced orders are known to hold no more than is counted for them."""
         own = self._balances[account, asset]
         if min(free, locked, own.total, own.reserved) < 0:
             fault = f"nothing may be below 0; its movements leave {own.total}, with {own.reserved} reserved"
         elif free + locked != own.total:
             fault = f"its movements add up to {own.total}"
-        elif locked < own.held + own.reserved or (locked > own.held + own.reserved and not own.unpriced):
+        elif locked < own.held + own.reserved or (locked > own.held + own.reserved and own.unpriced == priced):
             fault = f"its orders hold {own.held} and its withdrawals {own.reserved}"
         else:
             return

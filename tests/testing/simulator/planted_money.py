@@ -1,6 +1,6 @@
 """Bugs in holds, settlement and funding, most of them of kinds that other exchanges have shipped.
 
-All nodes have the bug, and so has the machine that they are compared with: only the rule of money can find it.
+All nodes have the bug, and so has the machine that they are compared with, so no comparison of states can find it.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from matchengine.exchange.reference.command_flow import CommandFlow
 from matchengine.exchange.reference.funds import Funds, hold_per_lot, own_hold
 from matchengine.exchange.reference.matching import Matching
 from matchengine.exchange.reference.state import State
+from matchengine.exchange.reference.triggers import Triggers
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.raft.settings import FAST
 from matchengine.testing.simulator.timeline import MS
@@ -24,9 +25,9 @@ funded = like(
 )  # fmt: skip
 
 
-def bug(name, function, changes, seed=0):
+def bug(name, function, changes, seed=0, caught_by="money"):
     plant = several(replaced(matching_engine, "IS_COMPILED", False), edited(function, changes))
-    return Planted(name, "", "money", plant, (), nodes=1, steps=1200, habits=funded, seed=seed)
+    return Planted(name, "", caught_by, plant, (), nodes=1, steps=1200, habits=funded, seed=seed)
 
 
 MONEY = (
@@ -43,7 +44,11 @@ MONEY = (
     bug("an order that ends releases nothing", State.set_leaves, {"self.hold(order)": "leaves and self.hold(order)"}),
     bug("what has traded stays locked", State.set_leaves, {"self.hold(order)": "leaves or self.hold(order)"}),
     bug("a new price leaves the hold as it was", CommandFlow._replace, {"state.hold(order)": "pass"}, seed=1),
+    bug("a triggered stop keeps its hold", Triggers._trigger, {"state.hold(order)": "pass"}),
     # --- settlement ---
+    bug("a market buy spends more than its account has", Matching._payable,
+        {"min(taker.leaves, affordable(book.assets, book.rules, free) // price)": "taker.leaves"},
+        caught_by="clear stop"),  # no report can carry a balance below 0
     bug("a buyer pays its limit, not the price of the trade", Funds.settle,
         {"(quote, base) if": "(quote // price * (order.price or price), base) if"}),
     bug("the fee account gets a fee that nobody has paid", Funds.settle,

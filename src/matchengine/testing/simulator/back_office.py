@@ -15,7 +15,7 @@ import msgspec
 
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.calendars import DAY_END, SCHEDULED_PHASES, CalendarAction, Instant, Timetable, pack_change
-from matchengine.exchange.codec import pack_batch_header
+from matchengine.exchange.codec import CommandRecord, pack_batch, pack_batch_header
 from matchengine.exchange.full_reports import FullReport, unpack_full_reports
 from matchengine.exchange.layout import KIND_TIME
 from matchengine.exchange.levels import BALANCES
@@ -27,14 +27,15 @@ from matchengine.exchange.money_codec import (
     pack_funding,
     pack_naming,
 )
-from matchengine.exchange.types import ExecType, MovementKind, Phase, Rule
+from matchengine.exchange.reference.funds import fee_of
+from matchengine.exchange.types import CommandType, ExecType, MovementKind, OrdType, Phase, Rule, Side, TimeInForce
 from matchengine.replication.sessions import SessionAnswer
 from matchengine.testing.simulator.clients import SimulatedClient, Ticket
 from matchengine.testing.simulator.cluster import Cluster
 from matchengine.testing.simulator.market_operator import ACCOUNTS, SYMBOLS, halt, set_rules
 from matchengine.venue.exchange_machine import RecordedExchange
 
-#: Its number as a client, and an account that never trades.
+#: Its number as a client, and an account that no other client trades for.
 OFFICE: Final = ACCOUNTS[1] + 1
 _ACCOUNTS: Final = range(ACCOUNTS[0], OFFICE + 1)
 #: The quote asset of all instruments, then the base asset of each symbol.
@@ -56,7 +57,7 @@ _SECOND_NS: Final = 1_000_000_000
 
 
 class BackOffice(SimulatedClient):
-    """An administrator that sends no orders."""
+    """An administrator that sends no orders, but for buys that run out of money."""
 
     def __init__(self, cluster: Cluster) -> None:
         super().__init__(cluster, cluster.checkers, cluster.network, OFFICE)
@@ -127,6 +128,8 @@ class BackOffice(SimulatedClient):
                 yield from self._naming(instrument, base)
             elif self._chance.happens(0.03):
                 yield from self._calendar(instrument)
+            elif self._chance.happens(0.1):
+                yield from self._short_purchase(instrument)
         if self._chance.happens(0.3) and (trades := self._recent_trades()):
             yield pack_bust(self._chance.choice(trades), self._chance.choice((None, *_ACCOUNTS[-2:])))
 
@@ -147,6 +150,24 @@ class BackOffice(SimulatedClient):
         timetable = Timetable(name, Phase.CONTINUOUS, instants, instants[-1].time)
         yield pack_change(CalendarAction.SET, name, timetable=timetable.pack(now))
         yield pack_change(CalendarAction.ASSIGN, name, [instrument])
+
+    def _short_purchase(self, instrument: int) -> Iterator[bytes]:
+        """A market buy of several price levels, by an account that is left the money for the first price only."""
+        engine = self._exchange.engine
+        assets, (_, asks) = engine.instrument_assets(instrument), engine.depth(instrument, 3)
+        if assets is None or len(asks) < 2:
+            return
+        lots = sum(level[1] for level in asks)
+        needed = asks[0][0] * lots * assets.quote_per_amount
+        needed += 0 if assets.is_fee_received else fee_of(needed, engine.rule(instrument, Rule.TAKER_FEE))
+        spare = engine.balance(OFFICE, assets.quote).free - needed
+        payer, payee = (OFFICE, ACCOUNTS[1]) if spare > 0 else (ACCOUNTS[1], OFFICE)
+        self._add(MovementKind.TRANSFER, payer, assets.quote, abs(spare), payee)
+        yield self._funding()
+        how, number = (CommandType.NEW, Side.BUY, OrdType.MARKET, TimeInForce.IOC), self._last_number
+        yield pack_batch(
+            CommandRecord(*how, instrument=instrument, account=OFFICE, cl_ord_id=number, quantity=lots).pack()
+        )
 
     def _recent_trades(self) -> list[list[FullReport]]:
         """The two fills of each."""
@@ -178,5 +199,8 @@ class BackOffice(SimulatedClient):
         most = _MOST[asset != ASSETS[0]] * 10**self._decimals
         amount = self._chance.randrange(most // 2, most) // (1 if kind == MovementKind.DEPOSIT else 2)
         other = self._chance.choice(_ACCOUNTS) if kind == MovementKind.TRANSFER else 0
+        self._add(kind, account, asset, amount, other)
+
+    def _add(self, kind: MovementKind, account: int, asset: int, amount: int, other: int) -> None:
         self._last_number += 1
         self._outbox.append(FundingRequest(kind, _SOURCE, self._last_number, account, asset, amount, other))
