@@ -88,7 +88,6 @@ def histories(draw):
     return history
 
 
-@pytest.mark.long
 @settings(max_examples=600)
 @given(histories())
 def test_every_small_history_is_judged_as_by_trying_all_orders(history) -> None:

@@ -68,6 +68,7 @@ def spoilt(history, chance):
     return changed
 
 
+@pytest.mark.ci
 def test_porcupine_agrees(porcupine) -> None:
     chance = random.Random(20)
     histories = [*GOOD.values(), *BAD.values(), *(any_history(chance) for _ in range(3000))]

@@ -15,7 +15,6 @@ from planted_node import NODE
 from planted_raft import RAFT
 from planting import Planted, around
 
-from matchengine.replication.raft.progress import Progress
 from matchengine.testing.simulator.simulation import Plan, Result, run
 from matchengine.testing.simulator.world import World
 
@@ -42,8 +41,6 @@ def find(planted: Planted) -> Result:
 
     with pytest.MonkeyPatch.context() as patch:
         planted.plant(patch)
-        # The known seeds are of schedules in which a small append waits for any other, also for an empty one.
-        patch.setattr(Progress, "has_entries_in_flight", True)
         around(World, "_choose_habits", choose_habits)(patch)
         for seed in seeds_of(planted):
             result = run(Plan(seed, planted.steps, planted.nodes, planted.faults))

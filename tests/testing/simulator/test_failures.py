@@ -50,7 +50,7 @@ def told(plan: Plan, workload: Workload | None = None) -> list[str]:
     return failure_report(first, shrink(first, workload, runs=8), workload).split("\n")
 
 
-@pytest.mark.long
+@pytest.mark.ci
 def test_a_failure_is_reported_with_its_command_and_its_trace(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RaftLog, "is_up_to_date", always)
     kinds = (Fault.PARTITION, Fault.KILL, Fault.PAUSE, Fault.ONE_WAY)
@@ -65,7 +65,7 @@ def test_a_failure_is_reported_with_its_command_and_its_trace(monkeypatch: pytes
     assert "FAILED: leader completeness" in lines[-1]
 
 
-@pytest.mark.long
+@pytest.mark.ci
 def test_a_failure_of_another_machine_is_reported_with_a_call_that_repeats_it() -> None:
     """The command line would run the exchange, where nothing fails."""
     plan = next(p for p in (Plan(seed, 1500) for seed in range(40)) if run(p, ForgetfulWorkload()).failure)

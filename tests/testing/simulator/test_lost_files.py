@@ -33,7 +33,7 @@ def seen(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
     return seen
 
 
-@pytest.mark.long
+@pytest.mark.ci
 def test_no_loss_of_files_passes_in_silence(seen: Counter[str]) -> None:
     for seed in range(12):
         assert run(Plan(seed, 6000, faults=FAULTS)).failure is None, seed

@@ -11,7 +11,7 @@ from matchengine.testing.simulator.schedule import Schedule
 STRIKES_LATER = (Fault.POWER, Fault.KILL, Fault.SYNC_ERROR, Fault.WRITE_ERROR)
 
 
-@pytest.mark.long
+@pytest.mark.ci
 def test_no_process_ends_after_the_last_fault(monkeypatch: pytest.MonkeyPatch) -> None:
     ended: list[str] = []
     stop, fell = Schedule.stop, SimulatedHost.fell

@@ -6,7 +6,7 @@ import pytest
 from planted import PLANTED, Planted, find
 
 
-@pytest.mark.long(every=24)
+@pytest.mark.ci
 @pytest.mark.parametrize("planted", PLANTED, ids=lambda planted: planted.name)
 def test_a_planted_bug_is_found(planted: Planted) -> None:
     assert find(planted).failure is not None, f"{planted.caught_by!r} saw nothing within {planted.seeds} seeds"

@@ -16,6 +16,7 @@ from matchengine.testing.simulator.host import End, SimulatedHost
 from matchengine.testing.simulator.timeline import SECOND
 from matchengine.testing.simulator.workloads import ExchangeWorkload
 from matchengine.testing.simulator.world import World
+from tiers import nightly
 
 FOR_EVER_US = 10**15
 
@@ -82,8 +83,7 @@ class Machines:
         return host
 
 
-@pytest.mark.long(every=5)
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", [0, *nightly(range(1, 5))])
 def test_a_member_that_missed_a_replacement_gathers_no_majority_with_the_replacement(seed):
     """Its own configuration is of three, and two of their addresses answer; but a majority of those who are members
     now had its orders acknowledged without it."""

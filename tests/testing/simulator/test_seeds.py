@@ -17,22 +17,22 @@ import pytest
 from matchengine.replication.replica.replica import Replica
 from matchengine.testing.simulator.report import command
 from matchengine.testing.simulator.simulation import Plan, run
+from tiers import ci
 
 ROOT = Path(__file__).resolve().parents[3]
 #: Of this checkout, also where another one is installed.
-SOURCES = os.pathsep.join([str(ROOT / "src"), os.path.dirname(__file__)])
-TRACE_OF = Plan(seed=5, steps=6000)
+SOURCES = str(ROOT / "src")
+PRINT_TRACE = "from matchengine.testing.simulator import Plan, run; print(*run(Plan(5, 6000), traced=True).trace)"
 ONCE_FAILED = {
     "a snapshot arrives before that of the start is restored": Plan(581889732240),
     "a power loss behind a repair of time": Plan(854979061089, 7121, keep=(18, 46)),
 }
 
 
-@pytest.mark.long(every=12)
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", [0, *ci(range(1, 4))])
 @pytest.mark.parametrize("nodes", [0, 3, 5])
 def test_every_rule_holds(seed: int, nodes: int) -> None:
-    """A few runs that are the same every time; test_fresh_seeds.py has many more."""
+    """A few runs that are the same every time; ``make nightly`` has many more."""
     plan = Plan(seed=1000 * nodes + seed, steps=8000, nodes=nodes)
     assert run(plan).failure is None, command(plan)
 
@@ -45,31 +45,23 @@ def test_a_seed_that_has_failed_holds(plan: Plan) -> None:
 
 
 @cache
-def trace_hash() -> str:
-    return sha256("\n".join(run(TRACE_OF, traced=True).trace).encode()).hexdigest()[:16]
+def trace_hash(python: str | Path = sys.executable, hash_seed: str = "0") -> str:
+    environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": SOURCES}
+    return sha256(subprocess.check_output([python, "-c", PRINT_TRACE], env=environment)).hexdigest()
 
 
-@pytest.mark.long(every=3)
-@pytest.mark.parametrize("hash_seed", ["0", "1", "random"])
+@pytest.mark.ci
+@pytest.mark.parametrize("hash_seed", ["1", "2"])
 def test_a_seed_is_the_same_run_everywhere(hash_seed: str) -> None:
     """Byte for byte, whatever order the interpreter gives to sets of strings."""
-    code = "from test_seeds import trace_hash; print(trace_hash())"
-    environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": SOURCES}
-    found = subprocess.run([sys.executable, "-c", code], env=environment, capture_output=True, text=True, check=True)
-    assert found.stdout.strip() == trace_hash()
+    assert trace_hash(hash_seed=hash_seed) == trace_hash()
 
 
-@pytest.mark.exhaustive(every=3)
-@pytest.mark.long
-@pytest.mark.integration
+@pytest.mark.nightly
 @pytest.mark.parametrize("version", ["3.12", "3.13", "3.14"])
 def test_a_seed_is_the_same_run_on_every_python(version: str) -> None:
     """On every interpreter that this machine has, with the same packages in an environment of its own."""
-    python = environment_of(version)
-    code = "from test_seeds import trace_hash; print(trace_hash())"
-    environment = {**os.environ, "PYTHONPATH": SOURCES}
-    found = subprocess.run([python, "-c", code], env=environment, capture_output=True, text=True, check=True)
-    assert found.stdout.strip() == trace_hash()
+    assert trace_hash(environment_of(version)) == trace_hash()
 
 
 def environment_of(version: str) -> Path:
@@ -88,7 +80,7 @@ def environment_of(version: str) -> Path:
     pip = [sys.executable, "-m", "pip", "--python", python, "install", "--quiet", "--disable-pip-version-check"]
     for step in (
         [found[0], "-m", "venv", "--clear", "--without-pip", python.parents[1]],
-        [*pip, "--no-compile", "-c", ROOT / "constraints.txt", "pytest", *dependencies],
+        [*pip, "--no-compile", "-c", ROOT / "constraints.txt", *dependencies],
     ):
         done = subprocess.run(step, capture_output=True, text=True, check=False)
         if done.returncode:

@@ -18,6 +18,7 @@ from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.queries import Paging, ReportQuery
 from matchengine.venue.journal.records import BOOKS, ExecutedBatch, pack_marks
 from matchengine.venue.journal.retention import Retention
+from tiers import nightly
 
 BATCHES = [*history(0)]
 END = BATCHES[-1].index
@@ -190,7 +191,7 @@ def test_a_harmed_segment_is_missing_until_it_is_filled(fs, text, has_catalog, i
     assert not names(fs, ".damaged")
 
 
-@pytest.mark.parametrize("count", [40, pytest.param(400, marks=pytest.mark.long)])
+@pytest.mark.parametrize("count", [40, *nightly([400])])
 def test_no_flipped_bit_makes_a_wrong_answer_or_escapes_the_scrub(fs, count):
     written(fs, BATCHES, [10, *ENDS]).drop(10, time_at(BATCHES, 10))
     journal = Journal.open(fs, PATH, table_bytes=1)
@@ -376,7 +377,7 @@ def test_an_exchange_time_that_is_set_back_hides_nothing(fs):
     assert found.rows == [each.pack() for each in expected]
 
 
-@pytest.mark.long
+@pytest.mark.ci
 def test_readers_on_other_threads_miss_nothing_while_files_come_and_go(tmp_path):
     journal, batches = Journal.open(OsFileSystem(), tmp_path, memory_bytes=0, table_bytes=20_000), history(2, 300)
     expected = [report.pack() for report in reports_of(batches) if report.account == 1 and report.sequence]

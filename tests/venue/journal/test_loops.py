@@ -10,6 +10,7 @@ from matchengine.exchange.types import MAX_INT64
 from matchengine.venue.journal import plain_loops
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.records import ANY, BOOKS, REPORTS, UNNUMBERED, Match
+from tiers import nightly
 
 pytestmark = pytest.mark.skipif(loops is plain_loops, reason="the loops are not compiled; run `make kernel`")
 
@@ -83,7 +84,7 @@ def test_sums_of_candles_do_not_overflow():
     assert candle[-4:] == [40 * MAX_INT64, 40 * MAX_INT64**2] * 2
 
 
-@pytest.mark.parametrize("seed", [0, *[pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 5)]])
+@pytest.mark.parametrize("seed", [0, *nightly(range(1, 5))])
 def test_changed_bytes_are_read_or_refused_alike(seed):
     chance, batches = random.Random(seed), history(seed)[20:32]
     columns = [b"".join(chunk for some in chunks_of(batches, column) for chunk in some) for column in (REPORTS, BOOKS)]

@@ -21,8 +21,9 @@ from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.queries import Paging, ReportQuery, TickCandle, TradeQuery
 from matchengine.venue.journal.records import MARK
 from matchengine.venue.journal.retention import Retention
+from tiers import nightly
 
-SEEDS = [*range(4), *[pytest.param(seed, marks=pytest.mark.long) for seed in range(4, 24)]]
+SEEDS = [*range(4), *nightly(range(4, 24))]
 
 
 @pytest.fixture(autouse=True)
