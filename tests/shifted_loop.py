@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
 
-class ShiftedLoop(asyncio.SelectorEventLoop):
+from grpc_loop import GrpcLoop
+
+
+class ShiftedLoop(GrpcLoop):
     """Time passes when the test says so."""
 
     now = 0.0
@@ -17,3 +21,9 @@ class ShiftedLoop(asyncio.SelectorEventLoop):
         self.now += seconds
         for _ in range(5):
             await asyncio.sleep(0)
+
+
+#: Runs an async test on such a loop.
+on_shifted_loop = pytest.mark.parametrize(
+    "anyio_backend", [pytest.param(("asyncio", {"loop_factory": ShiftedLoop}), id="shifted")]
+)

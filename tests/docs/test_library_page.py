@@ -8,20 +8,20 @@ from __future__ import annotations
 import os
 import re
 import runpy
-import shutil
 import signal
 import subprocess
 import sys
 from pathlib import Path
 
+import grpc
 import pytest
 from tests.docs.page_blocks import run_by
 
 import matchengine
 from command_line import run_here
 from matchengine.cluster.processes import free_addresses
-
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
 ROOT = Path(__file__).resolve().parents[2]
 #: The interpreter for which a package was installed.  Without it, the programs use the sources here.
@@ -35,17 +35,16 @@ FILES = {name: (source, printed) for name, source, printed in BLOCKS.findall(PAG
 ADDRESSES = sorted(set(re.findall(r"[\d.]+:\d+", "".join(source for source, _ in FILES.values()))))
 
 
-@pytest.fixture(scope="module")
-def directory(tmp_path_factory):
+@pytest.fixture
+def directory(tmp_path):
     """The files of the page, with addresses of this machine."""
-    directory = tmp_path_factory.mktemp("library")
     here = dict(zip(ADDRESSES, free_addresses(len(ADDRESSES)), strict=True))
     for name, (source, _) in FILES.items():
-        (directory / name).write_text(re.sub(r"[\d.]+:\d+", lambda found: here[found[0]], source))
-    return directory
+        (tmp_path / name).write_text(re.sub(r"[\d.]+:\d+", lambda found: here[found[0]], source))
+    return tmp_path
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def start(directory):
     """Starts a program of the page."""
 
@@ -62,28 +61,23 @@ def start(directory):
     return program
 
 
-@pytest.fixture(scope="module")
-def output(start, directory):
+@pytest.fixture
+def output(start):
     """What a program prints; it must end without an error."""
 
-    def run(name, attempts=3):
-        process = start(name)
-        try:
-            printed, complaints = process.communicate(timeout=TIMEOUT_S)
-        finally:
-            process.kill()
-        # A transfer has one election timeout, for which a busy machine may stall.
-        if attempts > 1 and complaints.endswith("leadership transfer timeout\n"):
-            for node in directory.glob("grow-*"):
-                shutil.rmtree(node)
-            return run(name, attempts - 1)
+    def run(name):
+        with start(name) as process:
+            try:
+                printed, complaints = process.communicate(timeout=TIMEOUT_S)
+            finally:
+                process.kill()
         assert process.returncode == 0, complaints
         return printed
 
     return run
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def _cluster(start):
     """The three nodes of the page, until they are asked to stop."""
     nodes = [start("node.py", name) for name in "abc"]
@@ -99,6 +93,13 @@ def _cluster(start):
             node.kill()
 
 
+def wait_for_nodes(*addresses):
+    """On a busy machine, a node's imports take longer than clients and commands wait."""
+    for address in addresses:
+        with grpc.insecure_channel(address, options=[("grpc.max_reconnect_backoff_ms", 200)]) as channel:
+            ClusterStub(channel).Status(StatusRequest(), wait_for_ready=True, timeout=TIMEOUT_S)
+
+
 def test_every_block_is_a_file_that_is_run():
     assert PAGE.count("```python\n") == len(FILES)
     assert set(FILES) == {"store.py", "node.py", "use.py", "script.py", *ALONE}
@@ -107,24 +108,31 @@ def test_every_block_is_a_file_that_is_run():
 ALONE = ("counter.py", "grow.py", "store_2.py", "simulate.py")
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("name", ALONE)
-def test_a_program_prints_what_the_page_says(output, name):
+def test_a_program_prints_what_the_page_says(output, directory, name):
+    # grow.py does not expect an election, which 200 ms without an answer would cause on a busy machine.
+    patient = 'timing=__import__("matchengine").Timing("patient", 10, 40, 60_000, 60_000, 60_000, 10)'
+    grow = directory / "grow.py"
+    grow.write_text(re.sub(r'"grow-\w"', rf"\g<0>, {patient}", grow.read_text()))
     assert output(name) == FILES[name][1]
 
 
 @pytest.mark.usefixtures("_cluster")
-@pytest.mark.long
+@pytest.mark.ci
 def test_clients_of_the_three_nodes_print_what_the_page_says_and_a_node_is_replaced(output, start, directory):
+    source = (directory / "node.py").read_text()
+    first, second, third = re.findall(r"[\d.]+:\d+", source)
+    wait_for_nodes(first, second, third)
     for name in ("use.py", "script.py"):
         assert output(name) == FILES[name][1]
     (fourth,) = free_addresses(1)
-    source = (directory / "node.py").read_text()
-    first, second, _ = re.findall(r"[\d.]+:\d+", source)
     (directory / "fourth.py").write_text(source.replace("MEMBERS[name]", repr(fourth)).replace("members=MEMBERS, ", ""))
     (block,) = run_by(__file__, "docs/library.md")
     lines = block.changed({"10.0.0.1:7000": first, "10.0.0.2:7000": second, "10.0.0.4:7000": fourth}).text.splitlines()
     with start("fourth.py", "d") as node:
         try:
+            wait_for_nodes(fourth)
             for line in lines:
                 done = run_here(*line.split()[1:])
                 assert done.code == 0, done.out + done.err
@@ -161,7 +169,7 @@ def test_the_readme_and_the_example_show_the_same_counter():
     assert (ROOT / "examples" / "counter.py").read_text().partition("\n\n")[2] == counter
 
 
-@pytest.mark.long
+@pytest.mark.ci
 def test_the_programs_have_no_type_error(directory):
     command = [sys.executable, "-m", "mypy", "--strict", "--python-executable", PYTHON, *FILES]
     environment = {**os.environ, "MYPYPATH": SOURCES}
@@ -169,6 +177,7 @@ def test_the_programs_have_no_type_error(directory):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.ci
 @pytest.mark.skipif(not INSTALLED, reason="`make wheel` does this, where Pyright is installed beside the package")
 def test_the_programs_have_no_error_for_pyright(directory):
     (directory / "pyrightconfig.json").write_text('{"typeCheckingMode": "strict"}')

@@ -3,86 +3,38 @@
 import contextlib
 import importlib.util
 import itertools
-import os
 import subprocess
 import sys
-import time
-from pathlib import Path
 
 import grpc
 import pytest
 from grpc_health.v1.health_pb2 import HealthCheckRequest, HealthCheckResponse
 from grpc_health.v1.health_pb2_grpc import HealthStub
+from words_cluster import CALL_S, ENVIRONMENT, ROOT, WordsNode, until
 
 from command_line import run_here
-from matchengine.cluster.processes import free_addresses
 from matchengine.wire.example_pb2 import GetWordsRequest
-from matchengine.wire.example_pb2_grpc import ExampleStub
-from matchengine.wire.raft_admin_pb2 import StatsRequest
-from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 
-ROOT = Path(__file__).resolve().parents[2]
-ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT / "src")}
-TIMEOUT_S = 90
 MOST_ATTEMPTS = 5
 
 
-def start(program, *arguments, **streams):
-    command = [sys.executable, *map(str, (*program, *arguments))]
-    return subprocess.Popen(command, env=ENVIRONMENT, text=True, **streams)
+class ExampleNode(WordsNode):
+    """``examples/words.py`` itself, with the original's flags; its kind is its backend."""
 
+    def command(self):
+        self.data_dir.mkdir(exist_ok=True)
+        flags = [f"--raft_id={self.id}", f"--address={self.address}", "--raft_data_dir", self.directory]
+        return [sys.executable, ROOT / "examples" / "words.py", *flags, "--engine", self.kind]
 
-def example(name):
-    return (ROOT / "examples" / name,)
-
-
-class WordsNode:
-    """``examples/words.py`` with the original's flags."""
-
-    def __init__(self, raft_id, address, directory, *more):
-        self.id, self.address = raft_id, address
-        (directory / raft_id).mkdir()
-        self.flags = [f"--raft_id={raft_id}", f"--address={address}", "--raft_data_dir", directory, *more]
-        self.channel = grpc.insecure_channel(address)
-        self.start()
-
-    def start(self):
-        self.process = start(example("words.py"), *self.flags)
-
-    def words(self):
+    def read(self):
         """Asks again while nobody leads."""
-        deadline = time.monotonic() + TIMEOUT_S
-        while True:
-            try:
-                return ExampleStub(self.channel).GetWords(GetWordsRequest(), timeout=TIMEOUT_S, wait_for_ready=True)
-            except grpc.RpcError:
-                if time.monotonic() > deadline:
-                    raise
-            time.sleep(0.05)
+        return until(lambda: self.example.GetWords(GetWordsRequest(), timeout=CALL_S), f"{self.id} reads")
 
-    def until_healthy(self, service):
-        watch = HealthStub(self.channel).Watch(
-            HealthCheckRequest(service=service), wait_for_ready=True, timeout=TIMEOUT_S
-        )
-        next(answer for answer in watch if answer.status == HealthCheckResponse.SERVING)
-        watch.cancel()
-
-    def health(self, service):
-        try:
-            return HealthStub(self.channel).Check(HealthCheckRequest(service=service), timeout=TIMEOUT_S).status
-        except grpc.RpcError:
-            return HealthCheckResponse.UNKNOWN
-
-    def term(self):
-        return int(RaftAdminStub(self.channel).Stats(StatsRequest(), timeout=TIMEOUT_S).stats["term"])
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    def close(self):
-        self.kill()
-        self.channel.close()
+    def serves(self, service):
+        with contextlib.suppress(grpc.RpcError):
+            answer = HealthStub(self.channel).Check(HealthCheckRequest(service=service), timeout=CALL_S)
+            return answer.status == HealthCheckResponse.SERVING
+        return False
 
 
 #: Engines of the three nodes.
@@ -99,15 +51,12 @@ def words_nodes(tmp_path, request):
     engines = CLUSTERS[request.param]
     if "hashicorp" in engines:
         request.getfixturevalue("go_programs")
+    nodes = [ExampleNode(engine, f"node{name}", tmp_path, {}) for name, engine in zip("ABC", engines, strict=True)]
     with contextlib.ExitStack() as stack:
-        nodes = []
-        for raft_id, address, engine in zip(("nodeA", "nodeB", "nodeC"), free_addresses(3), engines, strict=True):
-            more = ("--engine", engine, *(() if nodes else ("--raft_bootstrap",)))
-            nodes.append(WordsNode(raft_id, address.replace("127.0.0.1", "localhost"), tmp_path, *more))
-            stack.callback(nodes[-1].close)
         for node in nodes:
-            node.until_healthy("")
-        nodes[0].until_healthy("Example")
+            stack.callback(node.close)
+            node.start(bootstrap=node is nodes[0])
+        until(lambda: all(node.serves("") for node in nodes) and nodes[0].serves("Example"), "the nodes are healthy")
         yield nodes
 
 
@@ -132,8 +81,9 @@ def start_hammer():
     running = []
 
     def hammer(target, *more):
+        command = [sys.executable, ROOT / "examples" / "hammer.py", "--addresses", target, *more]
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-        running.append(start(example("hammer.py"), "--addresses", target, *more, **pipes))
+        running.append(subprocess.Popen(command, env=ENVIRONMENT, text=True, **pipes))
         return running[-1]
 
     yield hammer

@@ -1,13 +1,12 @@
 """Three nodes of the word tracker under a hammer that must not notice who leads."""
 
 import re
-import time
 
 import pytest
-from grpc_health.v1.health_pb2 import HealthCheckResponse
 from num2words import num2words
+from words_cluster import until
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 TIMEOUT_S = 90
 MOST_ATTEMPTS = 5
@@ -27,19 +26,13 @@ def best(count):
 
 def leader_of(nodes):
     """Asks until there is one: elections come when a machine is busy."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while time.monotonic() < deadline:
-        for node in nodes:
-            if node.health("Example") == HealthCheckResponse.SERVING:
-                return node
-        time.sleep(0.05)
-    raise AssertionError(f"no leader within {TIMEOUT_S} s")
+    return until(lambda: next((node for node in nodes if node.serves("Example")), None), "a node leads")
 
 
 def until_in_flight(node, words):
     """Each read waits for a quorum, so this asks no more often than the cluster can answer."""
-    first = node.words().read_at_index
-    while node.words().read_at_index < first + words:
+    first = node.read().read_at_index
+    while node.read().read_at_index < first + words:
         pass
 
 
@@ -62,15 +55,13 @@ def while_it_hammers(start, act, count):
     raise AssertionError(f"{MOST_ATTEMPTS} hammers were faster than what was to happen meanwhile")
 
 
-@pytest.mark.exhaustive(every=2)
-@pytest.mark.long(every=3)
 def test_the_session_of_the_original(words_nodes, raftadmin, start_hammer, tmp_path):
     """As its README has it: two members, a hammer in the background, another leader meanwhile; then one is killed."""
     first, second, third = words_nodes
     everybody = multi(words_nodes)
     raftadmin(first.address, "add_voter", second.id, second.address, 0)
     raftadmin("--leader", multi(words_nodes[:2]), "add_voter", third.id, third.address, 0)
-    before = leader_of(words_nodes).term()
+    before = int(leader_of(words_nodes).stats()["term"])
 
     def transfer_leadership():
         until_in_flight(leader_of(words_nodes), 20)
@@ -79,13 +70,13 @@ def test_the_session_of_the_original(words_nodes, raftadmin, start_hammer, tmp_p
     said = while_it_hammers(lambda: start_hammer(everybody, "--count", str(WORDS)), transfer_leadership, WORDS)
     assert said.split(": ")[1].split()[0] == best(WORDS)[0]
 
-    answers = [node.words() for node in words_nodes]
+    answers = [node.read() for node in words_nodes]
     for answer in answers:
         # A word whose first sending had an unknown outcome may be there twice.
         assert list(answer.best_words) == list(answers[0].best_words)
         assert set(answer.best_words) <= set(best(WORDS))
-    assert leader_of(words_nodes).term() > before
-    assert {directory.name for directory in tmp_path.iterdir()} == {"nodeA", "nodeB", "nodeC"}
+    assert int(leader_of(words_nodes).stats()["term"]) > before
+    assert {each.name for each in tmp_path.iterdir() if each.suffix != ".log"} == {"nodeA", "nodeB", "nodeC"}
 
     killed = []
 
@@ -94,7 +85,7 @@ def test_the_session_of_the_original(words_nodes, raftadmin, start_hammer, tmp_p
             node.start()
         leader = leader_of(words_nodes)
         until_in_flight(leader, 20)
-        leader.kill()
+        leader.end()
         killed[:] = [leader]
 
     while_it_hammers(lambda: start_hammer(everybody, "--count", str(WORDS), "--workers", "4"), kill_the_leader, WORDS)

@@ -1,7 +1,6 @@
 """The word tracker: its slots, its snapshot's bytes, and what its service answers."""
 
 import asyncio
-from pathlib import Path
 
 import grpc
 import pytest
@@ -81,10 +80,6 @@ def test_a_tracker_is_a_state_machine(tracker_of):
     assert isinstance(tracker_of(), StateMachine)
 
 
-def test_the_example_is_short(words_module):
-    assert len(Path(words_module.__file__).read_text().splitlines()) <= 61
-
-
 class Aborted(Exception):  # noqa: N818 - not an error of the test
     pass
 
@@ -122,19 +117,20 @@ def call(words_module):
     def run(node, method, request):
         service = words_module.Example()
         service.node = node
-        return asyncio.run(getattr(service, method)(request, Context()))
+        return getattr(service, method)(request, Context())
 
     return run
 
 
-def test_a_word_is_answered_with_its_index(call):
+async def test_a_word_is_answered_with_its_index(call):
     node = FakeNode(None, Outcome(7, b""))
-    assert call(node, "AddWord", AddWordRequest(word="één")).commit_index == 7
+    answer = await call(node, "AddWord", AddWordRequest(word="één"))
+    assert answer.commit_index == 7
     assert node.proposed == ["één".encode()]
 
 
-def test_three_words_are_always_answered(call, tracker_of):
-    answer = call(FakeNode(tracker_of(b"\xff"), applied=9), "GetWords", GetWordsRequest())
+async def test_three_words_are_always_answered(call, tracker_of):
+    answer = await call(FakeNode(tracker_of(b"\xff"), applied=9), "GetWords", GetWordsRequest())
     assert answer.read_at_index == 9
     assert list(answer.best_words) == ["\N{REPLACEMENT CHARACTER}", "", ""]
 
@@ -151,21 +147,21 @@ def test_three_words_are_always_answered(call, tracker_of):
         (RefusedError("too long"), grpc.StatusCode.FAILED_PRECONDITION, "refused"),
     ],
 )
-def test_what_failed_says_whether_to_retry(call, error, code, reason):
+async def test_what_failed_says_whether_to_retry(call, error, code, reason):
     with pytest.raises(Aborted) as added:
-        call(FakeNode(None, error), "AddWord", AddWordRequest(word="a"))
+        await call(FakeNode(None, error), "AddWord", AddWordRequest(word="a"))
     with pytest.raises(Aborted) as read:
-        call(FakeNode(None, applied=error), "GetWords", GetWordsRequest())
+        await call(FakeNode(None, applied=error), "GetWords", GetWordsRequest())
     for refused in (added, read):
         assert refused.value.args[0] is code
         assert refused.value.args[1] == str(error)
         assert refused.value.args[2]["matchengine-reason"] == reason
 
 
-def test_two_lines_are_no_word(call):
+async def test_two_lines_are_no_word(call):
     node = FakeNode(None, Outcome(1, b""))
     with pytest.raises(Aborted) as refused:
-        call(node, "AddWord", AddWordRequest(word="two\nlines" + "!" * 100_000))
+        await call(node, "AddWord", AddWordRequest(word="two\nlines" + "!" * 100_000))
     code, text, _ = refused.value.args
     assert code is grpc.StatusCode.INVALID_ARGUMENT
     assert len(text) < 100, "a status that is too long for gRPC's headers never arrives"

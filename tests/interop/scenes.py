@@ -1,17 +1,13 @@
 """What a cluster of nodes of ours and of one version of HashiCorp Raft goes through, one scene at a time.
 
-Each scene leaves the cluster as it found it: every member runs and has the same log.  The tests play each scene
-once, the campaign (``make interop``) ten times in a row.
+Each scene leaves the cluster as it found it: every member runs and has the same log.
 """
 
 import itertools
 import signal
-import time
 
 from words_cluster import until
 
-#: The versions of HashiCorp Raft that raft-grpc-example, and the first users of this project, have pinned over time.
-VERSIONS = ("1.1.2", "1.3.1", "1.3.11", "1.5.0", "1.7.0")
 #: Without processor time leadership moves when nobody wants it to; then a scene begins anew.
 MOST_ATTEMPTS = 10
 #: Over the transport of its day it takes the addresses in a snapshot for the members' ids, also from a leader of its
@@ -42,48 +38,33 @@ def leadership_goes_back_and_forth(cluster):
 
 
 def kill_the_leader(cluster, kind, number=signal.SIGKILL):
-    """How long the others are without a leader, in seconds."""
     victim = cluster.let_lead(cluster.of_kind(kind)[0])
-    return _killed(cluster, victim, number)
+    _killed(cluster, victim, number)
 
 
-def kill_a_follower(cluster, kind, number=signal.SIGKILL):
-    """The same; the leader ought to stay."""
+def kill_a_follower(cluster, kind):
     victim = cluster.of_kind(kind)[-1]
     cluster.let_lead(next(node for node in cluster.members if node is not victim))
-    return _killed(cluster, victim, number)
-
-
-def stop_the_leader(cluster, kind):
-    """The same for SIGTERM, at which it hands leadership over."""
-    return kill_the_leader(cluster, kind, signal.SIGTERM)
+    _killed(cluster, victim, signal.SIGKILL)
 
 
 def kill_all(cluster):
-    """The same for all at once."""
     for node in cluster.members:
         node.end()
     for node in cluster.members:
         node.start()
-    return _leaderless(cluster, cluster.members)
+    cluster.check()
 
 
 def _killed(cluster, victim, number):
     rest = [node for node in cluster.members if node is not victim]
     with cluster.hammered(f"killed-{next(_numbers)}-") as hammer:
         victim.end(number)
-        took = _leaderless(cluster, rest)
+        cluster.leader(rest)
         hammer.goes_on()
         victim.start()
         cluster.catches_up(victim)
     cluster.check()
-    return took
-
-
-def _leaderless(cluster, members):
-    began = time.monotonic()
-    cluster.leader(members)
-    return time.monotonic() - began
 
 
 def a_snapshot_travels(cluster, leader, behind):
@@ -98,6 +79,7 @@ def a_snapshot_travels(cluster, leader, behind):
         seen, written = max(behind.applied_commands()), leader.last()
         cluster.add_words(leader, f"missed-{number}-", 30)
         cluster.forget(rest, written + 1, f"forgotten-{number}-")
+        cluster.add_words(leader, f"after-the-snapshot-{number}-", 3)
         term = leader.stats()["term"]
         behind.start()
         cluster.check()

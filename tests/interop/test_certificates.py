@@ -11,6 +11,7 @@ from pathlib import Path
 
 import grpc
 import pytest
+from backend_nodes import Nodes, of_exchange
 from library_nodes import TIMEOUT_S
 from tests.replication.auth.conftest import authority_module, certificates  # noqa: F401 - fixtures
 
@@ -19,13 +20,8 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.config import NodeConfig
-from matchengine.replication.host.raft_node import RaftNode
-from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.grpc_endpoints import peer_channel, service_channel
-from matchengine.service import exchange_services, serve
 from matchengine.venue.client.exchange import BUY
-from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.wire import raft_admin_pb2 as admin
 from matchengine.wire.example_pb2 import AddWordRequest, GetWordsRequest
 from matchengine.wire.example_pb2_grpc import ExampleStub
@@ -33,62 +29,43 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 from matchengine.wire.raft_transport_pb2 import RequestVoteRequest, RPCHeader
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 ROOT = Path(__file__).resolve().parents[2]
 
 
-def test_both_backends_replicate_one_exchange(certificates, tmp_path, go_programs):  # noqa: F811 - the fixture
+async def test_both_backends_replicate_one_exchange(certificates, tmp_path, go_programs):  # noqa: F811 - the fixture
     """A node of each backend; each leads once, and roles are checked at both."""
     ours = certificates / "ours"
     members = dict(zip("ab", free_addresses(2), strict=True))
-    program = go_programs["go"] / "matchengine-hashicorp"
-
-    def node(name, engine):
-        more = {"engine_program": program} if engine == "hashicorp" else {}
-        config = NodeConfig(
-            name,
-            members[name],
-            tmp_path / name,
-            bootstrap=name == "a",
-            timing=HASHICORP,
-            engine=engine,
-            tls=ours / name,
-            **more,
+    async with Nodes(tmp_path) as starter, AsyncExitStack() as stack:
+        nodes = {}
+        for name, engine in (("a", "hashicorp"), ("b", "matchengine")):
+            settings = {"address": members[name], "bootstrap": name == "a", "tls": ours / name, "timing": HASHICORP}
+            nodes[name] = await starter.start(name, engine=engine, **settings, **of_exchange())
+        channels = {name: service_channel(members["a"], TlsDirectory(ours / name)) for name in ("ada", "vera", "b")}
+        for channel in channels.values():
+            stack.push_async_callback(channel.close)
+        client = await stack.enter_async_context(
+            ExchangeClient(list(members.values()), tls=ours / "ada", account=1, timeout_s=TIMEOUT_S)
         )
-        return RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
-
-    async def main():
-        nodes = {"a": node("a", "hashicorp"), "b": node("b", "matchengine")}
-        async with AsyncExitStack() as stack:
-            for each in nodes.values():
-                await each.start()
-                stack.push_async_callback(each.stop)
-            channels = {name: service_channel(members["a"], TlsDirectory(ours / name)) for name in ("ada", "vera", "b")}
-            for channel in channels.values():
-                stack.push_async_callback(channel.close)
-            client = await stack.enter_async_context(
-                ExchangeClient(list(members.values()), tls=ours / "ada", account=1, timeout_s=TIMEOUT_S)
-            )
-            await client.add_instrument("ACME", "0.01", "1")
-            await Admin(Channels(ours / "ada")).add_voter(members["a"], "b", members["b"])
-            found = []
-            for number, (leader, follower) in enumerate((("a", "b"), ("b", "a")), 1):
-                found.append((await client.new_order("ACME", BUY, "1", "1.00", cl_ord_id=number))[0].exec_type)
-                await nodes[leader].transfer_leadership(follower)
-            # What a client writes into the metadata counts for nothing.
-            forged = (("matchengine-caller", "spiffe://matchengine/admin/ada"),)
-            for request, metadata in ((admin.SnapshotRequest(), ()), (admin.SnapshotRequest(), forged)):
-                with pytest.raises(grpc.aio.AioRpcError, match="needs the role admin; this is viewer vera"):
-                    await RaftAdminStub(channels["vera"]).Snapshot(request, metadata=metadata)
-            await RaftAdminStub(channels["ada"]).Snapshot(admin.SnapshotRequest())
-            vote = RequestVoteRequest(rpc_header=RPCHeader(protocol_version=3, id=b"c", addr=b"c:1"), term=9)
-            for name, text in (("ada", "this needs the certificate of a node"), ("b", 'calls itself \\\\?"c')):
-                with pytest.raises(grpc.aio.AioRpcError, match=text):
-                    await RaftTransportStub(channels[name]).RequestVote(vote)
-        return found
-
-    assert asyncio.run(main()) == ["0", "0"]
+        await client.add_instrument("ACME", "0.01", "1")
+        await Admin(Channels(ours / "ada")).add_voter(members["a"], "b", members["b"])
+        found = []
+        for number, (leader, follower) in enumerate((("a", "b"), ("b", "a")), 1):
+            found.append((await client.new_order("ACME", BUY, "1", "1.00", cl_ord_id=number))[0].exec_type)
+            await nodes[leader].transfer_leadership(follower)
+        # What a client writes into the metadata counts for nothing.
+        forged = (("matchengine-caller", "spiffe://matchengine/admin/ada"),)
+        for request, metadata in ((admin.SnapshotRequest(), ()), (admin.SnapshotRequest(), forged)):
+            with pytest.raises(grpc.aio.AioRpcError, match="needs the role admin; this is viewer vera"):
+                await RaftAdminStub(channels["vera"]).Snapshot(request, metadata=metadata)
+        await RaftAdminStub(channels["ada"]).Snapshot(admin.SnapshotRequest())
+        vote = RequestVoteRequest(rpc_header=RPCHeader(protocol_version=3, id=b"c", addr=b"c:1"), term=9)
+        for name, text in (("ada", "this needs the certificate of a node"), ("b", 'calls itself \\\\?"c')):
+            with pytest.raises(grpc.aio.AioRpcError, match=text):
+                await RaftTransportStub(channels[name]).RequestVote(vote)
+    assert found == ["0", "0"]
 
 
 @contextmanager
@@ -101,7 +78,7 @@ def running(command):
             process.kill()
 
 
-def test_a_word_tracker_in_go_and_ours_are_one_cluster(certificates, tmp_path, go_programs):  # noqa: F811 - the fixture
+async def test_a_word_tracker_in_go_and_ours_are_one_cluster(certificates, tmp_path, go_programs):  # noqa: F811 - the fixture
     """HashiCorp's node founds the cluster, and ours takes over."""
     ours = certificates / "ours"
     go, python = free_addresses(2)
@@ -142,4 +119,4 @@ def test_a_word_tracker_in_go_and_ours_are_one_cluster(certificates, tmp_path, g
     with ExitStack() as stack:
         for command in programs:
             stack.enter_context(running(command))
-        assert sorted(asyncio.run(main()))[1:] == ["authorities", "certificates"]
+        assert sorted(await main())[1:] == ["authorities", "certificates"]

@@ -9,7 +9,7 @@ import time
 from asyncio.subprocess import PIPE
 
 import pytest
-from fix_gateway import history_of, leader_of, run
+from fix_gateway import fix_venue, history_of
 from tests.docs.page_blocks import run_by
 
 from go_programs import module_directory
@@ -20,7 +20,7 @@ from matchengine.gateways.fix.times import format_time
 from matchengine.venue.client.exchange import SELL, ExchangeClient, ExchangeReader
 from quickfixj import java_command
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 TIMEOUT_S = 120
 #: What a client sends before its gateway is killed, and after that.
@@ -47,9 +47,8 @@ def program(request):
     return [str(directory / "quickfixgo")], module_directory("github.com/quickfixgo/quickfix") / "spec" / "FIX44.xml"
 
 
-@pytest.mark.long
-def test_a_client_moves_to_another_gateway_while_it_trades(tmp_path, program):
-    async def scenario(cluster, first, second):
+async def test_a_client_moves_to_another_gateway_while_it_trades(tmp_path, program):
+    async with fix_venue(tmp_path, 3, gateways=2) as (cluster, first, second):
         async with ExchangeClient(cluster.addresses, account=2) as client:
             await client.new_order("ACME", SELL, str(2 * ORDERS), "99.95", cl_ord_id="offer")
         trader = await start_trader(tmp_path, program, first.address, second.address)
@@ -62,7 +61,7 @@ def test_a_client_moves_to_another_gateway_while_it_trades(tmp_path, program):
                     assert line, "the client has ended"
                     heard.append(line.decode().strip())
                     if len(heard) == 100:
-                        (await leader_of(cluster)).kill()
+                        (await cluster.leader()).kill()
                     if len(heard) == 300:
                         first.kill()
                         trader.stdin.write(b"%d\n" % AFTER)
@@ -87,8 +86,6 @@ def test_a_client_moves_to_another_gateway_while_it_trades(tmp_path, program):
         # A heartbeat may cross the gateway's logout.  The client sends it again, or fills the gap, at the next logon.
         assert 0 <= sent_there - session.next_in <= 1
 
-    run(tmp_path, 3, scenario, gateways=2)
-
 
 def once(heard, exec_type):
     """The ClOrdIDs in the reports of a type; one that comes again has the same ExecID."""
@@ -96,12 +93,11 @@ def once(heard, exec_type):
     return [*{exec_id: name for _, name, exec_id in found}.values()]
 
 
-@pytest.mark.long
-def test_quickfixgo_trades_with_fix_42(tmp_path, go_programs):
+async def test_quickfixgo_trades_with_fix_42(tmp_path, go_programs):
     dictionary = module_directory("github.com/quickfixgo/quickfix") / "spec" / "FIX42.xml"
     program = [str(go_programs["quickfixgo"] / "quickfixgo")], dictionary
 
-    async def scenario(cluster, gateway):
+    async with fix_venue(tmp_path, 1) as (cluster, gateway):
         async with ExchangeClient(cluster.addresses, account=2) as client:
             await client.new_order("ACME", SELL, "1", "99.95", cl_ord_id="offer")
         trader = await start_trader(tmp_path, program, gateway.address, gateway.address, begin="FIX.4.2")
@@ -113,8 +109,6 @@ def test_quickfixgo_trades_with_fix_42(tmp_path, go_programs):
             trader.kill()
             await trader.communicate()
         assert heard == [[b"0", b"order-1"], [b"2", b"order-1"]]
-
-    run(tmp_path, 1, scenario)
 
 
 async def start_trader(directory, program, *addresses, begin="FIX.4.4"):
@@ -134,19 +128,17 @@ def numbers_of_trader(directory):
     return [int(re.search(rb"\d+", file.read_bytes())[0]) for file in files]
 
 
-def test_quickfixj_accepts_every_kind_of_answer(tmp_path):
+async def test_quickfixj_accepts_every_kind_of_answer(tmp_path):
     """A client rejects a message that its dictionary does not allow, and its application never sees it."""
     command, answers = java_command("Validator.java"), []
 
-    async def scenario(cluster, gateway):
+    async with fix_venue(tmp_path, 1) as (cluster, gateway):
         async with ExchangeClient(cluster.addresses, account=2) as client:
             await client.set_rules("ACME", positions=True, taker_fee=1_000)
             await client.new_order("ACME", SELL, "9", "100", cl_ord_id="offer")
         alice = await gateway.client("ALICE")
         await asyncio.to_thread(ask_for_everything, alice)
         answers.extend(alice.messages)
-
-    run(tmp_path, 1, scenario)
     assert {answer.type for answer in answers} == {*"389SWXYdfhjry", "AE", "AO", "AP", "AQ"}
     lines = [frame(answer.type, pack(answer.fields)) for answer in answers]
     header = [(tag, answers[0].get(tag)) for tag in (49, 56, 34, 52)]
@@ -156,7 +148,7 @@ def test_quickfixj_accepts_every_kind_of_answer(tmp_path):
     for answer in (each for each in answers if each.type in TYPES_42 and "B" not in each.all(269)):
         fields = [*answer.fields, *([(393, 1)] if answer.type == "d" else [])]
         lines.append(frame(answer.type, to_42(answer.type, pack(fields)), FIX_42))
-    verdicts = subprocess.run(command, input=b"\n".join(lines), capture_output=True, check=True).stdout
+    verdicts = await asyncio.to_thread(subprocess.check_output, command, input=b"\n".join(lines))
     assert verdicts.decode().splitlines() == ["valid"] * len(lines)
 
 

@@ -9,7 +9,7 @@ from words_cluster import TIMEOUT_S
 from matchengine.cluster.local import LocalCluster
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 COUNT = 2000
 
@@ -45,13 +45,10 @@ async def trade(cluster, program):
     assert (level.price, level.quantity, level.orders) == ("2.50", str(COUNT), COUNT)
 
 
-def test_a_go_client_trades_through_a_killed_leader(tmp_path, go_programs):
-    async def scenario():
-        cluster = LocalCluster(3, tmp_path, order_entry=True)
-        try:
-            await cluster.start()
-            await asyncio.wait_for(trade(cluster, go_programs["go"] / "orderentry"), TIMEOUT_S)
-        finally:
-            await cluster.stop()
-
-    asyncio.run(scenario())
+async def test_a_go_client_trades_through_a_killed_leader(tmp_path, go_programs):
+    cluster = LocalCluster(3, tmp_path, order_entry=True)
+    try:
+        await cluster.start()
+        await asyncio.wait_for(trade(cluster, go_programs["go"] / "orderentry"), TIMEOUT_S)
+    finally:
+        await cluster.stop()

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from words_cluster import ENVIRONMENT, TIMEOUT_S, Hammer, OperationError, WordsNode, until
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 #: In the text of an answer to Await.
 FAILED = 'error: "'
@@ -97,7 +97,6 @@ def test_every_command_of_gos_raftadmin(cluster, go_raftadmin):
     assert other.process.wait(TIMEOUT_S) == 0
 
 
-@pytest.mark.long
 def test_a_go_client_notices_no_change_of_leaders(cluster, go_raftadmin):
     cluster.found(["py"] * 3)
     with cluster.hammered("go-client-") as hammer:
@@ -122,7 +121,6 @@ def test_the_hammer_says_what_it_did(cluster):
     assert 0 < report["p50_ms"] <= report["p99_ms"]
 
 
-@pytest.mark.long(every=2)
 @pytest.mark.parametrize(("owner", "other"), [("go", "py"), ("py", "go")])
 def test_a_directory_of_one_kind_is_refused_by_the_other(cluster, tmp_path, go_programs, owner, other):
     cluster.found([owner])

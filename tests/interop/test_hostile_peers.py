@@ -3,41 +3,26 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable
 
 import grpc
 import pytest
-from scripted_peers import BOSS, OTHER, TERM, TIMEOUT_S, Victim, header, refusal, until
+from scripted_peers import BOSS, OTHER, TERM, Victim, header, refusal, until
 
 from matchengine.replication.raft.configuration import encode_configuration
 from matchengine.replication.raft.types import Configuration, Role, Server, Suffrage
 from matchengine.wire import raft_transport_pb2 as pb
-
-pytestmark = pytest.mark.integration
 
 UNKNOWN = grpc.StatusCode.UNKNOWN
 WRONG_VERSION = "operation not supported with current protocol version"
 
 
 @pytest.fixture(scope="module")
-def run() -> Iterator[Callable]:
-    """Runs a scenario; all on one event loop, as gRPC likes it."""
-    with asyncio.Runner() as runner:
-        yield lambda scenario: runner.run(asyncio.wait_for(scenario, 2 * TIMEOUT_S))
-
-
-@pytest.fixture(scope="module")
-def victim(tmp_path_factory, run) -> Iterator[Victim]:
+async def victim(tmp_path_factory) -> AsyncIterator[Victim]:
     """One follower for all that must not harm it; in the end it is as good as new."""
-
-    async def start() -> Victim:
-        victim = Victim(tmp_path_factory.mktemp("hostile"))
-        return await (await victim.start()).join()
-
-    victim = run(start())
-    yield victim
-    run(check_unharmed(victim))
-    run(victim.close())
+    async with Victim(tmp_path_factory.mktemp("hostile")) as victim:
+        yield await victim.join()
+        await check_unharmed(victim)
 
 
 async def check_unharmed(victim: Victim) -> None:
@@ -170,23 +155,18 @@ APPENDS: dict[str, tuple[Callable[[Victim], pb.AppendEntriesRequest], str]] = {
 }
 
 
-@pytest.mark.long(every=4)
 @pytest.mark.parametrize("name", APPENDS)
-def test_a_hostile_append_is_refused_and_harms_nothing(victim: Victim, run: Callable, name: str) -> None:
+async def test_a_hostile_append_is_refused_and_harms_nothing(victim: Victim, name: str) -> None:
     build, text = APPENDS[name]
-
-    async def scenario() -> None:
-        before, request = victim.standing(), build(victim)
-        stream = victim.stub.AppendEntriesPipeline()
-        await stream.write(request)
-        for call in (victim.stub.AppendEntries(request), stream.read()):
-            code, details = await refusal(call)
-            assert code is UNKNOWN
-            assert text in details
-        assert victim.standing() == before
-        await victim.lead()
-
-    run(scenario())
+    before, request = victim.standing(), build(victim)
+    stream = victim.stub.AppendEntriesPipeline()
+    await stream.write(request)
+    for call in (victim.stub.AppendEntries(request), stream.read()):
+        code, details = await refusal(call)
+        assert code is UNKNOWN
+        assert text in details
+    assert victim.standing() == before
+    await victim.lead()
 
 
 # --- InstallSnapshot ------------------------------------------------------------------------
@@ -262,35 +242,26 @@ SNAPSHOTS: dict[str, tuple[Callable[[Victim], list[pb.InstallSnapshotRequest]], 
 }
 
 
-@pytest.mark.long(every=4)
 @pytest.mark.parametrize("name", SNAPSHOTS)
-def test_a_hostile_snapshot_is_refused_and_harms_nothing(victim: Victim, run: Callable, name: str) -> None:
+async def test_a_hostile_snapshot_is_refused_and_harms_nothing(victim: Victim, name: str) -> None:
     build, text = SNAPSHOTS[name]
-
-    async def scenario() -> None:
-        before = victim.standing()
-        code, details = await refusal(victim.stub.InstallSnapshot(iter(build(victim))))
-        assert code is UNKNOWN
-        assert text in details
-        assert victim.standing() == before
-        await victim.lead()
-
-    run(scenario())
+    before = victim.standing()
+    code, details = await refusal(victim.stub.InstallSnapshot(iter(build(victim))))
+    assert code is UNKNOWN
+    assert text in details
+    assert victim.standing() == before
+    await victim.lead()
 
 
-def test_older_snapshots_change_nothing(victim: Victim, run: Callable) -> None:
+async def test_older_snapshots_change_nothing(victim: Victim) -> None:
     """Success without a restore: our log agrees with the leader there, and the state machine never goes back."""
-
-    async def scenario() -> None:
-        before = victim.standing()
-        for index in (1, victim.status.commit_index):
-            term = 1 if index == 1 else TERM
-            messages = [offer(victim, last_log_index=index, last_log_term=term), chunk(b"data")]
-            assert (await victim.stub.InstallSnapshot(iter(messages))).success
-        assert victim.standing() == before
-        await victim.lead()
-
-    run(scenario())
+    before = victim.standing()
+    for index in (1, victim.status.commit_index):
+        term = 1 if index == 1 else TERM
+        messages = [offer(victim, last_log_index=index, last_log_term=term), chunk(b"data")]
+        assert (await victim.stub.InstallSnapshot(iter(messages))).success
+    assert victim.standing() == before
+    await victim.lead()
 
 
 # --- votes, and who may say TimeoutNow ------------------------------------------------------
@@ -314,39 +285,30 @@ BALLOTS: dict[str, tuple[dict[str, object], str]] = {
 }
 
 
-@pytest.mark.long(every=4)
 @pytest.mark.parametrize("kind", [pb.RequestVoteRequest, pb.RequestPreVoteRequest])
 @pytest.mark.parametrize("name", BALLOTS)
-def test_a_hostile_ballot_is_refused_and_harms_nothing(victim: Victim, run: Callable, name: str, kind: type) -> None:
+async def test_a_hostile_ballot_is_refused_and_harms_nothing(victim: Victim, name: str, kind: type) -> None:
     fields, text = BALLOTS[name]
-
-    async def scenario() -> None:
-        before = victim.standing()
-        method = victim.stub.RequestVote if kind is pb.RequestVoteRequest else victim.stub.RequestPreVote
-        code, details = await refusal(method(ballot(victim, kind, **fields)))
-        assert code is UNKNOWN
-        assert text in details
-        assert victim.standing() == before
-        await victim.lead()
-
-    run(scenario())
+    before = victim.standing()
+    method = victim.stub.RequestVote if kind is pb.RequestVoteRequest else victim.stub.RequestPreVote
+    code, details = await refusal(method(ballot(victim, kind, **fields)))
+    assert code is UNKNOWN
+    assert text in details
+    assert victim.standing() == before
+    await victim.lead()
 
 
 @pytest.mark.parametrize("sender", [STRANGER, Server("", "127.0.0.1:3"), Server("", ""), OTHER])
-def test_nobody_unseats_a_leader_that_is_heard(victim: Victim, run: Callable, sender: Server) -> None:
+async def test_nobody_unseats_a_leader_that_is_heard(victim: Victim, sender: Server) -> None:
     """Neither a stranger, nor one without a name, nor a member: no vote, and no higher term."""
-
-    async def scenario() -> None:
-        before = victim.standing()
-        announced = header(sender)
-        vote = await victim.stub.RequestVote(ballot(victim, pb.RequestVoteRequest, rpc_header=announced, term=2**62))
-        welcome = await victim.stub.RequestPreVote(ballot(victim, pb.RequestPreVoteRequest, rpc_header=announced))
-        assert (vote.granted, welcome.granted) == (False, False)
-        assert vote.term == TERM
-        assert victim.standing() == before
-        await victim.lead()
-
-    run(scenario())
+    before = victim.standing()
+    announced = header(sender)
+    vote = await victim.stub.RequestVote(ballot(victim, pb.RequestVoteRequest, rpc_header=announced, term=2**62))
+    welcome = await victim.stub.RequestPreVote(ballot(victim, pb.RequestPreVoteRequest, rpc_header=announced))
+    assert (vote.granted, welcome.granted) == (False, False)
+    assert vote.term == TERM
+    assert victim.standing() == before
+    await victim.lead()
 
 
 @pytest.mark.parametrize(
@@ -360,17 +322,14 @@ def test_nobody_unseats_a_leader_that_is_heard(victim: Victim, run: Callable, se
         (header(Server("a", "h:1")), "another server calls itself a"),
     ],
 )
-def test_only_the_leader_may_say_timeout_now(victim: Victim, run: Callable, announced: pb.RPCHeader, text: str) -> None:
-    async def scenario() -> None:
-        before = victim.standing()
-        calls = [refusal(victim.stub.TimeoutNow(pb.TimeoutNowRequest(rpc_header=announced))) for _ in range(50)]
-        for code, details in await asyncio.gather(*calls):
-            assert code is UNKNOWN
-            assert text in details
-        assert victim.standing() == before
-        await victim.lead()
-
-    run(scenario())
+async def test_only_the_leader_may_say_timeout_now(victim: Victim, announced: pb.RPCHeader, text: str) -> None:
+    before = victim.standing()
+    calls = [refusal(victim.stub.TimeoutNow(pb.TimeoutNowRequest(rpc_header=announced))) for _ in range(50)]
+    for code, details in await asyncio.gather(*calls):
+        assert code is UNKNOWN
+        assert text in details
+    assert victim.standing() == before
+    await victim.lead()
 
 
 # --- bytes, streams, quantities -------------------------------------------------------------
@@ -379,80 +338,66 @@ METHODS = ("AppendEntries", "RequestVote", "RequestPreVote", "TimeoutNow", "Inst
 
 
 @pytest.mark.parametrize("method", METHODS)
-def test_bytes_that_are_no_message_are_refused(victim: Victim, run: Callable, method: str) -> None:
-    async def scenario() -> None:
-        before = victim.standing()
-        open_call = victim.channel.stream_stream(f"/RaftTransport/{method}")
-        for garbage in (b"\xff" * 100, b"\x0a\xff\xff\xff\xff\x0f", b"\x0a"):
-            call = open_call()
-            await call.write(garbage)
-            await call.done_writing()
-            code, details = await refusal(call.read())
-            assert code in (UNKNOWN, grpc.StatusCode.INTERNAL)
-            assert details
-        assert victim.standing() == before
-        await victim.lead()
-
-    run(scenario())
-
-
-def test_a_snapshot_that_turns_into_garbage_is_refused(victim: Victim, run: Callable) -> None:
-    async def scenario() -> None:
-        before = victim.standing()
-        call = victim.channel.stream_stream("/RaftTransport/InstallSnapshot")()
-        for data in (offer(victim).SerializeToString(), b"\xff" * 100):
-            await call.write(data)
+async def test_bytes_that_are_no_message_are_refused(victim: Victim, method: str) -> None:
+    before = victim.standing()
+    open_call = victim.channel.stream_stream(f"/RaftTransport/{method}")
+    for garbage in (b"\xff" * 100, b"\x0a\xff\xff\xff\xff\x0f", b"\x0a"):
+        call = open_call()
+        await call.write(garbage)
         await call.done_writing()
-        assert await refusal(call.read()) == (UNKNOWN, "the request is malformed")
-        assert victim.standing() == before
-        await victim.lead()
+        code, details = await refusal(call.read())
+        assert code in (UNKNOWN, grpc.StatusCode.INTERNAL)
+        assert details
+    assert victim.standing() == before
+    await victim.lead()
 
-    run(scenario())
+
+async def test_a_snapshot_that_turns_into_garbage_is_refused(victim: Victim) -> None:
+    before = victim.standing()
+    call = victim.channel.stream_stream("/RaftTransport/InstallSnapshot")()
+    for data in (offer(victim).SerializeToString(), b"\xff" * 100):
+        await call.write(data)
+    await call.done_writing()
+    assert await refusal(call.read()) == (UNKNOWN, "the request is malformed")
+    assert victim.standing() == before
+    await victim.lead()
 
 
-def test_large_appends_are_taken_up_to_a_bound(victim: Victim, run: Callable) -> None:
+async def test_large_appends_are_taken_up_to_a_bound(victim: Victim) -> None:
     """Go leaders send up to 64 entries at once.  Beyond 4 MiB a stock gRPC server refuses, and so does ours."""
-
-    async def scenario() -> None:
-        last = victim.status.last_index
-        entries = [pb.Log(index=last + n, term=TERM, data=bytes(60 * 1024)) for n in range(1, 65)]
-        await victim.append(entries)
-        await victim.append([victim.entry(bytes(4 * 2**20 - 8 * 1024))])
-        before = victim.standing()
-        too_much = victim.request([victim.entry(bytes(2**20))] * 4)
-        code, details = await refusal(victim.stub.AppendEntries(too_much))
-        assert code is grpc.StatusCode.RESOURCE_EXHAUSTED
-        assert "larger than max" in details
-        assert before[:-1] == victim.standing()[:-1]
-        await victim.lead()
-
-    run(scenario())
+    last = victim.status.last_index
+    entries = [pb.Log(index=last + n, term=TERM, data=bytes(60 * 1024)) for n in range(1, 65)]
+    await victim.append(entries)
+    await victim.append([victim.entry(bytes(4 * 2**20 - 8 * 1024))])
+    before = victim.standing()
+    too_much = victim.request([victim.entry(bytes(2**20))] * 4)
+    code, details = await refusal(victim.stub.AppendEntries(too_much))
+    assert code is grpc.StatusCode.RESOURCE_EXHAUSTED
+    assert "larger than max" in details
+    assert before[:-1] == victim.standing()[:-1]
+    await victim.lead()
 
 
-def test_broken_pipelines_leave_nothing_behind(victim: Victim, run: Callable) -> None:
+async def test_broken_pipelines_leave_nothing_behind(victim: Victim) -> None:
     """Half-closed ones get their answers and an end; aborted ones are forgotten, in the middle of a request or not."""
-
-    async def scenario() -> None:
-        half = victim.stub.AppendEntriesPipeline()
-        for _ in range(10):
-            await half.write(victim.request())
-        await half.done_writing()
-        assert [answer.success async for answer in half] == [True] * 10
-        assert await half.code() is grpc.StatusCode.OK
-        empty = victim.stub.AppendEntriesPipeline()
-        await empty.done_writing()
-        assert [answer async for answer in empty] == []
-        for count in range(20):
-            aborted = victim.stub.AppendEntriesPipeline()
-            for _ in range(count):
-                await aborted.write(victim.request())
-            aborted.cancel()
-        await victim.lead()
-
-    run(scenario())
+    half = victim.stub.AppendEntriesPipeline()
+    for _ in range(10):
+        await half.write(victim.request())
+    await half.done_writing()
+    assert [answer.success async for answer in half] == [True] * 10
+    assert await half.code() is grpc.StatusCode.OK
+    empty = victim.stub.AppendEntriesPipeline()
+    await empty.done_writing()
+    assert [answer async for answer in empty] == []
+    for count in range(20):
+        aborted = victim.stub.AppendEntriesPipeline()
+        for _ in range(count):
+            await aborted.write(victim.request())
+        aborted.cancel()
+    await victim.lead()
 
 
-def test_a_connection_that_is_cut_in_the_middle_of_a_request_harms_nothing(victim: Victim, run: Callable) -> None:
+async def test_a_connection_that_is_cut_in_the_middle_of_a_request_harms_nothing(victim: Victim) -> None:
     """HTTP/2 by hand: a request whose frame announces more bytes than ever come."""
 
     def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
@@ -469,47 +414,23 @@ def test_a_connection_that_is_cut_in_the_middle_of_a_request_harms_nothing(victi
         (b"content-type", b"application/grpc"),
         (b"te", b"trailers"),
     )
-
-    async def scenario() -> None:
-        before = victim.standing()
-        for begun in (b"", b"\0\0\0\x40\0" + b"\x0a" * 100):
-            host, port = victim.server.address.split(":")
-            reader, writer = await asyncio.open_connection(host, int(port))
-            writer.write(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b""))
-            writer.write(frame(1, 4, 1, b"".join(field(*pair) for pair in fields)))
-            writer.write(frame(0, 0, 1, begun))
-            await writer.drain()
-            await reader.read(1)
-            writer.transport.abort()
-        assert victim.standing() == before
-        await victim.lead()
-
-    run(scenario())
+    before = victim.standing()
+    for begun in (b"", b"\0\0\0\x40\0" + b"\x0a" * 100):
+        host, port = victim.server.address.split(":")
+        reader, writer = await asyncio.open_connection(host, int(port))
+        writer.write(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b""))
+        writer.write(frame(1, 4, 1, b"".join(field(*pair) for pair in fields)))
+        writer.write(frame(0, 0, 1, begun))
+        await writer.drain()
+        await reader.read(1)
+        writer.transport.abort()
+    assert victim.standing() == before
+    await victim.lead()
 
 
-def test_a_thousand_calls_at_once_are_all_answered(victim: Victim, run: Callable) -> None:
+@pytest.mark.ci
+async def test_a_thousand_calls_at_once_are_all_answered(victim: Victim) -> None:
     """Good ones and bad ones of every kind; the leader's own go through all the same."""
-
-    async def scenario() -> None:
-        stub, stranger = victim.stub, header(STRANGER)
-        kinds = (
-            lambda: stub.AppendEntries(pb.AppendEntriesRequest(rpc_header=header(), term=TERM, leader=b"h:1")),
-            lambda: stub.AppendEntries(victim.request(rpc_header=None)),
-            lambda: stub.RequestVote(ballot(victim, pb.RequestVoteRequest, rpc_header=stranger)),
-            lambda: stub.RequestPreVote(ballot(victim, pb.RequestPreVoteRequest)),
-            lambda: stub.TimeoutNow(pb.TimeoutNowRequest(rpc_header=stranger)),
-        )
-        calls = [asyncio.ensure_future(_outcome(kinds[n % len(kinds)]())) for n in range(1000)]
-        await victim.lead()
-        outcomes = await asyncio.gather(*calls)
-        assert {type(o).__name__ if not isinstance(o, str) else o for o in outcomes} == {
-            "AppendEntriesResponse",
-            "rpc_header is missing",
-            "RequestVoteResponse",
-            "RequestPreVoteResponse",
-            f"'nobody' does not lead term {TERM}, so it cannot hand leadership over",
-        }
-        assert (victim.status.term, victim.status.role) == (TERM, Role.FOLLOWER)
 
     async def _outcome(call):
         try:
@@ -517,4 +438,22 @@ def test_a_thousand_calls_at_once_are_all_answered(victim: Victim, run: Callable
         except grpc.aio.AioRpcError as error:
             return error.details()
 
-    run(scenario())
+    stub, stranger = victim.stub, header(STRANGER)
+    kinds = (
+        lambda: stub.AppendEntries(pb.AppendEntriesRequest(rpc_header=header(), term=TERM, leader=b"h:1")),
+        lambda: stub.AppendEntries(victim.request(rpc_header=None)),
+        lambda: stub.RequestVote(ballot(victim, pb.RequestVoteRequest, rpc_header=stranger)),
+        lambda: stub.RequestPreVote(ballot(victim, pb.RequestPreVoteRequest)),
+        lambda: stub.TimeoutNow(pb.TimeoutNowRequest(rpc_header=stranger)),
+    )
+    calls = [asyncio.ensure_future(_outcome(kinds[n % len(kinds)]())) for n in range(1000)]
+    await victim.lead()
+    outcomes = await asyncio.gather(*calls)
+    assert {type(o).__name__ if not isinstance(o, str) else o for o in outcomes} == {
+        "AppendEntriesResponse",
+        "rpc_header is missing",
+        "RequestVoteResponse",
+        "RequestPreVoteResponse",
+        f"'nobody' does not lead term {TERM}, so it cannot hand leadership over",
+    }
+    assert (victim.status.term, victim.status.role) == (TERM, Role.FOLLOWER)

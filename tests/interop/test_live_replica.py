@@ -3,10 +3,9 @@
 import pytest
 from words_cluster import until
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 
-@pytest.mark.long
 def test_a_live_replica_of_three_go_nodes(cluster):
     cluster.found(["go"] * 3)
     leader = cluster.leader()

@@ -3,102 +3,54 @@
 import itertools
 
 import pytest
+import scenes
 
-pytestmark = pytest.mark.integration
+from tiers import nightly
 
-CLUSTERS = {
-    "2-Go-1-Python": ("go", "go", "py"),
-    "1-Go-2-Python": ("go", "py", "py"),
-    "3-Go-2-Python": ("go", "go", "go", "py", "py"),
-}
+pytestmark = pytest.mark.ci
+
 KINDS = ("go", "py")
 #: Without processor time leadership moves when nobody wants it to; then a scene begins anew.
 MOST_ATTEMPTS = 5
 
-each_cluster = pytest.mark.parametrize("kinds", CLUSTERS.values(), ids=CLUSTERS)
+#: Each kind plays each role in the first cluster; the others have other majorities.
+each_cluster = pytest.mark.parametrize("kinds", ["go go py", *nightly(["go py py", "go go go py py"])])
 #: Where no majority has to do without a node, two more nodes would show nothing more.
-each_small_cluster = pytest.mark.parametrize("kinds", [*CLUSTERS.values()][:2], ids=[*CLUSTERS][:2])
+each_small_cluster = pytest.mark.parametrize("kinds", ["go go py", *nightly(["go py py"])])
 
 
-@pytest.mark.long(every=4)
 @each_small_cluster
 @pytest.mark.parametrize("founder", KINDS)
 def test_either_kind_founds_and_words_go_through_leaders_of_both(cluster, kinds, founder):
-    cluster.found(sorted(kinds, key=lambda kind: kind != founder))
-    for kind in KINDS:
-        leader = cluster.let_lead(cluster.of_kind(kind)[0])
-        cluster.add_words(leader, f"{kind}-led-", 20)
-        cluster.check()
+    cluster.found(sorted(kinds.split(), key=lambda kind: kind != founder))
+    scenes.words_go_through_leaders_of_each_kind(cluster)
     cluster.check_logs()
 
 
-@pytest.mark.long(every=3)
-@each_cluster
+@pytest.mark.parametrize("kinds", ["go go py", "go py py", "go go go py py"])
 def test_leadership_goes_back_and_forth_under_load(cluster, kinds):
-    cluster.found(kinds)
-    with cluster.hammered("handed-over-") as hammer:
-        for kind in KINDS * 3:
-            cluster.let_lead(cluster.of_kind(kind)[0])
-            hammer.goes_on()
+    cluster.found(kinds.split())
+    scenes.leadership_goes_back_and_forth(cluster)
     cluster.check_logs()
 
 
-@pytest.mark.exhaustive(every=2)
-@pytest.mark.long(every=6)
 @each_cluster
 @pytest.mark.parametrize("kind", KINDS)
 def test_each_kind_is_killed_and_restarted_under_load(cluster, kinds, kind):
-    cluster.found(kinds)
-    victim = cluster.of_kind(kind)[0]
-    rest = [node for node in cluster.members if node is not victim]
-    with cluster.hammered("killed-") as hammer:
-        cluster.let_lead(rest[0])
-        victim.end()
-        hammer.goes_on()
-        victim.start()
-        cluster.catches_up(victim)
-        cluster.let_lead(victim)
-        hammer.goes_on()
-        victim.end()
-        cluster.leader(rest)
-        hammer.goes_on()
-        victim.start()
-        cluster.catches_up(victim)
+    cluster.found(kinds.split())
+    scenes.kill_a_follower(cluster, kind)
+    scenes.kill_the_leader(cluster, kind)
     cluster.check_logs()
 
 
-@pytest.mark.long(every=4)
 @each_small_cluster
 @pytest.mark.parametrize(("leader_kind", "behind_kind"), [("go", "py"), ("py", "go")])
 def test_a_node_left_behind_gets_the_other_kinds_snapshot(cluster, kinds, leader_kind, behind_kind):
-    cluster.found(kinds)
-    leader = cluster.of_kind(leader_kind)[0]
-    behind = cluster.of_kind(behind_kind)[-1]
-    rest = [node for node in cluster.members if node is not behind]
-    for attempt in itertools.count():
-        cluster.let_lead(leader)
-        cluster.add_words(leader, f"before-{attempt}-", 10)
-        cluster.settle()
-        behind.end()
-        seen, written = max(behind.applied_commands()), leader.last()
-        cluster.add_words(leader, f"missed-{attempt}-", 100)
-        cluster.forget(rest, written + 1, f"forgotten-{attempt}-")
-        cluster.add_words(leader, f"after-the-snapshot-{attempt}-", 10)
-        term = leader.stats()["term"]
-        behind.start()
-        cluster.check()
-        assert int(behind.stats()["last_snapshot_index"]) > seen
-        assert seen + 1 not in behind.applied_commands()
-        if leader.state() == "LEADER" and leader.stats()["term"] == term:
-            break  # so nobody else can have sent the snapshot
-        assert attempt < MOST_ATTEMPTS
-    # It led on from the snapshot of the other kind, and brings it to nodes of its own making.
-    cluster.let_lead(behind)
-    cluster.add_words(behind, "led-from-a-snapshot-", 10)
+    cluster.found(kinds.split())
+    scenes.a_snapshot_travels(cluster, cluster.of_kind(leader_kind)[0], cluster.of_kind(behind_kind)[-1])
     cluster.check_logs()
 
 
-@pytest.mark.long(every=4)
 @pytest.mark.parametrize("snapshot", [False, True], ids=["entries", "snapshot"])
 @pytest.mark.parametrize("kind", KINDS)
 def test_what_a_deposed_leader_wrote_alone_is_dropped(cluster, kind, snapshot):
@@ -125,10 +77,9 @@ def test_what_a_deposed_leader_wrote_alone_is_dropped(cluster, kind, snapshot):
     assert snapshot == (b"instead-0" not in {data for _, data in deposed.applied_commands().values()})
 
 
-@pytest.mark.long(every=2)
 @each_small_cluster
 def test_members_come_and_go_by_raftadmin_of_both_kinds(cluster, kinds, raftadmins):
-    cluster.found(kinds)
+    cluster.found(kinds.split())
     for kind, run in raftadmins.items():
         leader = cluster.let_lead(cluster.of_kind(kind)[0])
 
@@ -160,11 +111,10 @@ def test_members_come_and_go_by_raftadmin_of_both_kinds(cluster, kinds, raftadmi
     cluster.check_logs()
 
 
-@pytest.mark.long(every=4)
 @each_small_cluster
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_leader_removes_itself_and_comes_back_under_a_new_id(cluster, kinds, kind):
-    cluster.found(kinds)
+    cluster.found(kinds.split())
     leader = cluster.let_lead(cluster.of_kind(kind)[0])
     with cluster.hammered("removed-") as hammer:
         cluster.removes_itself(leader)
@@ -179,10 +129,9 @@ def test_a_leader_removes_itself_and_comes_back_under_a_new_id(cluster, kinds, k
     cluster.check_logs()
 
 
-@pytest.mark.long(every=2)
 @each_small_cluster
 def test_leaders_of_both_kinds_verify_bar_and_snapshot(cluster, kinds):
-    cluster.found(kinds)
+    cluster.found(kinds.split())
     for kind in KINDS:
         leader = cluster.let_lead(cluster.of_kind(kind)[0])
         cluster.add_words(leader, f"{kind}-snapshot-", 5)

@@ -2,7 +2,7 @@
 
 import pytest
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 OLD, OURS = "go-1.7.0", "py"
 
@@ -18,7 +18,6 @@ def replace(cluster, leaving, newcomer):
     cluster.change("AddVoter", id=newcomer.id, address=newcomer.address)
 
 
-@pytest.mark.long
 def test_three_nodes_move_to_python_and_back(cluster):
     cluster.found([OLD] * 3)
     first = list(cluster.members)

@@ -10,13 +10,13 @@ from decimal import Decimal
 from zoneinfo import ZoneInfo
 
 import pytest
-from fix_gateway import FixGateway, history_of, leader_of, run
+from fix_gateway import FixGateway, fix_venue, history_of
 
 from matchengine.gateways.fix.codec import Decoder
 from matchengine.venue.client.exchange import SELL, ExchangeClient, ExchangeReader
 from quickfixj import java_command
 
-pytestmark = [pytest.mark.integration, pytest.mark.long]
+pytestmark = pytest.mark.ci
 
 ZONE = "Asia/Kolkata"
 #: Both sides read the real clock.  Within this time they have to start, and to exchange the first orders.
@@ -84,10 +84,10 @@ class Blotter:
         self.bought[name] += Decimal(report.get(32) or 0)
 
 
-def test_its_view_of_every_order_is_that_of_the_exchange(tmp_path):
+async def test_its_view_of_every_order_is_that_of_the_exchange(tmp_path):
     command = java_command("Blotter.java")
 
-    async def scenario(cluster):
+    async with fix_venue(tmp_path, 3, gateways=0) as (cluster,):
         process = await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE)
         gateway = FixGateway(cluster, tmp_path, options=["--config", str(tmp_path / "sessions.toml")])
         carol = Blotter(process)
@@ -101,8 +101,6 @@ def test_its_view_of_every_order_is_that_of_the_exchange(tmp_path):
             gateway.kill()
             process.kill()
             await process.wait()
-
-    run(tmp_path, 3, scenario, gateways=0)
     (log,) = (tmp_path / "log").glob("*CAROL*.messages.log")
     logons = [each for each in Decoder().feed(log.read_bytes().replace(b"\n", b"")) if each.type == "A"]
     assert [each.get(34) for each in logons if each.get(49) == "MATCHENGINE"][:2] == ["1", "1"]
@@ -128,7 +126,7 @@ async def trade(carol, seller, cluster, gateway):
     await seller.new_order("ACME", SELL, "80", "100", cl_ord_id="night")
     await carol.until(lambda: carol.events["logon"] == 2 and carol.status("overnight") == "2")
 
-    leader = await leader_of(cluster)
+    leader = await cluster.leader()
     for victim, first in ((leader, 0), (gateway, 20)):
         for number in range(first, first + 10):
             carol.buy(f"order-{number}", 100)

@@ -338,7 +338,7 @@ VIOLATIONS: dict[str, tuple[object, str, Callable[..., Any]]] = {
 }
 
 
-@pytest.mark.long(every=4)
+@pytest.mark.ci
 @pytest.mark.parametrize("name", VIOLATIONS)
 def test_a_broken_rule_is_noticed(name: str, judged: list[JudgedCluster], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(*VIOLATIONS[name])

@@ -120,7 +120,6 @@ NEW_YORK = {"time_zone": "America/New_York", "phases": ["09:30 continuous", "16:
         ),
     ],
 )
-@pytest.mark.long(every=4)
 def test_a_week_in_sydney_tokyo_and_new_york(build, start, closes):
     """Every half hour, an open market trades a lot.  Its first order of a day is a DAY order that stays."""
     venue, traded = Venue(start, SYDNEY, TOKYO, NEW_YORK, build=build), dict.fromkeys((1, 2, 3), 0)
@@ -255,7 +254,6 @@ def test_instants_of_another_definition_or_of_a_wrong_time_are_refused():
     assert shown(venue.engine.next_end()) == "Mon 04 16:00"
 
 
-@pytest.mark.long
 def test_a_damaged_batch_is_refused_or_leaves_a_state_that_can_be_restored():
     whole = TradingDays({"phases": ["17:00 day-end"], "weekdays": ["mon"]}).pack(
         CalendarAction.SET, "C1", at("2027-01-04")

@@ -34,8 +34,8 @@ class Port:
         client.setblocking(False)
         return client
 
-    def check(self):
-        asyncio.run(self.limits.check_count(self.sockets))
+    async def check(self):
+        await self.limits.check_count(self.sockets)
 
 
 @pytest.fixture
@@ -64,30 +64,30 @@ def test_half_of_the_files_are_for_the_node(files, most, monkeypatch):
     assert max_connections(4096) == most
 
 
-def test_above_the_limit_idle_connections_end_and_those_of_traders_stay(new_port, caplog):
+async def test_above_the_limit_idle_connections_end_and_those_of_traders_stay(new_port, caplog):
     port, elsewhere = new_port(), new_port().connect()
     traders, idle = [port.connect(b"an order") for _ in range(3)], [port.connect() for _ in range(5)]
-    port.check()
+    await port.check()
     assert count_ended(idle) == 0
     idle += [port.connect() for _ in range(4)]
-    port.check()
+    await port.check()
     assert (count_ended(idle), count_ended([*traders, elsewhere])) == (5, 0)
     assert caplog.messages == ["ended 5 idle connections, 5 of them from 127.0.0.1: the limit is 8"]
 
 
-def test_the_connection_of_a_member_stays_however_many_of_nodes_have_come_and_gone(new_port):
+async def test_the_connection_of_a_member_stays_however_many_of_nodes_have_come_and_gone(new_port):
     port = new_port()
     member, clients = port.connect(), [port.connect(b"more than the member") for _ in range(9)]
     port.limits.calls.of_nodes |= {name_of(member), *(f"ipv4:127.0.0.2:{number}" for number in range(5000))}
-    port.check()
+    await port.check()
     assert port.limits.calls.of_nodes == {name_of(member)}
-    for each in asyncio.run(port.limits.of_clients(port.sockets)):
+    for each in await port.limits.of_clients(port.sockets):
         each.end()
     assert (count_ended([member]), count_ended(clients)) == (0, 9)
 
 
 @pytest.mark.parametrize(("has_certificates", "strangers"), [(False, []), (True, [("127.0.0.1", 0)])])
-def test_only_with_certificates_a_connection_without_calls_is_known_to_be_no_member(
+async def test_only_with_certificates_a_connection_without_calls_is_known_to_be_no_member(
     new_port, has_certificates, strangers
 ):
     port = new_port(has_certificates=has_certificates)
@@ -97,7 +97,8 @@ def test_only_with_certificates_a_connection_without_calls_is_known_to_be_no_mem
         port.limits.calls.begin(name_of(caller), "trader tom")
         return sorted((each.client, each.calls) for each in await port.limits.of_clients(port.sockets))
 
-    assert asyncio.run(call()) == [*strangers, ("trader tom", 1)]
+    assert await asyncio.create_task(call()) == [*strangers, ("trader tom", 1)]
+    await asyncio.sleep(0)  # for the callbacks of the task
     assert not port.limits.calls.counts
 
 
@@ -109,19 +110,19 @@ def test_a_connection_has_the_name_that_grpc_gives_it(host, name):
     assert AcceptedSocket(3, (host, 7), 0).name == name
 
 
-def test_the_limit_holds_when_no_descriptor_is_left_for_listing_them(new_port, monkeypatch):
+async def test_the_limit_holds_when_no_descriptor_is_left_for_listing_them(new_port, monkeypatch):
     port = new_port()
     idle = [port.connect() for _ in range(9)]
     monkeypatch.setattr(sockets, "os", Mock(wraps=sockets.os, listdir=Mock(side_effect=OSError(errno.EMFILE, ""))))
     monkeypatch.setattr(resource, "getrlimit", lambda _: (idle[-1].fileno() + 100,) * 2)
-    port.check()
+    await port.check()
     assert count_ended(idle) == 2
 
 
-def test_a_check_that_fails_is_repeated(caplog):
+async def test_a_check_that_fails_is_repeated(caplog):
     check = AsyncMock(side_effect=[OSError(errno.ENOMEM, "no memory"), asyncio.CancelledError])
     with pytest.raises(asyncio.CancelledError):
-        asyncio.run(connections._poll(check, 0))
+        await connections._poll(check, 0)
     assert caplog.messages == ["could not check the limits of connections and memory"]
 
 
@@ -135,10 +136,10 @@ class Process:
         self._limit = MemoryLimit(1600 * MIB)
         self._limit.ports.append(self._connections)
 
-    def ends(self, own, returning=(), **clients):
+    async def ends(self, own, returning=(), **clients):
         """The clients that a check ends; each has calls and MiB.  Those in ``returning`` connect again at once."""
         self._own, self._open, self._ended, self._returning = own, clients, set(), returning
-        asyncio.run(self._limit.check())
+        await self._limit.check()
         return self._ended
 
     def _resident(self):
@@ -153,22 +154,22 @@ class Process:
             del self._open[name]
 
 
-def test_above_the_memory_limit_the_client_with_the_most_calls_goes_first(monkeypatch):
+async def test_above_the_memory_limit_the_client_with_the_most_calls_goes_first(monkeypatch):
     process = Process(monkeypatch)
-    assert not process.ends(100, trader=(1, 1), greedy=(500, 1499))
-    assert process.ends(100, trader=(1, 1), greedy=(500, 1500)) == {"greedy"}
+    assert not await process.ends(100, trader=(1, 1), greedy=(500, 1499))
+    assert await process.ends(100, trader=(1, 1), greedy=(500, 1500)) == {"greedy"}
 
 
-def test_a_decoy_with_many_calls_does_not_raise_the_threshold(monkeypatch, caplog):
-    assert Process(monkeypatch).ends(100, ["decoy"], decoy=(900, 0), hidden=(10, 2000)) == {"decoy", "hidden"}
+async def test_a_decoy_with_many_calls_does_not_raise_the_threshold(monkeypatch, caplog):
+    assert await Process(monkeypatch).ends(100, ["decoy"], decoy=(900, 0), hidden=(10, 2000)) == {"decoy", "hidden"}
     assert "raise --memory" not in caplog.text
 
 
-def test_a_state_above_the_limit_does_not_end_a_gateway_again_and_again(monkeypatch, caplog):
+async def test_a_state_above_the_limit_does_not_end_a_gateway_again_and_again(monkeypatch, caplog):
     process = Process(monkeypatch)
-    assert process.ends(2000, gateway=(2, 2)) == {"gateway"}
+    assert await process.ends(2000, gateway=(2, 2)) == {"gateway"}
     assert caplog.messages[-1] == "the process needs 2000 MiB for itself, and the limit is 1600: raise --memory"
-    assert not process.ends(2098, gateway=(2, 2))
-    assert process.ends(2000, greedy=(50, 101), gateway=(2, 2)) == {"greedy"}, "clients are still bounded"
-    assert not process.ends(1000, gateway=(2, 2))
-    assert process.ends(1000, greedy=(50, 601)) == {"greedy"}, "the limit holds again when the state has shrunk"
+    assert not await process.ends(2098, gateway=(2, 2))
+    assert await process.ends(2000, greedy=(50, 101), gateway=(2, 2)) == {"greedy"}, "clients are still bounded"
+    assert not await process.ends(1000, gateway=(2, 2))
+    assert await process.ends(1000, greedy=(50, 601)) == {"greedy"}, "the limit holds again when the state has shrunk"

@@ -45,12 +45,3 @@ def certificates(authority_module, tmp_path_factory):
         ours = authority_module.Authority(directory / "ours")
         ours.issue(Identity(AccessRole.ADMIN, "ended"), (), -1)
     return directory
-
-
-@pytest.fixture(params=["matchengine", "hashicorp"])
-def engine(request):
-    """The settings of a node for each backend."""
-    if request.param == "matchengine":
-        return {}
-    program = request.getfixturevalue("go_programs")["go"] / "matchengine-hashicorp"
-    return {"engine": "hashicorp", "engine_program": program}

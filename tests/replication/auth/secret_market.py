@@ -5,18 +5,13 @@ from __future__ import annotations
 from contextlib import asynccontextmanager
 from decimal import Decimal, InvalidOperation
 
+from backend_nodes import Nodes, with_order_entry
 from google.protobuf.message import Message
 from library_nodes import TIMEOUT_S
 
 from matchengine import SELL, ExchangeClient, ExchangeReader
-from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.layout import ANSWER_HEADER, REPORT
-from matchengine.replication.config import NodeConfig
-from matchengine.replication.host.raft_node import RaftNode
-from matchengine.replication.sessions import SessionMachine
-from matchengine.service import exchange_services, serve
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.exchange_machine import RecordedExchange
 
 TOMS, EVES = 8, 700_007
 #: Eve's account, her hidden quantities and her stop prices are in this range, and no other number is.
@@ -48,19 +43,15 @@ class SecretMarket:
 @asynccontextmanager
 async def secret_market(certificates, directory):
     """With the instrument ACME; tom and eve are granted their accounts."""
-    ours, (address, order_entry) = certificates / "ours", free_addresses(2)
-    config = NodeConfig("a", address, directory / "a", bootstrap=True, tls=ours / "a", order_entry=order_entry)
-    node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
-    await node.start()
-    try:
+    ours = certificates / "ours"
+    async with Nodes(directory) as nodes:
+        address = (await nodes.led(tls=ours / "a", **with_order_entry())).config.address
         async with ExchangeClient(address, account=EVES, tls=ours / "ada", timeout_s=TIMEOUT_S) as ada:
             market = SecretMarket(ours, address, ada)
             await ada.grant("tom", [(TOMS, TOMS)])
             await ada.grant("eve", [(EVES, EVES)])
             await market.add("ACME")
             yield market
-    finally:
-        await node.stop()
 
 
 def secrets_in(answer):

@@ -4,35 +4,27 @@ from __future__ import annotations
 
 import asyncio
 import json
-import subprocess
-import sys
 from contextlib import asynccontextmanager
 from itertools import groupby, product
 
 import grpc
 import pytest
-from library_nodes import TIMEOUT_S, TIMING
+from backend_nodes import ALONE, TIMING, Nodes, of_exchange
+from library_nodes import TIMEOUT_S
 
+from command_line import run_here
 from matchengine import ExchangeClient, ExchangeReader, RefusedError, SessionRefusedError
-from matchengine.cli.main import main as command_line
 from matchengine.cluster.processes import free_addresses
-from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.auth.method_roles import least_role, roles_for
-from matchengine.replication.client.admin import at_leader
-from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.levels import Levels
-from matchengine.replication.host.raft_node import RaftNode
-from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.grpc_endpoints import service_channel
-from matchengine.service import exchange_services, serve
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
 from matchengine.v1.machine_pb2 import OpenSessionRequest
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 from matchengine.venue.client.exchange import BUY, GTC
-from matchengine.venue.exchange_machine import RecordedExchange
 
 IDS = ("a", "b", "c")
 SERVICES = pb.DESCRIPTOR.services_by_name
@@ -48,15 +40,14 @@ class Exchange:
 
     @asynccontextmanager
     async def running(self):
-        for name, address in self.members.items():
-            tls = self.certificates / name
-            config = NodeConfig(name, address, str(self.directory / name), timing=TIMING, members=self.members, tls=tls)
-            self.nodes[name] = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
-        await asyncio.gather(*(node.start() for node in self.nodes.values()))
-        try:
-            yield self
-        finally:
-            await asyncio.gather(*(node.stop() for node in self.nodes.values()))
+        async with Nodes(self.directory) as nodes:
+            settings = {"members": self.members, "timing": TIMING if len(self.members) > 1 else ALONE}
+            starts = (
+                nodes.start(name, address=address, tls=self.certificates / name, **settings, **of_exchange())
+                for name, address in self.members.items()
+            )
+            self.nodes = dict(zip(self.members, await asyncio.gather(*starts), strict=True))
+            yield
 
     def client(self, name, **more):
         tls = self.certificates / name
@@ -72,7 +63,7 @@ async def ordered(client, cl_ord_id):
     return report.reason or "accepted"
 
 
-def test_a_revocation_holds_on_every_node_at_once_and_after_a_restart(certificates, tmp_path):
+async def test_a_revocation_holds_on_every_node_at_once_and_after_a_restart(certificates, tmp_path):
     exchange = Exchange(certificates, tmp_path)
 
     async def reads(account):
@@ -87,31 +78,26 @@ def test_a_revocation_holds_on_every_node_at_once_and_after_a_restart(certificat
         return found
 
     denied = 3 * ["account: 8 is not granted to trader tom (`matchengine access grant`)"]
-
-    async def main():
-        async with exchange.running(), exchange.client("ada") as ada:
-            await ada.add_instrument("ACME", "0.01", "1")
-            async with exchange.client("tom", account=7) as seven, exchange.client("tom", account=8) as eight:
-                assert await ordered(seven, 1) == "ACCOUNT_NOT_GRANTED"
-                await ada.grant("tom", [(7, 8)])
-                assert (await ordered(seven, 1), await ordered(eight, 1)) == ("accepted", "accepted")
-                assert await reads(8) == [1, 1, 1]
-                await ada.revoke("tom", [(8, 8)])
-                assert (await ordered(seven, 2), await ordered(eight, 2)) == ("accepted", "ACCOUNT_NOT_GRANTED")
-                assert await reads(8) == denied
-            for node in exchange.nodes.values():
-                await node.snapshot()
-        async with exchange.running(), exchange.client("tom", account=8) as eight:
-            assert await ordered(eight, 3) == "ACCOUNT_NOT_GRANTED"
-            assert (await reads(7), await reads(8)) == ([2, 2, 2], denied)
-            async with exchange.reader("ada", "a") as reader:
-                assert [each.trader for each in (await reader.grants()).traders] == ["tom"]
-
-    asyncio.run(main())
+    async with exchange.running(), exchange.client("ada") as ada:
+        await ada.add_instrument("ACME", "0.01", "1")
+        async with exchange.client("tom", account=7) as seven, exchange.client("tom", account=8) as eight:
+            assert await ordered(seven, 1) == "ACCOUNT_NOT_GRANTED"
+            await ada.grant("tom", [(7, 8)])
+            assert (await ordered(seven, 1), await ordered(eight, 1)) == ("accepted", "accepted")
+            assert await reads(8) == [1, 1, 1]
+            await ada.revoke("tom", [(8, 8)])
+            assert (await ordered(seven, 2), await ordered(eight, 2)) == ("accepted", "ACCOUNT_NOT_GRANTED")
+            assert await reads(8) == denied
+        for node in exchange.nodes.values():
+            await node.snapshot()
+    async with exchange.running(), exchange.client("tom", account=8) as eight:
+        assert await ordered(eight, 3) == "ACCOUNT_NOT_GRANTED"
+        assert (await reads(7), await reads(8)) == ([2, 2, 2], denied)
+        async with exchange.reader("ada", "a") as reader:
+            assert [each.trader for each in (await reader.grants()).traders] == ["tom"]
 
 
-@pytest.mark.long
-def test_a_revocation_cuts_the_log_in_two_while_orders_arrive_and_the_leader_stops(certificates, tmp_path):
+async def test_a_revocation_cuts_the_log_in_two_while_orders_arrive_and_the_leader_stops(certificates, tmp_path):
     """No order of the trader is executed behind the revocation, however long it was in flight."""
     exchange = Exchange(certificates, tmp_path)
     placed = []
@@ -131,44 +117,37 @@ def test_a_revocation_cuts_the_log_in_two_while_orders_arrive_and_the_leader_sto
                 if len(placed) == 40:
                     busy.set()
 
-    async def main():
-        async with exchange.running(), exchange.client("ada") as ada:
-            await ada.add_instrument("ACME", "0.01", "1")
-            await ada.grant("tom", [(7, 7)])
-            busy, revoked = asyncio.Event(), asyncio.Event()
-            async with asyncio.TaskGroup() as tasks:
-                for number in range(4):
-                    tasks.create_task(trade(number, busy, revoked))
-                await busy.wait()
-                leader = next(node for node in exchange.nodes.values() if node.is_leader)
-                await asyncio.gather(ada.revoke("tom"), leader.stop())
-                revoked.set()
-
-    asyncio.run(main())
+    async with exchange.running(), exchange.client("ada") as ada:
+        await ada.add_instrument("ACME", "0.01", "1")
+        await ada.grant("tom", [(7, 7)])
+        busy, revoked = asyncio.Event(), asyncio.Event()
+        async with asyncio.TaskGroup() as tasks:
+            for number in range(4):
+                tasks.create_task(trade(number, busy, revoked))
+            await busy.wait()
+            leader = next(node for node in exchange.nodes.values() if node.is_leader)
+            await asyncio.gather(ada.revoke("tom"), leader.stop())
+            revoked.set()
     reasons = [reason for _, reason in sorted(placed)]
     assert reasons.count("ACCOUNT_NOT_GRANTED") >= 20
     assert [reason for reason, _ in groupby(reasons)] == ["", "ACCOUNT_NOT_GRANTED"]
 
 
-def test_the_command_grants_revokes_and_lists(certificates, tmp_path):
+def test_the_command_grants_revokes_and_lists(certificates, tmp_path, portal):
     exchange = Exchange(certificates, tmp_path, ["a"])
 
     def access(name, line):
         options = ["--addresses", exchange.members["a"], "--tls", str(exchange.certificates / name)]
-        command = [sys.executable, "-m", "matchengine.cli.main", "access", *line.split(), *options]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        return done.returncode, done.stdout + done.stderr
+        done = run_here("access", *line.split(), *options)
+        return done.code, done.out + done.err
 
-    async def main():
-        async with exchange.running(), exchange.client("ada") as ada:
-            await ada.grant("eve", [(0, LAST_ACCOUNT)])
-            lines = ("grant tom 7 100-199", "revoke tom 110-120 7", "list")
-            told = [await asyncio.to_thread(access, "ada", line) for line in lines]
-            return told, await asyncio.to_thread(access, "tom", "grant tom all")
-
-    told, refused = asyncio.run(main())
-    assert told[:2] == 2 * [(0, "")]
-    rows = [line.replace("│", "").split() for line in told[2][1].splitlines()]
+    with portal.wrap_async_context_manager(exchange.running()):
+        told = [
+            access("ada", line) for line in ("grant eve all", "grant tom 7 100-199", "revoke tom 110-120 7", "list")
+        ]
+        refused = access("tom", "grant tom all")
+    assert told[:3] == 3 * [(0, "")]
+    rows = [line.replace("│", "").split() for line in told[3][1].splitlines()]
     assert [row for row in rows if row and row[0] in ("eve", "tom")] == [
         ["eve", "all"],
         ["tom", "100-109", "121-199"],
@@ -176,67 +155,50 @@ def test_the_command_grants_revokes_and_lists(certificates, tmp_path):
     assert refused[0] == 1 and "SetGrants needs the role admin; this is trader tom" in refused[1]
 
 
-@pytest.mark.long
-def test_the_command_reports_where_a_revocation_does_not_hold(tmp_path, capsys, monkeypatch):
+def test_the_command_reports_where_a_revocation_does_not_hold(portal, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    (address,) = free_addresses(1)
 
-    def access(line):
-        assert command_line(["access", *line.split()]) == 0
-        return capsys.readouterr()
+    def access(line, code=0):
+        done = run_here("access", *line.split())
+        assert done.code == code, done.err
+        return done
 
     lines = ("key 7 --trader tom --json", "key 7 --json", "key 8 --json")
-    toms, nobodys, other = (json.loads(access(line).out)["apiKey"] for line in lines)
-    assert command_line(["access", "key", "7", "--trader", "no name"]) == 2
+    toms, nobodys, other = [json.loads(access(line).out)["apiKey"] for line in lines]
+    access("key 7 --trader no/name", 2)
     assert access("keys").out.splitlines() == [
         f"{toms}  account 7, trader tom",
         f"{nobodys}  account 7, no trader",
         f"{other}  account 8, no trader",
     ]
-
-    def notes(line):
-        command = [sys.executable, "-m", "matchengine.cli.main", "access", *line.split(), "--addresses", address]
-        return subprocess.run(command, capture_output=True, text=True, check=True).stderr
-
-    async def main():
-        config = NodeConfig("a", address, tmp_path / "a", bootstrap=True, feature_level=Levels(3, 6))
-        node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
-        await node.start()
-        try:
-            before = await asyncio.to_thread(notes, "grant tom 7")
-            await at_leader(address, "", lambda admin, leader: admin.upgrade(leader))
-            return before, *[await asyncio.to_thread(notes, f"revoke {name} all") for name in ("TOM", "tom")]
-        finally:
-            await node.stop()
-
-    before, mistyped, after = asyncio.run(main())
+    with portal.wrap_async_context_manager(Nodes(tmp_path)) as nodes:
+        address = portal.call(lambda: nodes.led(feature_level=Levels(3, 6), **of_exchange())).config.address
+        before = access(f"grant tom 7 --addresses {address}").err
+        assert run_here("cluster", "upgrade", "--addresses", address).code == 0
+        mistyped, after = [access(f"revoke {name} all --addresses {address}").err for name in ("TOM", "tom")]
     assert "`matchengine cluster upgrade` raises the level" in before
     assert "trader TOM had none of these accounts" in mistyped
     assert "this cluster has no certificates" in after
     assert [key for key in (toms, nobodys, other) if f"revoke-key {key}" in after] == [nobodys]
 
 
-def test_a_funder_moves_money_and_a_trader_only_reads_its_own(certificates, tmp_path):
+async def test_a_funder_moves_money_and_a_trader_only_reads_its_own(certificates, tmp_path):
     exchange = Exchange(certificates, tmp_path, ["a"])
-
-    async def main():
-        async with exchange.running(), exchange.client("ada") as ada, exchange.client("fay") as fay:
-            await ada.add_asset("USD", 2)
-            await ada.grant("tom", [(7, 7)])
-            await fay.deposit(7, "USD", "5")
-            await ada.deposit(7, "USD", "1")
-            with pytest.raises(RefusedError, match="AddAsset needs the role admin; this is funder fay"):
-                await fay.add_asset("EUR", 2)
-            with pytest.raises(SessionRefusedError, match="orders need the role trader; this is funder fay"):
-                await ordered(fay, 1)
-            async with exchange.client("tom", account=7) as tom:
-                with pytest.raises(RefusedError, match="Fund needs the role funder; this is trader tom"):
-                    await tom.deposit(7, "USD", "100")
-            for name in ("tom", "fay"):
-                async with exchange.reader(name, "a", account=7) as reader:
-                    assert [each.free for each in (await reader.balances()).balances] == ["6.00"]
-
-    asyncio.run(main())
+    async with exchange.running(), exchange.client("ada") as ada, exchange.client("fay") as fay:
+        await ada.add_asset("USD", 2)
+        await ada.grant("tom", [(7, 7)])
+        await fay.deposit(7, "USD", "5")
+        await ada.deposit(7, "USD", "1")
+        with pytest.raises(RefusedError, match="AddAsset needs the role admin; this is funder fay"):
+            await fay.add_asset("EUR", 2)
+        with pytest.raises(SessionRefusedError, match="orders need the role trader; this is funder fay"):
+            await ordered(fay, 1)
+        async with exchange.client("tom", account=7) as tom:
+            with pytest.raises(RefusedError, match="Fund needs the role funder; this is trader tom"):
+                await tom.deposit(7, "USD", "100")
+        for name in ("tom", "fay"):
+            async with exchange.reader(name, "a", account=7) as reader:
+                assert [each.free for each in (await reader.balances()).balances] == ["6.00"]
 
 
 def has_account(message, seen=()):
@@ -257,7 +219,7 @@ METHODS = {
 }
 
 
-def test_every_method_with_an_account_refuses_the_trader_of_another(certificates, tmp_path):
+async def test_every_method_with_an_account_refuses_the_trader_of_another(certificates, tmp_path):
     """Orders are refused by the exchange, everything else before it is answered; also if a gateway asks."""
     assert len(METHODS) == 9
     exchange = Exchange(certificates, tmp_path, ["a"])
@@ -305,38 +267,30 @@ def test_every_method_with_an_account_refuses_the_trader_of_another(certificates
         refused = [report.reason for report in response.reports] == ["ACCOUNT_NOT_GRANTED"]
         return grpc.StatusCode.PERMISSION_DENIED if refused else grpc.StatusCode.OK
 
-    async def main():
-        async with exchange.running(), exchange.client("ada") as ada:
-            await ada.add_instrument("ACME", "0.01", "1")
-            await ada.grant("tom", [(7, 7)])
-            await ada.grant("eve", [(0, 6), (8, 9)])
-            codes = {}
-            for name, trader in product(("tom", "eve", "ada"), ("", "tom", "eve")):
-                channel = service_channel(exchange.members["a"], TlsDirectory(exchange.certificates / name))
-                async with channel:
-                    codes[name, trader] = {await asked(channel, *each, trader) for each in METHODS.items()}
-            return codes
-
-    codes = asyncio.run(main())
+    async with exchange.running(), exchange.client("ada") as ada:
+        await ada.add_instrument("ACME", "0.01", "1")
+        await ada.grant("tom", [(7, 7)])
+        await ada.grant("eve", [(0, 6), (8, 9)])
+        codes = {}
+        for name, trader in product(("tom", "eve", "ada"), ("", "tom", "eve")):
+            channel = service_channel(exchange.members["a"], TlsDirectory(exchange.certificates / name))
+            async with channel:
+                codes[name, trader] = {await asked(channel, *each, trader) for each in METHODS.items()}
     assert codes == {
         names: {grpc.StatusCode.PERMISSION_DENIED if "eve" in names else grpc.StatusCode.OK} for names in codes
     }
 
 
-def test_the_reports_of_an_account_end_with_the_grant(certificates, tmp_path):
+async def test_the_reports_of_an_account_end_with_the_grant(certificates, tmp_path):
     exchange = Exchange(certificates, tmp_path, ["a"])
-
-    async def main():
-        async with exchange.running(), exchange.client("ada", account=7) as ada:
-            await ada.add_instrument("ACME", "0.01", "1")
-            await ada.grant("tom", [(7, 7)])
-            async with exchange.reader("tom", "a", account=7) as reader:
-                reports = reader.reports(after=0)
-                await ordered(ada, 1)
-                assert (await anext(reports)).cl_ord_id == 1
-                await ada.revoke("tom")
-                await ordered(ada, 2)
-                with pytest.raises(RefusedError, match="account: 7 is not granted to trader tom"):
-                    await anext(reports)
-
-    asyncio.run(main())
+    async with exchange.running(), exchange.client("ada", account=7) as ada:
+        await ada.add_instrument("ACME", "0.01", "1")
+        await ada.grant("tom", [(7, 7)])
+        async with exchange.reader("tom", "a", account=7) as reader:
+            reports = reader.reports(after=0)
+            await ordered(ada, 1)
+            assert (await anext(reports)).cl_ord_id == 1
+            await ada.revoke("tom")
+            await ordered(ada, 2)
+            with pytest.raises(RefusedError, match="account: 7 is not granted to trader tom"):
+                await anext(reports)

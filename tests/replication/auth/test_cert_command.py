@@ -74,6 +74,7 @@ def test_an_authority_whose_key_is_elsewhere_is_not_replaced(cert):
     assert cert("show")[0] == 0
 
 
+@pytest.mark.ci
 def test_openssl_accepts_them_for_what_they_are_for(cert):
     if shutil.which("openssl") is None:
         pytest.skip("openssl is not installed")
@@ -138,20 +139,16 @@ def test_without_cryptography_the_error_names_it(monkeypatch, tmp_path, capsys):
     assert f"the extra tls: {sys.executable} -m pip install 'cryptography>=" in capsys.readouterr().err
 
 
-def test_a_check_finds_out_why_a_connection_fails(cert, certificates, tmp_path):
+async def test_a_check_finds_out_why_a_connection_fails(cert, certificates, tmp_path):
     ours, theirs = certificates / "ours", certificates / "theirs"
     mixed = shutil.copytree(theirs / "ada", tmp_path / "mixed")
     mixed.joinpath("ca.crt").write_bytes(b"".join((each / "ca.crt").read_bytes() for each in (ours, theirs)))
-
-    async def serve():
-        (address,) = free_addresses(1)
-        async with Node(NodeConfig("a", address, tmp_path / "a", bootstrap=True, tls=ours / "a"), Words()):
-            return [
-                await asyncio.to_thread(cert, f"check {address} --tls {each}")
-                for each in (ours / "tom", theirs / "ada", mixed)
-            ]
-
-    accepted, foreign, refused = asyncio.run(serve())
+    (address,) = free_addresses(1)
+    async with Node(NodeConfig("a", address, tmp_path / "a", bootstrap=True, tls=ours / "a"), Words()):
+        accepted, foreign, refused = [
+            await asyncio.to_thread(cert, f"check {address} --tls {each}")
+            for each in (ours / "tom", theirs / "ada", mixed)
+        ]
     assert accepted[0] == 0 and "node a at" in accepted[1] and "accepts trader tom, over TLSv1.3" in accepted[1]
     assert foreign[0] == 3 and "the certificate of the node at" in foreign[1] and "is not accepted" in foreign[1]
     assert refused[0] == 3 and "does not accept the certificate shown to it" in refused[1]

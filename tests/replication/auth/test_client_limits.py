@@ -7,23 +7,18 @@ from types import SimpleNamespace
 
 import grpc
 import pytest
+from backend_nodes import of_exchange
 from grpc_health.v1.health_pb2 import HealthCheckRequest
 from grpc_health.v1.health_pb2_grpc import HealthStub
 
-from matchengine.cluster.processes import free_addresses
 from matchengine.errors import BusyError
 from matchengine.replication.admission import quotas
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.admission.quotas import CallLimits, ClientRate, SessionLimit
 from matchengine.replication.auth.directory import TlsDirectory
-from matchengine.replication.config import NodeConfig
-from matchengine.replication.host.raft_node import RaftNode
-from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.grpc_endpoints import service_channel
-from matchengine.service import exchange_services, serve
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
-from matchengine.venue.exchange_machine import RecordedExchange
 
 BUSY = grpc.StatusCode.RESOURCE_EXHAUSTED
 
@@ -90,24 +85,18 @@ async def called(channel):
     return grpc.StatusCode.OK, ""
 
 
-async def judge(directory, tls, first, second, **limits):
+async def judge(nodes, tls, first, second, **limits):
     """What a client gets for thirty calls beside an open stream, and then another client for one."""
-    (address,) = free_addresses(1)
-    config = NodeConfig("a", address, directory / "a", bootstrap=True, tls=tls, **limits)
-    node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(exchange_services),))
-    await node.start()
-    try:
-        async with service_channel(address, first) as loud, service_channel(address, second) as quiet:
-            watch = HealthStub(loud).Watch(HealthCheckRequest())
-            await watch.read()
-            return await asyncio.gather(*(called(loud) for _ in range(30))), await called(quiet)
-    finally:
-        await node.stop()
+    address = (await nodes.led(tls=tls, **of_exchange(), **limits)).config.address
+    async with service_channel(address, first) as loud, service_channel(address, second) as quiet:
+        watch = HealthStub(loud).Watch(HealthCheckRequest())
+        await watch.read()
+        return await asyncio.gather(*(called(loud) for _ in range(30))), await called(quiet)
 
 
 @pytest.mark.parametrize("limit", ["calls", "open calls"])
 @pytest.mark.parametrize("is_secure", [False, True])
-def test_only_the_client_beyond_a_limit_is_refused(limit, is_secure, request, tmp_path, monkeypatch):
+async def test_only_the_client_beyond_a_limit_is_refused(limit, is_secure, request, nodes, monkeypatch):
     """Without certificates, each connection is a client."""
     monkeypatch.setattr(quotas, "_MAX_DELAY_S", 0.0)
     tls, first, second = "", None, None
@@ -115,7 +104,7 @@ def test_only_the_client_beyond_a_limit_is_refused(limit, is_secure, request, tm
         ours = request.getfixturevalue("certificates") / "ours"
         tls, first, second = ours / "a", TlsDirectory(ours / "tom"), TlsDirectory(ours / "eve")
     settings = {"client_calls": 1} if limit == "calls" else {"client_calls": 0, "client_open_calls": 1}
-    loud, quiet = asyncio.run(judge(tmp_path, tls, first, second, **settings))
+    loud, quiet = await judge(nodes, tls, first, second, **settings)
     refused = [text for code, text in loud if code is BUSY]
     assert refused
     assert all(text.startswith(f"{limit}: {'trader tom' if is_secure else 'ipv4:127.0.0.1:'}") for text in refused)
@@ -123,17 +112,17 @@ def test_only_the_client_beyond_a_limit_is_refused(limit, is_secure, request, tm
     assert quiet == (grpc.StatusCode.OK, "")
 
 
-def test_nodes_have_no_limit(certificates, tmp_path):
+async def test_nodes_have_no_limit(certificates, nodes):
     ours = certificates / "ours"
     node = TlsDirectory(ours / "b")
     settings = {"client_calls": 1, "client_open_calls": 1}
-    calls, _ = asyncio.run(judge(tmp_path, ours / "a", node, node, **settings))
+    calls, _ = await judge(nodes, ours / "a", node, node, **settings)
     assert {code for code, _ in calls} == {grpc.StatusCode.OK}
 
 
 @pytest.mark.parametrize("is_applied", [False, True])
 @pytest.mark.parametrize("most", [1, 2])
-def test_a_session_counts_once_while_it_is_being_opened_for_a_caller_that_has_given_up(most, is_applied):
+async def test_a_session_counts_once_while_it_is_being_opened_for_a_caller_that_has_given_up(most, is_applied):
     sessions, has_read, proposed, decided = set(), asyncio.Event(), asyncio.Event(), asyncio.Event()
 
     async def read_index():
@@ -146,17 +135,14 @@ def test_a_session_counts_once_while_it_is_being_opened_for_a_caller_that_has_gi
         await decided.wait()
         sessions.add(number)
 
-    async def run():
-        CALLER.set("trader tom")
-        limit, machine = SessionLimit(most, read_index), SimpleNamespace(count_of=lambda _: len(sessions))
-        first = asyncio.create_task(limit.admit(machine, lambda: open_one(1)))
-        await proposed.wait()
-        first.cancel()
-        has_read.clear()
-        second = asyncio.create_task(limit.admit(machine, lambda: open_one(2)))
-        await has_read.wait()
-        decided.set()
-        await asyncio.wait([first, second])
-        assert (len(sessions), isinstance(second.exception(), BusyError)) == (most, most == 1)
-
-    asyncio.run(run())
+    CALLER.set("trader tom")
+    limit, machine = SessionLimit(most, read_index), SimpleNamespace(count_of=lambda _: len(sessions))
+    first = asyncio.create_task(limit.admit(machine, lambda: open_one(1)))
+    await proposed.wait()
+    first.cancel()
+    has_read.clear()
+    second = asyncio.create_task(limit.admit(machine, lambda: open_one(2)))
+    await has_read.wait()
+    decided.set()
+    await asyncio.wait([first, second])
+    assert (len(sessions), isinstance(second.exception(), BusyError)) == (most, most == 1)

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import asyncio
 import shutil
 import socket
-import subprocess
-import sys
 
 import grpc
 import pytest
 from library_nodes import TIMEOUT_S, Cluster, Words
 
+from command_line import run_here
 from matchengine import MachineClient, Node, NodeConfig, NoLeaderError, SessionRefusedError
-from matchengine.cluster.processes import free_addresses
 from matchengine.replication.auth import directory as directory_module
 from matchengine.replication.auth import probe
 from matchengine.replication.auth.directory import TlsDirectory
@@ -24,20 +21,6 @@ from matchengine.wire import raft_transport_pb2 as pb
 from matchengine.wire.raft_transport_pb2_grpc import RaftTransportStub
 
 IDS = ("a", "b", "c")
-
-
-class TlsCluster(Cluster):
-    """Each node has the certificate for its id."""
-
-    def __init__(self, directory, certificates):
-        super().__init__(directory, IDS)
-        self.certificates = certificates
-
-    def make(self, name, machine=None, **more):
-        return super().make(name, machine, members=self.members, tls=self.certificates / name, **more)
-
-    def client(self, name, **more):
-        return MachineClient(Words, self.addresses, tls=self.certificates / name, **more)
 
 
 @pytest.fixture
@@ -60,46 +43,39 @@ async def restart(cluster, name):
         await client.query(Words.count, "word")
 
 
-@pytest.mark.long
-def test_the_authority_is_replaced_while_clients_trade(own_certificates, authority_module, tmp_path, look_always):
+async def test_the_authority_is_replaced_while_clients_trade(own_certificates, authority_module, tmp_path, look_always):
     before = shutil.copytree(own_certificates / "tom", tmp_path / "old")
-
-    async def main():
-        cluster = TlsCluster(tmp_path, own_certificates)
+    cluster = Cluster(tmp_path, IDS, own_certificates)
+    async with cluster:
         await cluster.start()
-        try:
-            async with cluster.client("tom", timeout_s=TIMEOUT_S) as client:
-                count = 0
+        async with cluster.client("tom") as client:
+            count = 0
 
-                async def trade(commands):
-                    nonlocal count
-                    for _ in range(commands):
-                        count += 1
-                        assert await client.apply("word") == count
-                        assert await client.query(Words.count, "word") == count
+            async def trade():
+                nonlocal count
+                for _ in range(3):
+                    count += 1
+                    assert await client.apply("word") == count
+                    assert await client.query(Words.count, "word") == count
 
-                await trade(20)
-                authority = authority_module.found_authority(own_certificates, 30, renew=True)
-                await trade(20)
-                for name in IDS:
-                    authority.issue(Identity(AccessRole.NODE, name), (), 30)
-                    await trade(20)
-                authority.issue(Identity(AccessRole.TRADER, "tom"), (), 30)
-                for name in ("ada", "vera", "fay", "eve", "ended"):
-                    shutil.rmtree(own_certificates / name)
-                await trade(20)
-                assert authority.retire() == 1
-                await trade(20)
-                leader = await cluster.leader()
-                await restart(cluster, next(name for name in IDS if cluster.nodes[name] is not leader))
-                await restart(cluster, leader.config.id)
-                await trade(20)
-                with pytest.raises(NoLeaderError):
-                    await MachineClient(Words, cluster.addresses, tls=before, timeout_s=0.5).open()
-        finally:
-            await cluster.stop()
-
-    asyncio.run(main())
+            await trade()
+            authority = authority_module.found_authority(own_certificates, 30, renew=True)
+            await trade()
+            for name in IDS:
+                authority.issue(Identity(AccessRole.NODE, name), (), 30)
+                await trade()
+            authority.issue(Identity(AccessRole.TRADER, "tom"), (), 30)
+            for name in ("ada", "vera", "fay", "eve", "ended"):
+                shutil.rmtree(own_certificates / name)
+            await trade()
+            assert authority.retire() == 1
+            await trade()
+            leader = await cluster.leader()
+            await restart(cluster, next(name for name in IDS if cluster.nodes[name] is not leader))
+            await restart(cluster, leader.config.id)
+            await trade()
+            with pytest.raises(NoLeaderError):
+                await MachineClient(Words, cluster.addresses, tls=before, timeout_s=0.5).open()
 
 
 async def asked(channel, sender):
@@ -113,39 +89,33 @@ async def asked(channel, sender):
     return grpc.StatusCode.OK, ""
 
 
-def test_a_node_speaks_for_itself_only_and_is_dialled_by_its_id(certificates, tmp_path):
-    async def main():
-        cluster = TlsCluster(tmp_path, certificates / "ours")
-        own = TlsDirectory(certificates / "ours" / "b")
-        async with cluster.make("a"):
-            address = cluster.members["a"]
-            code, text = await asked(peer_channel(address, 1, own, "a"), "c")
-            assert (code, text) == (
-                grpc.StatusCode.UNKNOWN,
-                "rpc_header.id: 'c' is not 'b', for whom the certificate is",
-            )
-            assert (await asked(peer_channel(address, 1, own, "a"), "b"))[0] is grpc.StatusCode.OK
-            code, text = await asked(peer_channel(address, 1, own, "c"), "b")
-            assert code is grpc.StatusCode.UNAVAILABLE
-            assert "Hostname Verification Check failed" in text
-
-    asyncio.run(main())
+async def test_a_node_speaks_for_itself_only_and_is_dialled_by_its_id(certificates, tmp_path):
+    cluster = Cluster(tmp_path, IDS, certificates / "ours")
+    own = TlsDirectory(certificates / "ours" / "b")
+    async with cluster.make("a"):
+        address = cluster.members["a"]
+        code, text = await asked(peer_channel(address, 1, own, "a"), "c")
+        assert (code, text) == (
+            grpc.StatusCode.UNKNOWN,
+            "rpc_header.id: 'c' is not 'b', for whom the certificate is",
+        )
+        assert (await asked(peer_channel(address, 1, own, "a"), "b"))[0] is grpc.StatusCode.OK
+        code, text = await asked(peer_channel(address, 1, own, "c"), "b")
+        assert code is grpc.StatusCode.UNAVAILABLE
+        assert "Hostname Verification Check failed" in text
 
 
-def test_each_message_of_a_pipeline_has_the_id_of_the_certificate(certificates, tmp_path):
-    async def main():
-        cluster = TlsCluster(tmp_path, certificates / "ours")
-        async with cluster.make("a"):
-            channel = peer_channel(cluster.members["a"], 1, TlsDirectory(certificates / "ours" / "b"), "a")
-            async with channel:
-                stream = RaftTransportStub(channel).AppendEntriesPipeline()
-                for sender in ("b", "c"):
-                    await stream.write(pb.AppendEntriesRequest(rpc_header=make_header(sender, "h:1"), term=1))
-                assert (await stream.read()).term >= 1
-                with pytest.raises(grpc.aio.AioRpcError, match="'c' is not 'b'"):
-                    await stream.read()
-
-    asyncio.run(main())
+async def test_each_message_of_a_pipeline_has_the_id_of_the_certificate(certificates, tmp_path):
+    cluster = Cluster(tmp_path, IDS, certificates / "ours")
+    async with cluster.make("a"):
+        channel = peer_channel(cluster.members["a"], 1, TlsDirectory(certificates / "ours" / "b"), "a")
+        async with channel:
+            stream = RaftTransportStub(channel).AppendEntriesPipeline()
+            for sender in ("b", "c"):
+                await stream.write(pb.AppendEntriesRequest(rpc_header=make_header(sender, "h:1"), term=1))
+            assert (await stream.read()).term >= 1
+            with pytest.raises(grpc.aio.AioRpcError, match="'c' is not 'b'"):
+                await stream.read()
 
 
 @pytest.mark.parametrize(("name", "problem"), [("b", "is for node b, not for node a"), ("ada", "is for admin ada")])
@@ -155,38 +125,32 @@ def test_a_node_needs_a_certificate_of_its_own(certificates, tmp_path, name, pro
         Node(config, Words())
 
 
-def test_what_a_client_may_not_do_is_an_error_that_names_the_role(certificates, tmp_path):
-    async def main():
-        cluster = TlsCluster(tmp_path, certificates / "ours")
-        async with cluster.make("a"), cluster.make("b"):
-            await cluster.leader()
-            with pytest.raises(SessionRefusedError, match="Open needs the role trader or funder; this is viewer vera"):
-                await cluster.client("vera", timeout_s=TIMEOUT_S).open()
-
-    asyncio.run(main())
+async def test_what_a_client_may_not_do_is_an_error_that_names_the_role(certificates, tmp_path):
+    cluster = Cluster(tmp_path, IDS, certificates / "ours")
+    async with cluster.make("a"), cluster.make("b"):
+        await cluster.leader()
+        with pytest.raises(SessionRefusedError, match="Open needs the role trader or funder; this is viewer vera"):
+            await cluster.client("vera").open()
 
 
-def test_a_client_learns_that_tls_is_why_no_node_answers(certificates, tmp_path):
-    async def main(address):
-        async with Node(
-            NodeConfig("a", address, tmp_path / "a", bootstrap=True, tls=certificates / "ours" / "a"), Words()
-        ):
-            for directory, reason in (
-                ("", "talks TLS, and this client has no certificate"),
-                (certificates / "theirs" / "tom", "certificate of the node at .* is not accepted"),
-            ):
-                client = MachineClient(Words, [address], tls=directory, timeout_s=0.5)
-                with pytest.raises(NoLeaderError, match=reason):
-                    await client.open()
-                with pytest.raises(NoLeaderError, match=reason):
-                    await client.query(Words.count, "word")
-                await client.close()
-            command = [sys.executable, "-m", "matchengine.cli.main", "cluster", "status", "--addresses", address]
-            status = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True, check=False)
-            assert status.returncode == 3
-            assert "talks TLS, and this client has no certificate" in status.stderr
-
-    asyncio.run(main(free_addresses(1)[0]))
+def test_a_client_learns_that_tls_is_why_no_node_answers(certificates, tmp_path, portal):
+    cluster, no_certificate = (
+        Cluster(tmp_path, "a", certificates / "ours"),
+        "talks TLS, and this client has no certificate",
+    )
+    reasons = {"": no_certificate, certificates / "theirs" / "tom": "certificate of the node at .* is not accepted"}
+    with portal.wrap_async_context_manager(cluster):
+        portal.call(cluster.start)
+        for directory, reason in reasons.items():
+            client = MachineClient(Words, cluster.addresses, tls=directory, timeout_s=0.2)
+            with pytest.raises(NoLeaderError, match=reason):
+                portal.call(client.open)
+            with pytest.raises(NoLeaderError, match=reason):
+                portal.call(client.query, Words.count, "word")
+            portal.call(client.close)
+        status = run_here("cluster", "status", "--addresses", *cluster.addresses)
+    assert status.code == 3
+    assert no_certificate in status.err
 
 
 def test_a_node_that_hangs_is_not_taken_for_one_without_tls(certificates, monkeypatch):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import shutil
 import stat
@@ -135,22 +134,18 @@ def test_a_certificate_ends_with_its_authority(authority_module, tmp_path):
     assert read_credentials(authority.issue(TOM, (), 30)).ends_at == authority.current.not_valid_after_utc.timestamp()
 
 
-def test_new_calls_of_a_client_show_its_new_certificate(authority_module, certificates, tmp_path, monkeypatch):
+async def test_new_calls_of_a_client_show_its_new_certificate(authority_module, certificates, tmp_path, monkeypatch):
     monkeypatch.setattr(directory_module, "_POLL_S", 0)
     ours = shutil.copytree(certificates / "ours", tmp_path / "ours")
-
-    async def main():
-        channels = Channels(ours / "tom")
-        first = channels.get("127.0.0.1:1")
-        assert channels.get("127.0.0.1:1") is first
-        authority_module.Authority(ours).issue(TOM, (), 30)
-        second = channels.get("127.0.0.1:1")
-        assert second is not first
-        assert first.get_state() is not grpc.ChannelConnectivity.SHUTDOWN
-        await channels.close()
-        assert {channel.get_state() for channel in (first, second)} == {grpc.ChannelConnectivity.SHUTDOWN}
-
-    asyncio.run(main())
+    channels = Channels(ours / "tom")
+    first = channels.get("127.0.0.1:1")
+    assert channels.get("127.0.0.1:1") is first
+    authority_module.Authority(ours).issue(TOM, (), 30)
+    second = channels.get("127.0.0.1:1")
+    assert second is not first
+    assert first.get_state() is not grpc.ChannelConnectivity.SHUTDOWN
+    await channels.close()
+    assert {channel.get_state() for channel in (first, second)} == {grpc.ChannelConnectivity.SHUTDOWN}
 
 
 def test_a_client_knows_what_nodes_call_its_sessions(directory):

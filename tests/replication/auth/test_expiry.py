@@ -10,20 +10,18 @@ from types import SimpleNamespace
 
 import grpc
 import pytest
-from backend_nodes import Nodes, until
+from backend_nodes import until, with_order_entry
 from grpc_health.v1.health_pb2 import HealthCheckRequest
 from grpc_health.v1.health_pb2_grpc import HealthStub
-from library_nodes import TIMEOUT_S
+from tests.replication.conftest import on_each_backend
 
-from matchengine import BUY, ExchangeClient, NodeConfig, UnknownOutcomeError
-from matchengine.cluster.processes import free_addresses
+from matchengine import BUY, ExchangeClient, UnknownOutcomeError
 from matchengine.exchange.layout import BATCH_HEADER, KIND_ORDERS, VERSION
 from matchengine.replication.auth import directory as directory_module
 from matchengine.replication.auth import expiry
 from matchengine.replication.auth.contexts import client_context
 from matchengine.replication.auth.directory import CERTIFICATE, TlsDirectory, read_credentials
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole, Identity
-from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.ingress.order_frames import (
     MAX_RESPONSE_LENGTH,
     ErrorCode,
@@ -32,10 +30,8 @@ from matchengine.replication.ingress.order_frames import (
     decode_response,
 )
 from matchengine.replication.server.metrics import MetricsPage
-from matchengine.replication.sessions import SessionMachine, SessionStatus
+from matchengine.replication.sessions import SessionStatus
 from matchengine.replication.transport.grpc_endpoints import service_channel
-from matchengine.service import exchange_services, serve
-from matchengine.venue.exchange_machine import RecordedExchange
 
 TOM, NODE = Identity(AccessRole.ADMIN, "tom"), Identity(AccessRole.NODE, "a")
 
@@ -62,21 +58,10 @@ def go_to_day(monkeypatch):
     return go
 
 
-@contextlib.asynccontextmanager
-async def running(authority, **settings):
-    address, order_entry = free_addresses(2)
-    directory = authority.directory
-    config = NodeConfig(
-        "a", address, directory.parent / "a", bootstrap=True, tls=directory / "a", order_entry=order_entry, **settings
-    )
-    node = RaftNode(config, SessionMachine(RecordedExchange()), (serve(exchange_services),))
-    await node.start()
-    try:
-        async with asyncio.timeout(TIMEOUT_S):
-            await until(lambda: node.is_leader)
-            yield node
-    finally:
-        await node.stop()
+@pytest.fixture
+def start(nodes, authority):
+    """``await start()`` is the only node of an exchange."""
+    return lambda: nodes.led(tls=authority.directory / "a", **with_order_entry())
 
 
 @pytest.mark.parametrize("days", [1, 36_500])
@@ -114,112 +99,84 @@ def test_of_two_trusted_authorities_the_one_that_has_signed_counts(authority, au
 @pytest.mark.parametrize(
     ("holder", "code"), [(TOM, grpc.StatusCode.UNAUTHENTICATED), (NODE, grpc.StatusCode.UNAVAILABLE)], ids=str
 )
-def test_calls_on_an_open_connection_end_with_either_certificate(authority, go_to_day, engine, holder, code):
+@on_each_backend
+async def test_calls_on_an_open_connection_end_with_either_certificate(start, authority, go_to_day, holder, code):
     authority.issue(holder, (), 50)
-
-    async def main():
-        tom = TlsDirectory(authority.directory / "tom")
-        async with running(authority, **engine) as node, service_channel(node.config.address, tom) as channel:
-            stream = HealthStub(channel).Watch(HealthCheckRequest())
+    tom = TlsDirectory(authority.directory / "tom")
+    node = await start()
+    async with service_channel(node.config.address, tom) as channel:
+        stream = HealthStub(channel).Watch(HealthCheckRequest())
+        await stream.read()
+        go_to_day(51)
+        with pytest.raises(grpc.aio.AioRpcError, match=f"the certificate of {holder} expired on") as ended:
             await stream.read()
-            go_to_day(51)
-            with pytest.raises(grpc.aio.AioRpcError, match=f"the certificate of {holder} expired on") as ended:
-                await stream.read()
-            with pytest.raises(grpc.aio.AioRpcError, match=f"the certificate of {holder} expired on") as refused:
-                await HealthStub(channel).Check(HealthCheckRequest())
-            return ended.value.code(), refused.value.code()
-
-    assert asyncio.run(main()) == (grpc.StatusCode.UNAVAILABLE, code)
+        with pytest.raises(grpc.aio.AioRpcError, match=f"the certificate of {holder} expired on") as refused:
+            await HealthStub(channel).Check(HealthCheckRequest())
+        assert (ended.value.code(), refused.value.code()) == (grpc.StatusCode.UNAVAILABLE, code)
 
 
 @pytest.mark.parametrize("holder", [TOM, NODE], ids=str)
-def test_a_connection_for_orders_ends_with_either_certificate(authority, go_to_day, holder):
+async def test_a_connection_for_orders_ends_with_either_certificate(start, authority, go_to_day, holder):
     authority.issue(holder, (), 50)
-
-    async def main():
-        context, frames = client_context(TlsDirectory(authority.directory / "tom")), FrameReader(MAX_RESPONSE_LENGTH)
-        async with running(authority) as node:
-            host, _, port = node.config.order_entry.rpartition(":")
-            reader, writer = await asyncio.open_connection(host, int(port), ssl=context, server_hostname=ANY_NODE)
-            writer.write(Open("desk").encode())
-            frames.feed(await reader.read(1000))
-            go_to_day(51)
-            frames.feed(await reader.read())
-            writer.close()
-            with contextlib.suppress(ssl.SSLError):
-                await writer.wait_closed()
-        return [decode_response(*frame) for frame in iter(frames.next, None)][-1]
-
-    last = asyncio.run(main())
+    context, frames = client_context(TlsDirectory(authority.directory / "tom")), FrameReader(MAX_RESPONSE_LENGTH)
+    node = await start()
+    host, _, port = node.config.order_entry.rpartition(":")
+    reader, writer = await asyncio.open_connection(host, int(port), ssl=context, server_hostname=ANY_NODE)
+    writer.write(Open("desk").encode())
+    frames.feed(await reader.read(1000))
+    go_to_day(51)
+    frames.feed(await reader.read())
+    writer.close()
+    with contextlib.suppress(ssl.SSLError):
+        await writer.wait_closed()
+    last = [decode_response(*frame) for frame in iter(frames.next, None)][-1]
     assert last.code == ErrorCode.STOPPED
     assert last.text.startswith(f"the certificate of {holder} expired on")
 
 
 @pytest.mark.parametrize("order_entry", [False, True])
-def test_a_client_that_has_renewed_in_time_goes_on(authority, go_to_day, order_entry):
+async def test_a_client_that_has_renewed_in_time_goes_on(start, authority, go_to_day, order_entry):
     authority.issue(TOM, (), 50)
-
-    async def main():
-        tls = authority.directory / "tom"
-        async with (
-            running(authority) as node,
-            ExchangeClient([node.config.address], tls=tls, account=7, order_entry=order_entry) as tom,
-        ):
-            await tom.add_instrument("ACME", "0.01", "1")
-            authority.issue(TOM, (), 100)
-            go_to_day(51)
-            await until(lambda: tom.session.driver.streams > 1)
-            return await tom.apply(BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, 0))
-
-    assert asyncio.run(main()).status == SessionStatus.OK
+    tls = authority.directory / "tom"
+    node = await start()
+    async with ExchangeClient([node.config.address], tls=tls, account=7, order_entry=order_entry) as tom:
+        await tom.add_instrument("ACME", "0.01", "1")
+        authority.issue(TOM, (), 100)
+        go_to_day(51)
+        await until(lambda: tom.session.driver.streams > 1)
+        assert (await tom.apply(BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, 0))).status == SessionStatus.OK
 
 
-def test_a_client_that_has_not_renewed_is_told_why_it_gets_no_answer(authority, go_to_day):
+async def test_a_client_that_has_not_renewed_is_told_why_it_gets_no_answer(start, authority, go_to_day):
     authority.issue(TOM, (), 50)
-
-    async def main():
-        tls = authority.directory / "tom"
-        async with running(authority) as node, ExchangeClient([node.config.address], tls=tls, account=7) as tom:
-            await tom.add_instrument("ACME", "0.01", "1")
-            go_to_day(51)
-            await until(lambda: not tom.session.driver.is_conversing)
-            tom.timeout_s = 0.01
-            with pytest.raises(UnknownOutcomeError, match="the certificate of admin tom expired on"):
-                await tom.new_order("ACME", BUY, "1", "1.00", cl_ord_id=1)
-
-    asyncio.run(main())
+    tls = authority.directory / "tom"
+    node = await start()
+    async with ExchangeClient([node.config.address], tls=tls, account=7) as tom:
+        await tom.add_instrument("ACME", "0.01", "1")
+        go_to_day(51)
+        await until(lambda: not tom.session.driver.is_conversing)
+        tom.timeout_s = 0.01
+        with pytest.raises(UnknownOutcomeError, match="the certificate of admin tom expired on"):
+            await tom.new_order("ACME", BUY, "1", "1.00", cl_ord_id=1)
 
 
-@pytest.mark.long
-def test_a_leader_whose_certificate_expires_is_replaced_and_returns_with_a_new_one(authority, go_to_day, tmp_path):
+async def test_a_leader_whose_certificate_expires_is_replaced_and_returns_with_a_new_one(authority, go_to_day, nodes):
     for name, days in (("a", 50), ("b", 100), ("c", 100)):
         authority.issue(Identity(AccessRole.NODE, name), (), days)
-
-    async def main():
-        nodes = Nodes(tmp_path, "matchengine")
-        try:
-            async with asyncio.timeout(TIMEOUT_S):
-                a = await nodes.led(tls=authority.directory / "a")
-                others = [await nodes.join(a, name, tls=authority.directory / name) for name in "bc"]
-                for node in others:
-                    await node.wait_applied(a.applied)
-                go_to_day(51)
-                leader = await until(lambda: next((node for node in others if node.is_leader), None))
-                outcome = await leader.propose(b"without a")
-                assert a.machine.commands == []
-                authority.issue(NODE, (), 100)
-                await a.wait_applied(outcome.index)
-        finally:
-            await nodes.stop()
-
-    asyncio.run(main())
+    a = await nodes.led(tls=authority.directory / "a")
+    others = [await nodes.join(a, name, tls=authority.directory / name) for name in "bc"]
+    for node in others:
+        await node.wait_applied(a.applied)
+    go_to_day(51)
+    leader = await until(lambda: next((node for node in others if node.is_leader), None))
+    outcome = await leader.propose(b"without a")
+    assert a.machine.commands == []
+    authority.issue(NODE, (), 100)
+    await a.wait_applied(outcome.index)
 
 
-def test_the_metrics_have_both_dates(authority):
-    async def main():
-        async with running(authority) as node:
-            return (await MetricsPage(node).make()).decode()
-
-    lines = (line.split() for line in asyncio.run(main()).splitlines() if line.startswith("matchengine_certificate"))
+async def test_the_metrics_have_both_dates(start):
+    page = (await MetricsPage(await start()).make()).decode()
+    lines = (line.split() for line in page.splitlines() if line.startswith("matchengine_certificate"))
     days = {name.split('"')[1]: round((float(value) - time.time()) / 86_400) for name, value in lines}
     assert days == {"node": 100, "authority": 400}

@@ -82,23 +82,20 @@ def listener(authority_module, certificates, tmp_path):
     ("directory", "name", "answer"),
     [("ours/tom", "tom", "A"), ("ours/tom", "eve", ""), ("ours/vera", "vera", ""), ("theirs/tom", "tom", "")],
 )
-def test_a_client_logs_on_under_the_name_in_its_certificate(certificates, listener, directory, name, answer):
-    async def run():
-        gateway = FixGateway()
-        context = server_contexts(TlsDirectory(listener))()
-        server = await asyncio.get_running_loop().create_server(lambda: FixLink(gateway), "127.0.0.1", 0, ssl=context)
-        address = server.sockets[0].getsockname()
-        try:
-            async with asyncio.timeout(30):
-                return await log_on(address, certificates / "ours" / "a", certificates / directory, name)
-        finally:
-            server.close()
-
-    assert asyncio.run(run()) == answer
+async def test_a_client_logs_on_under_the_name_in_its_certificate(certificates, listener, directory, name, answer):
+    gateway = FixGateway()
+    context = server_contexts(TlsDirectory(listener))()
+    server = await asyncio.get_running_loop().create_server(lambda: FixLink(gateway), "127.0.0.1", 0, ssl=context)
+    address = server.sockets[0].getsockname()
+    try:
+        async with asyncio.timeout(30):
+            assert await log_on(address, certificates / "ours" / "a", certificates / directory, name) == answer
+    finally:
+        server.close()
 
 
 @pytest.mark.parametrize("holder", ["trader tom", "viewer gateway"])
-def test_a_client_is_logged_out_when_either_certificate_expires(certificates, listener, monkeypatch, holder):
+async def test_a_client_is_logged_out_when_either_certificate_expires(certificates, listener, monkeypatch, holder):
     gateway, tls = FixGateway(), TlsDirectory(listener)
 
     def expire(_client):
@@ -109,14 +106,10 @@ def test_a_client_is_logged_out_when_either_certificate_expires(certificates, li
         link.tick(tls.expired())
 
     monkeypatch.setattr(gateway, "changed", expire)
-
-    async def run():
-        loop = asyncio.get_running_loop()
-        async with await loop.create_server(
-            lambda: FixLink(gateway), "127.0.0.1", 0, ssl=tls.current.server_context
-        ) as server:
-            await log_on(server.sockets[0].getsockname(), listener, certificates / "ours" / "tom", "tom")
-
-    asyncio.run(run())
+    loop = asyncio.get_running_loop()
+    async with await loop.create_server(
+        lambda: FixLink(gateway), "127.0.0.1", 0, ssl=tls.current.server_context
+    ) as server:
+        await log_on(server.sockets[0].getsockname(), listener, certificates / "ours" / "tom", "tom")
     logout = Decoder().feed(bytes(gateway.clients["tom"].output))[-1]
     assert (logout.type, logout.get(58).partition(" on ")[0]) == ("5", f"the certificate of {holder} expired")

@@ -18,19 +18,13 @@ from matchengine.replication.auth.identity import ANY_NODE
 
 
 def new_uvloop():
-    """A loop of the kind that nodes use if they can."""
     return pytest.importorskip("uvloop").new_event_loop()
 
 
-@pytest.fixture(params=[asyncio.new_event_loop, new_uvloop])
-def run(request):
-    """Runs a coroutine on each kind of event loop."""
-
-    def to_the_end(work):
-        with asyncio.Runner(loop_factory=request.param) as runner:
-            return runner.run(asyncio.wait_for(work, 20))
-
-    return to_the_end
+#: Nodes use uvloop if they can.
+on_each_loop = pytest.mark.parametrize(
+    "anyio_backend", ["asyncio", ("asyncio", {"loop_factory": new_uvloop})], ids=["asyncio", "uvloop"]
+)
 
 
 class Echo(asyncio.Protocol):
@@ -95,66 +89,53 @@ async def shake_hands(address, directory, data):
         return await until_done(lambda: tls.read(100))
 
 
-def test_what_comes_with_the_end_of_a_handshake_is_not_lost(run, contexts, certificates):
-    async def scenario():
-        port = Handshakes(contexts, Echo, lambda: 1)
-        async with listening(port) as address:
+@on_each_loop
+async def test_what_comes_with_the_end_of_a_handshake_is_not_lost(contexts, certificates):
+    port = Handshakes(contexts, Echo, lambda: 1)
+    async with listening(port) as address:
+        assert await shake_hands(address, certificates / "ours" / "tom", b"hello") == b"hello"
+        with pytest.raises((ssl.SSLError, OSError)):
+            await shake_hands(address, certificates / "theirs" / "tom", b"hello")
+        for handshake in tuple(port._open):
+            await asyncio.wait([handshake._task])
+        assert not port._open
+
+
+@on_each_loop
+async def test_the_oldest_handshakes_end_if_there_are_too_many(contexts, certificates):
+    async with listening(Handshakes(contexts, Echo, lambda: 2)) as address:
+        with silent(address, 3) as clients:
+            await end_of(clients[0])
             assert await shake_hands(address, certificates / "ours" / "tom", b"hello") == b"hello"
-            with pytest.raises((ssl.SSLError, OSError)):
-                await shake_hands(address, certificates / "theirs" / "tom", b"hello")
-            for handshake in tuple(port._open):
-                await asyncio.wait([handshake._task])
-            assert not port._open
-
-    run(scenario())
+            await end_of(clients[1])
+            with pytest.raises(BlockingIOError):
+                clients[2].recv(1)
 
 
-def test_the_oldest_handshakes_end_if_there_are_too_many(run, contexts, certificates):
-    async def scenario():
-        async with listening(Handshakes(contexts, Echo, lambda: 2)) as address:
-            with silent(address, 3) as clients:
-                await end_of(clients[0])
-                assert await shake_hands(address, certificates / "ours" / "tom", b"hello") == b"hello"
-                await end_of(clients[1])
-                with pytest.raises(BlockingIOError):
-                    clients[2].recv(1)
-
-    run(scenario())
-
-
-def test_a_handshake_that_takes_too_long_ends(run, contexts, monkeypatch):
+@on_each_loop
+async def test_a_handshake_that_takes_too_long_ends(contexts, monkeypatch):
     monkeypatch.setattr(handshakes, "HANDSHAKE_S", 0.01)
-
-    async def scenario():
-        async with listening(Handshakes(contexts, Echo, lambda: 1)) as address:
-            with silent(address, 1) as (client,):
-                await end_of(client)
-
-    run(scenario())
+    async with listening(Handshakes(contexts, Echo, lambda: 1)) as address:
+        with silent(address, 1) as (client,):
+            await end_of(client)
 
 
-def test_a_connection_ends_while_the_files_cannot_be_read(run):
+@on_each_loop
+async def test_a_connection_ends_while_the_files_cannot_be_read():
     def unreadable():
         raise FileNotFoundError
 
-    async def scenario():
-        port = Handshakes(unreadable, Echo, lambda: 1)
-        async with listening(port) as address:
-            with silent(address, 1) as (client,):
-                await end_of(client)
-        assert not port._open
-
-    run(scenario())
+    port = Handshakes(unreadable, Echo, lambda: 1)
+    async with listening(port) as address:
+        with silent(address, 1) as (client,):
+            await end_of(client)
+    assert not port._open
 
 
-def test_a_fix_gateway_counts_handshakes(certificates, monkeypatch):
+async def test_a_fix_gateway_counts_handshakes(certificates, monkeypatch):
     monkeypatch.setattr(fix_gateway, "_MOST_STRANGERS", 1)
     directory = str(certificates / "ours" / "a")
-
-    async def scenario():
-        gateway = fix_gateway.FixGateway(fix_gateway.GatewayConfig("", "EXCHANGE", {}, "", client_tls=directory))
-        async with listening(gateway._make_link) as address:
-            with silent(address, 2) as clients:
-                await end_of(clients[0])
-
-    asyncio.run(asyncio.wait_for(scenario(), 20))
+    gateway = fix_gateway.FixGateway(fix_gateway.GatewayConfig("", "EXCHANGE", {}, "", client_tls=directory))
+    async with listening(gateway._make_link) as address:
+        with silent(address, 2) as clients:
+            await end_of(clients[0])

@@ -16,13 +16,18 @@ from matchengine.replication.auth.contexts import client_context
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import ANY_NODE
 
+pytestmark = pytest.mark.ci
+
 CONNECTIONS = 8
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes.fromhex("000000040000000000")
 
 
 @pytest.fixture
-def at_port(certificates, go_programs, tmp_path):
-    """Runs ``use(connect, greet)`` beside a node: the first makes a silent connection, the second one with TLS."""
+async def at_port(certificates, go_programs, tmp_path):
+    """``await at_port(use)`` runs ``use(connect, greet)`` beside a node, in a thread.
+
+    ``connect`` makes a silent connection, and ``greet`` one with TLS.
+    """
     (address,) = free_addresses(1)
     contexts = {name: client_context(TlsDirectory(certificates / "ours" / name)) for name in ("tom", "b")}
     engine = {"engine": "hashicorp", "engine_program": go_programs["go"] / "matchengine-hashicorp"}
@@ -39,15 +44,12 @@ def at_port(certificates, go_programs, tmp_path):
         assert secured.recv(100)  # the settings of HTTP/2, which come behind a ticket
         return secured
 
-    async def run(use):
-        async with Node(config, Words()):
-            return await asyncio.to_thread(use, connect, greet)
-
     with ExitStack() as stack:
-        yield lambda use: asyncio.run(run(use))
+        async with Node(config, Words()):
+            yield lambda use: asyncio.to_thread(use, connect, greet)
 
 
-def test_idle_connections_end_and_others_stay(at_port):
+async def test_idle_connections_end_and_others_stay(at_port):
     def use(connect, greet):
         earlier = greet()
         idle = [connect() for _ in range(3 * CONNECTIONS)]
@@ -56,10 +58,10 @@ def test_idle_connections_end_and_others_stay(at_port):
         earlier.sendall(PREFACE)
         assert earlier.recv(100)
 
-    at_port(use)
+    await at_port(use)
 
 
-def test_strangers_that_send_much_do_not_displace_a_client(at_port):
+async def test_strangers_that_send_much_do_not_displace_a_client(at_port):
     context, hello = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), ssl.MemoryBIO()
     context.set_alpn_protocols(["h2", *["x" * 200] * 50])
     with pytest.raises(ssl.SSLWantReadError):
@@ -75,10 +77,10 @@ def test_strangers_that_send_much_do_not_displace_a_client(at_port):
         client.sendall(PREFACE)
         assert client.recv(100)
 
-    at_port(use)
+    await at_port(use)
 
 
-def test_clients_that_send_much_do_not_displace_a_peer(at_port):
+async def test_clients_that_send_much_do_not_displace_a_peer(at_port):
     many_settings = PREFACE[:-9] + bytes.fromhex("001770040000000000" + "ff0000000000" * 1000)
 
     def use(_, greet):
@@ -90,8 +92,8 @@ def test_clients_that_send_much_do_not_displace_a_peer(at_port):
         peer.sendall(PREFACE)
         assert peer.recv(100)
 
-    at_port(use)
+    await at_port(use)
 
 
-def test_a_session_of_tls_cannot_be_resumed(at_port):
-    assert not at_port(lambda _, greet: greet(greet().session).session_reused)
+async def test_a_session_of_tls_cannot_be_resumed(at_port):
+    assert not await at_port(lambda _, greet: greet(greet().session).session_reused)

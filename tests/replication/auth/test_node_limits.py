@@ -6,22 +6,17 @@ import asyncio
 from contextlib import AsyncExitStack, asynccontextmanager
 
 import grpc
-from library_nodes import TIMEOUT_S
+from backend_nodes import Nodes, of_exchange
 
-from matchengine.cluster.processes import free_addresses
-from matchengine.replication.config import NodeConfig
-from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.ingress.session_requests import SessionRequests
-from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.grpc_endpoints import service_channel
-from matchengine.service import exchange_services, machine_services, serve
+from matchengine.service import exchange_services, machine_services
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.exchange_pb2 import ReportsRequest
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.v1.machine_pb2 import ApplyRequest
 from matchengine.v1.machine_pb2_grpc import MachineStub
-from matchengine.venue.exchange_machine import RecordedExchange
 
 BUSY = grpc.StatusCode.RESOURCE_EXHAUSTED
 MEBIBYTE = 2**20
@@ -30,18 +25,12 @@ MEBIBYTE = 2**20
 @asynccontextmanager
 async def clients(count, directory, services, **limits):
     """A leader, and channels to it: without certificates, each is a client."""
-    (address,) = free_addresses(1)
-    config = NodeConfig("a", address, directory / "a", bootstrap=True, **limits)
-    node, leads = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(services),)), asyncio.Event()
-    node.on_leadership(lambda _: leads.set())
-    async with AsyncExitStack() as stack, asyncio.timeout(TIMEOUT_S):
-        await node.start()
-        stack.push_async_callback(node.stop)
-        await leads.wait()
-        yield node, [await stack.enter_async_context(service_channel(address)) for _ in range(count)]
+    async with Nodes(directory) as nodes, AsyncExitStack() as stack:
+        node = await nodes.led(**of_exchange(services), **limits)
+        yield node, [await stack.enter_async_context(service_channel(node.config.address)) for _ in range(count)]
 
 
-def test_requests_of_all_clients_stay_within_the_memory_of_the_node(tmp_path, monkeypatch):
+async def test_requests_of_all_clients_stay_within_the_memory_of_the_node(tmp_path, monkeypatch):
     """Four clients offer 8 MB, in calls and in streams, to a node that answers nothing."""
     request = ApplyRequest(session_id=1, sequence=1, command=bytes(50_000))
     fates = asyncio.Queue()
@@ -50,32 +39,26 @@ def test_requests_of_all_clients_stay_within_the_memory_of_the_node(tmp_path, mo
         fates.put_nowait(kept.ByteSize())
         await asyncio.Event().wait()
 
-    async def run():
-        async with clients(5, tmp_path, machine_services, request_memory=1) as (node, (quiet, *loud)):
-            stubs = [MachineStub(channel) for channel in loud] * 20
-            calls = [call for stub in stubs for call in (stub.Apply(request), stub.ApplyStream(iter([request])))]
-            for call in calls:
-                call.add_done_callback(lambda _: fates.put_nowait(0))
-            kept = sum([await fates.get() for _ in calls])
-            assert MEBIBYTE / 2 < kept <= MEBIBYTE
-            assert node.request_memory.used == kept
-            refused = next(call for call in calls[::2] if call.done())
-            assert (await refused.code(), (await refused.details()).partition(":")[0]) == (BUSY, "request memory")
-            await ClusterStub(quiet).Status(StatusRequest(state_hash=True))
-        return node
-
     monkeypatch.setattr(SessionRequests, "propose", keep)
-    assert asyncio.run(run()).request_memory.used == 0
+    async with clients(5, tmp_path, machine_services, request_memory=1) as (node, (quiet, *loud)):
+        stubs = [MachineStub(channel) for channel in loud] * 20
+        calls = [call for stub in stubs for call in (stub.Apply(request), stub.ApplyStream(iter([request])))]
+        for call in calls:
+            call.add_done_callback(lambda _: fates.put_nowait(0))
+        kept = sum([await fates.get() for _ in calls])
+        assert MEBIBYTE / 2 < kept <= MEBIBYTE
+        assert node.request_memory.used == kept
+        refused = next(call for call in calls[::2] if call.done())
+        assert (await refused.code(), (await refused.details()).partition(":")[0]) == (BUSY, "request memory")
+        await ClusterStub(quiet).Status(StatusRequest(state_hash=True))
+    assert node.request_memory.used == 0
 
 
-def test_one_client_cannot_take_all_subscriptions(tmp_path):
-    async def run():
-        async with clients(2, tmp_path, exchange_services, client_subscriptions=1) as (_, (loud, quiet)):
-            streams = [FeedsStub(channel).Reports(ReportsRequest(account=1)) for channel in (loud, quiet)]
-            for stream in streams:
-                await stream.read()
-            refused = FeedsStub(loud).Reports(ReportsRequest(account=2))
-            assert await refused.code() is BUSY
-            assert "has 1, the limit for one client (--client-subscriptions" in await refused.details()
-
-    asyncio.run(run())
+async def test_one_client_cannot_take_all_subscriptions(tmp_path):
+    async with clients(2, tmp_path, exchange_services, client_subscriptions=1) as (_, (loud, quiet)):
+        streams = [FeedsStub(channel).Reports(ReportsRequest(account=1)) for channel in (loud, quiet)]
+        for stream in streams:
+            await stream.read()
+        refused = FeedsStub(loud).Reports(ReportsRequest(account=2))
+        assert await refused.code() is BUSY
+        assert "has 1, the limit for one client (--client-subscriptions" in await refused.details()

@@ -11,17 +11,15 @@ from contextlib import asynccontextmanager, suppress
 
 import grpc
 import pytest
+from backend_nodes import with_order_entry
 from library_nodes import TIMEOUT_S
 
 from matchengine import ExchangeClient, ExchangeReader
-from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS, VERSION
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.replication.auth.contexts import client_context, server_contexts
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import ANY_NODE
-from matchengine.replication.config import NodeConfig
-from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.ingress.order_frames import (
     MAX_RESPONSE_LENGTH,
     ErrorCode,
@@ -31,12 +29,10 @@ from matchengine.replication.ingress.order_frames import (
     Resume,
     decode_response,
 )
-from matchengine.replication.sessions import SessionMachine, SessionStatus
+from matchengine.replication.sessions import SessionStatus
 from matchengine.replication.transport.grpc_endpoints import service_channel
-from matchengine.service import exchange_services, serve
 from matchengine.v1.machine_pb2 import CloseSessionRequest, OpenSessionRequest
 from matchengine.v1.machine_pb2_grpc import SessionsStub
-from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.server import order_entry_port
 
 ACCOUNT = 7
@@ -51,10 +47,9 @@ def order(number):
 class Market:
     """A node with one instrument, in which tom may act for one account."""
 
-    def __init__(self, certificates):
-        self.certificates = certificates
-        self.address, self.order_entry = free_addresses(2)
-        self.machine = SessionMachine(RecordedExchange(1))
+    def __init__(self, certificates, node):
+        self.certificates, self.node, self.machine = certificates, node, node.machine
+        self.address, self.order_entry = node.config.address, node.config.order_entry
 
     def client(self, who, **more):
         tls = self.certificates / who
@@ -81,88 +76,65 @@ class Market:
 
 
 @pytest.fixture
-def in_market(certificates, tmp_path):
-    """Runs a coroutine function with a market."""
+def open_market(certificates, nodes):
+    async def start(**settings):
+        node = await nodes.led(tls=certificates / "ours" / "a", **with_order_entry(), **settings)
+        market = Market(certificates / "ours", node)
+        async with market.client("ada") as ada:
+            await ada.add_instrument("ACME", "0.01", "1")
+            await ada.grant("tom", [(ACCOUNT, ACCOUNT)])
+        return market
 
-    async def run(use, settings):
-        market = Market(certificates / "ours")
-        tls = certificates / "ours" / "a"
-        config = NodeConfig(
-            "a", market.address, tmp_path / "a", bootstrap=True, tls=tls, order_entry=market.order_entry, **settings
-        )
-        node = RaftNode(config, market.machine, (serve(exchange_services),))
-        market.node = node
-        await node.start()
-        try:
-            async with market.client("ada") as ada:
-                await ada.add_instrument("ACME", "0.01", "1")
-                await ada.grant("tom", [(ACCOUNT, ACCOUNT)])
-            return await use(market)
-        finally:
-            await node.stop()
-
-    return lambda use, **settings: asyncio.run(run(use, settings))
+    return start
 
 
-def test_a_trader_trades_as_over_grpc(in_market):
-    async def use(market):
-        async with market.client("tom", order_entry=True, name="desk") as tom:
-            answer = await tom.apply(order(1))
-            names = [info.name for info in market.machine.listing()]
-        async with ExchangeReader([market.address], tls=market.certificates / "tom", account=ACCOUNT) as tom:
-            return answer.status, [each.cl_ord_id for each in await tom.open_orders()], names
-
-    status, orders, names = in_market(use)
-    assert (status, orders) == (SessionStatus.OK, [1])
+async def test_a_trader_trades_as_over_grpc(open_market):
+    market = await open_market()
+    async with market.client("tom", order_entry=True, name="desk") as tom:
+        answer = await tom.apply(order(1))
+        names = [info.name for info in market.machine.listing()]
+    async with ExchangeReader([market.address], tls=market.certificates / "tom", account=ACCOUNT) as tom:
+        assert (answer.status, [each.cl_ord_id for each in await tom.open_orders()]) == (SessionStatus.OK, [1])
     assert "trader tom/desk" in names
 
 
-def test_those_who_may_not_trade_are_refused_with_the_reason(in_market):
-    async def use(market):
-        async with market.connect("vera") as ask:
-            return await ask(Open("me"))
-
-    error = in_market(use)
+async def test_those_who_may_not_trade_are_refused_with_the_reason(open_market):
+    market = await open_market()
+    async with market.connect("vera") as ask:
+        error = await ask(Open("me"))
     assert (error.code, error.text) == (ErrorCode.REFUSED, "order entry needs the role trader; this is viewer vera")
 
 
-def test_a_stranger_gets_no_connection(in_market):
-    async def use(market):
-        market.certificates = market.certificates.parent / "theirs"
-        with pytest.raises(ssl.SSLCertVerificationError):
-            async with market.connect("tom"):
-                pass
-
-    in_market(use)
+async def test_a_stranger_gets_no_connection(open_market):
+    market = await open_market()
+    market.certificates = market.certificates.parent / "theirs"
+    with pytest.raises(ssl.SSLCertVerificationError):
+        async with market.connect("tom"):
+            pass
 
 
-def test_connections_that_begin_no_handshake_count_and_end_with_the_port(in_market, monkeypatch):
+async def test_connections_that_begin_no_handshake_count_and_end_with_the_port(open_market, monkeypatch):
     monkeypatch.setattr(order_entry_port, "max_connections", lambda _: 1)
     monkeypatch.setattr(order_entry_port, "_REFUSED_CONNECTIONS", 1)
-    silent = []
-
-    async def use(market):
-        host, _, port = market.order_entry.rpartition(":")
-        silent.extend(socket.create_connection((host, int(port))) for _ in range(3))
-        silent[0].setblocking(False)
-        assert await asyncio.get_running_loop().sock_recv(silent[0], 1) == b""
-        async with market.connect("tom") as tom:
-            assert (await tom(Open("mine"))).status == SessionStatus.OK
-
-    in_market(use)
+    market = await open_market()
+    host, _, port = market.order_entry.rpartition(":")
+    silent = [socket.create_connection((host, int(port))) for _ in range(3)]
+    silent[0].setblocking(False)
+    assert await asyncio.get_running_loop().sock_recv(silent[0], 1) == b""
+    async with market.connect("tom") as tom:
+        assert (await tom(Open("mine"))).status == SessionStatus.OK
+    await market.node.stop()
     for client in silent:
         with client:
             client.setblocking(False)
             assert client.recv(1) == b""
 
 
-def test_nobody_goes_on_with_the_session_of_another(in_market):
-    async def use(market):
-        async with market.connect("tom") as tom, market.connect("eve") as eve:
-            session = (await tom(Open("mine"))).session_id
-            return (await eve(Resume(session))).status
-
-    assert in_market(use) == SessionStatus.UNKNOWN_SESSION
+async def test_nobody_goes_on_with_the_session_of_another(open_market):
+    market = await open_market()
+    async with market.connect("tom") as tom, market.connect("eve") as eve:
+        session = (await tom(Open("mine"))).session_id
+        assert ((await eve(Resume(session))).status) == SessionStatus.UNKNOWN_SESSION
 
 
 @pytest.fixture
@@ -229,52 +201,47 @@ def test_no_session_is_resumed_whose_authority_is_retired(certificates, port, ve
         shake_hands(contexts(), client, session)
 
 
-def test_the_sessions_of_a_certificate_are_limited_whatever_their_names_and_ports(in_market):
-    async def use(market):
-        async with service_channel(market.address, TlsDirectory(market.certificates / "tom")) as channel:
-            stub = SessionsStub(channel)
-            calls = [stub.Open(OpenSessionRequest(client_name=f"desk-{n}")) for n in range(20)]
-            (opened,) = [await call for call in calls if await call.code() is not grpc.StatusCode.RESOURCE_EXHAUSTED]
-            async with market.connect("tom") as tom, market.connect("eve") as eve:
-                refused, other = await tom(Open("more")), await eve(Open("more"))
-            await stub.Close(CloseSessionRequest(session_id=opened.session_id))
-            return refused, other, await stub.Open(OpenSessionRequest())
-
-    refused, other, again = in_market(use, client_sessions=1)
+async def test_the_sessions_of_a_certificate_are_limited_whatever_their_names_and_ports(open_market):
+    market = await open_market(client_sessions=1)
+    async with service_channel(market.address, TlsDirectory(market.certificates / "tom")) as channel:
+        stub = SessionsStub(channel)
+        calls = [stub.Open(OpenSessionRequest(client_name=f"desk-{n}")) for n in range(20)]
+        (opened,) = [await call for call in calls if await call.code() is not grpc.StatusCode.RESOURCE_EXHAUSTED]
+        async with market.connect("tom") as tom, market.connect("eve") as eve:
+            refused, other = await tom(Open("more")), await eve(Open("more"))
+        await stub.Close(CloseSessionRequest(session_id=opened.session_id))
+        again = await stub.Open(OpenSessionRequest())
     assert refused.code == ErrorCode.BUSY
     assert refused.text.startswith("sessions: trader tom has 1, the limit for one client (--client-sessions")
     assert other.status == again.status == SessionStatus.OK
 
 
-def test_binary_requests_count_in_the_memory_of_the_node(in_market):
-    async def use(market):
-        memory = market.node.request_memory
-        async with market.connect("tom") as tom, market.connect("eve") as eve:
-            await tom(Open("desk"))
-            memory.hold("trader tom", 2**19)
-            return await tom(Orders(1, 0, 0, order(1))), await eve(Open("desk")), memory.used
-
-    refused, other, used = in_market(use, request_memory=1)
+async def test_binary_requests_count_in_the_memory_of_the_node(open_market):
+    market = await open_market(request_memory=1)
+    memory = market.node.request_memory
+    async with market.connect("tom") as tom, market.connect("eve") as eve:
+        await tom(Open("desk"))
+        memory.hold("trader tom", 2**19)
+        refused, other, used = await tom(Orders(1, 0, 0, order(1))), await eve(Open("desk")), memory.used
     assert refused.text.startswith("request memory: trader tom would hold")
     assert (other.status, used) == (SessionStatus.OK, 2**19)
 
 
 @pytest.mark.parametrize("order_entry", [False, True])
-def test_orders_that_find_no_memory_are_repeated_and_executed_once(in_market, monkeypatch, order_entry):
-    async def use(market):
-        memory, requests = market.node.request_memory, itertools.count()
-        hold = memory.hold
+async def test_orders_that_find_no_memory_are_repeated_and_executed_once(open_market, monkeypatch, order_entry):
+    market = await open_market()
+    memory, requests = market.node.request_memory, itertools.count()
+    hold = memory.hold
 
-        def refuse_some(client, size):
-            hold(client, 2**30 if size and next(requests) in (5, 15) else size)
+    def refuse_some(client, size):
+        hold(client, 2**30 if size and next(requests) in (5, 15) else size)
 
-        async with market.client("tom", order_entry=order_entry) as tom:
-            monkeypatch.setattr(memory, "hold", refuse_some)
-            answers = await asyncio.gather(*(tom.apply(order(number)) for number in range(1, 21)))
-        assert next(requests) > 20
-        assert {answer.status for answer in answers} == {SessionStatus.OK}
-        return market.machine.inner.engine, memory
-
-    engine, memory = in_market(use)
+    async with market.client("tom", order_entry=order_entry) as tom:
+        monkeypatch.setattr(memory, "hold", refuse_some)
+        answers = await asyncio.gather(*(tom.apply(order(number)) for number in range(1, 21)))
+    assert next(requests) > 20
+    assert {answer.status for answer in answers} == {SessionStatus.OK}
+    await market.node.stop()
+    engine = market.machine.inner.engine
     assert [each.cl_ord_id for each in engine.open_orders(ACCOUNT)] == list(range(1, 21))
     assert (engine.reasons(), memory.used) == ({}, 0)

@@ -11,17 +11,14 @@ from types import SimpleNamespace
 
 import grpc
 import pytest
+from backend_nodes import of_exchange
+from tests.replication.conftest import on_each_backend
 
-from matchengine.cluster.processes import free_addresses
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole
 from matchengine.replication.auth.method_roles import _METHODS, least_role
-from matchengine.replication.config import NodeConfig
 from matchengine.replication.host import host
-from matchengine.replication.host.raft_node import RaftNode
-from matchengine.replication.sessions import SessionMachine
-from matchengine.service import exchange_services, machine_services, serve
+from matchengine.service import exchange_services, machine_services
 from matchengine.v1.machine_pb2 import CloseSessionRequest
-from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.wire import raft_transport_pb2
 
 DENIED, UNAVAILABLE = grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAVAILABLE
@@ -138,7 +135,7 @@ def connect(address, directory: Path, trusted: Path):
     return grpc.aio.secure_channel(address, credentials, (("grpc.ssl_target_name_override", ANY_NODE),))
 
 
-async def called(services, certificates, directory, monkeypatch, callers, **engine):
+async def called(services, certificates, nodes, monkeypatch, callers):
     """The status of every method for every caller."""
     found = []
 
@@ -148,29 +145,20 @@ async def called(services, certificates, directory, monkeypatch, callers, **engi
 
     real = host.services_of
     monkeypatch.setattr(host, "services_of", hollow_services)
-    (address,) = free_addresses(1)
-    config = NodeConfig("a", address, directory / "a", bootstrap=True, tls=certificates / "ours" / "a", **engine)
-    node = RaftNode(config, SessionMachine(RecordedExchange(1)), (serve(services),))
-    await node.start()
-    try:
-        codes, methods = {}, TRANSPORT | found[0].methods
-        for caller in callers:
-            async with connect(address, certificates / caller if caller else Path(), certificates / "ours") as channel:
-                codes[caller] = {
-                    path: await code_of(channel, path, each, is_silent=caller != "ours/b")
-                    for path, each in methods.items()
-                }
-        async with grpc.aio.insecure_channel(address) as channel:
-            codes["plain"] = {path: await code_of(channel, path, each) for path, each in methods.items()}
-        return codes
-    finally:
-        await node.stop()
+    address = (await nodes.led(tls=certificates / "ours" / "a", **of_exchange(services))).config.address
+    codes, methods = {}, TRANSPORT | found[0].methods
+    for caller in callers:
+        async with connect(address, certificates / caller if caller else Path(), certificates / "ours") as channel:
+            codes[caller] = {
+                path: await code_of(channel, path, each, is_silent=caller != "ours/b") for path, each in methods.items()
+            }
+    async with grpc.aio.insecure_channel(address) as channel:
+        codes["plain"] = {path: await code_of(channel, path, each) for path, each in methods.items()}
+    return codes
 
 
-@pytest.mark.long(every=2)
-def test_every_method_is_open_to_its_role_and_those_above_it_and_to_no_one_else(
-    certificates, tmp_path, monkeypatch, engine
-):
+@on_each_backend
+async def test_every_method_is_open_to_its_role_and_those_above_it_and_to_no_one_else(certificates, nodes, monkeypatch):
     roles = {
         "ours/vera": AccessRole.VIEWER,
         "ours/tom": AccessRole.TRADER,
@@ -179,7 +167,7 @@ def test_every_method_is_open_to_its_role_and_those_above_it_and_to_no_one_else(
         "ours/b": AccessRole.NODE,
     }
     strangers = ("", "theirs/ada", "theirs/b", "ours/ended")
-    codes = asyncio.run(called(exchange_services, certificates, tmp_path, monkeypatch, (*roles, *strangers), **engine))
+    codes = await called(exchange_services, certificates, nodes, monkeypatch, (*roles, *strangers))
     assert len(codes["ours/b"]) > 55
     for stranger in (*strangers, "plain"):
         assert set(codes[stranger].values()) == {UNAVAILABLE}
@@ -199,15 +187,15 @@ def is_open_to(role, path):
     return method in VIEWER.get(service, ()) or method in own.get(service, ())
 
 
-def test_without_an_exchange_traders_send_commands_to_the_machine(certificates, tmp_path, monkeypatch):
-    codes = asyncio.run(called(machine_services, certificates, tmp_path, monkeypatch, ("ours/vera", "ours/tom")))
+async def test_without_an_exchange_traders_send_commands_to_the_machine(certificates, nodes, monkeypatch):
+    codes = await called(machine_services, certificates, nodes, monkeypatch, ("ours/vera", "ours/tom"))
     for path in ("/matchengine.v1.Machine/Apply", "/matchengine.v1.Machine/ApplyStream"):
         assert (codes["ours/vera"][path], codes["ours/tom"][path]) == (DENIED, grpc.StatusCode.OK)
 
 
-def test_every_served_method_has_an_entry(certificates, tmp_path, monkeypatch):
+async def test_every_served_method_has_an_entry(certificates, nodes, monkeypatch):
     """Others would be for administrators, which nobody may have meant."""
-    codes = asyncio.run(called(exchange_services, certificates, tmp_path, monkeypatch, ("ours/b",)))
+    codes = await called(exchange_services, certificates, nodes, monkeypatch, ("ours/b",))
     assert set(codes["ours/b"]) == set(_METHODS)
     assert least_role("/new.Service/Method", ()) is AccessRole.ADMIN
 

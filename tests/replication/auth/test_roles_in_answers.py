@@ -91,21 +91,18 @@ async def answers(channel, name, fields):
         call.cancel()
 
 
-def test_no_read_tells_a_taker_of_the_maker(certificates, tmp_path):
-    async def main():
-        async with secret_market(certificates, tmp_path) as market, market.client("tom") as tom:
-            await tom.new_order("ACME", BUY, "1", "100", cl_ord_id=1)
-            async with service_channel(market.address, TlsDirectory(market.certificates / "tom")) as channel:
-                found = {name: [await answers(channel, name, each) for each in rows] for name, rows in READS.items()}
-            async with market.reader("ada") as ada:
-                return found, await ada.parties(1)
-
-    found, parties = asyncio.run(main())
+async def test_no_read_tells_a_taker_of_the_maker(certificates, tmp_path):
+    async with secret_market(certificates, tmp_path) as market, market.client("tom") as tom:
+        await tom.new_order("ACME", BUY, "1", "100", cl_ord_id=1)
+        async with service_channel(market.address, TlsDirectory(market.certificates / "tom")) as channel:
+            found = {name: [await answers(channel, name, each) for each in rows] for name, rows in READS.items()}
+        async with market.reader("ada") as ada:
+            parties = await ada.parties(1)
     assert {name: secrets_in(each) for name, each in found.items()} == {name: set() for name in READS}
     assert secrets_in(parties) == {str(EVES), "secret-1ACME", "798999", "799000"}
 
 
-def test_the_journal_of_other_accounts_is_closed_to_a_trader(certificates, tmp_path):
+async def test_the_journal_of_other_accounts_is_closed_to_a_trader(certificates, tmp_path):
     refused = [
         ("tom", {"account": EVES}),
         ("tom", {"all_accounts": True}),
@@ -118,20 +115,17 @@ def test_the_journal_of_other_accounts_is_closed_to_a_trader(certificates, tmp_p
         async with service_channel(market.address, TlsDirectory(market.certificates / name)) as channel:
             return await answers(channel, method, fields)
 
-    async def main():
-        async with secret_market(certificates, tmp_path) as market:
-            for method in ("Journal.Reports", "Journal.Orders"):
-                for name, fields in refused:
-                    with pytest.raises(grpc.aio.AioRpcError, match="PERMISSION_DENIED"):
-                        await ask(market, name, method, fields)
-                assert str(EVES) in secrets_in(await ask(market, "ada", method, {"all_accounts": True}))
+    async with secret_market(certificates, tmp_path) as market:
+        for method in ("Journal.Reports", "Journal.Orders"):
             for name, fields in refused:
                 with pytest.raises(grpc.aio.AioRpcError, match="PERMISSION_DENIED"):
-                    await ask(market, name, "Journal.Movements", fields)
-            for fields in ({"account": EVES}, {"all_accounts": True}):
-                assert (await ask(market, "fay", "Journal.Movements", fields))[0].index
-
-    asyncio.run(main())
+                    await ask(market, name, method, fields)
+            assert str(EVES) in secrets_in(await ask(market, "ada", method, {"all_accounts": True}))
+        for name, fields in refused:
+            with pytest.raises(grpc.aio.AioRpcError, match="PERMISSION_DENIED"):
+                await ask(market, name, "Journal.Movements", fields)
+        for fields in ({"account": EVES}, {"all_accounts": True}):
+            assert (await ask(market, "fay", "Journal.Movements", fields))[0].index
 
 
 def typed(symbol, _instrument, count):
@@ -149,7 +143,7 @@ def packed(_symbol, instrument, count):
 # Few orders and many take different ways through the exchange.
 @pytest.mark.parametrize("count", [1, 20])
 @pytest.mark.parametrize(("name", "is_told"), [("tom", False), ("ada", True)])
-def test_no_answer_to_an_order_tells_a_trader_of_the_maker(certificates, tmp_path, name, is_told, count):
+async def test_no_answer_to_an_order_tells_a_trader_of_the_maker(certificates, tmp_path, name, is_told, count):
     async def main():
         found = {}
         async with secret_market(certificates, tmp_path) as market:
@@ -165,13 +159,13 @@ def test_no_answer_to_an_order_tells_a_trader_of_the_maker(certificates, tmp_pat
                 found["binary"] = [await client.apply(packed("", await market.add("BINARY"), count)["packed"])]
         return found
 
-    for route, (answer,) in asyncio.run(main()).items():
+    for route, (answer,) in (await main()).items():
         assert secrets_in(answer) >= {str(EVES), "798999", "750000"} if is_told else not secrets_in(answer), route
         if not is_told:
             assert (len(answer.reports) or BATCH_HEADER.unpack_from(answer.packed)[3]) == 2 * count
 
 
-def test_the_answer_that_a_gateway_has_got_for_a_key_tells_its_client_of_no_maker(certificates, tmp_path):
+async def test_the_answer_that_a_gateway_has_got_for_a_key_tells_its_client_of_no_maker(certificates, tmp_path):
     """A web client can work out the key of its own request."""
     key = {"name": bytes(16), "made_time": 2**62}
 
@@ -181,52 +175,42 @@ def test_the_answer_that_a_gateway_has_got_for_a_key_tells_its_client_of_no_make
             fields |= {"session_id": session.session_id, "sequence": 1, "key": key}
             return await answers(channel, "OrderEntry.Submit", fields)
 
-    async def main():
-        async with secret_market(certificates, tmp_path) as market:
-            await sent(market, "ada", typed("ACME", 1, 1))
-            return await sent(market, "tom", {})
-
-    (answer,) = asyncio.run(main())
+    async with secret_market(certificates, tmp_path) as market:
+        await sent(market, "ada", typed("ACME", 1, 1))
+        (answer,) = await sent(market, "tom", {})
     assert ([report.exec_type for report in answer.reports], secrets_in(answer)) == (["0", "F"], set())
 
 
-def test_a_resumed_answer_goes_on_where_it_was_although_the_grants_have_changed(certificates, tmp_path):
-    async def main():
-        async with (
-            secret_market(certificates, tmp_path) as market,
-            service_channel(market.address, TlsDirectory(market.certificates / "tom")) as channel,
-        ):
-            session = await SessionsStub(channel).Open(OpenSessionRequest())
-            fields = {"session_id": session.session_id, "sequence": 1, "slices": True} | typed("ACME", 1, 2)
-            (whole,) = await answers(channel, "OrderEntry.Stream", fields)
-            await market.ada.grant("tom", [(EVES, EVES)])
-            return whole, await answers(channel, "OrderEntry.Stream", fields | {"position": 2})
-
-    whole, (rest,) = asyncio.run(main())
+async def test_a_resumed_answer_goes_on_where_it_was_although_the_grants_have_changed(certificates, tmp_path):
+    async with (
+        secret_market(certificates, tmp_path) as market,
+        service_channel(market.address, TlsDirectory(market.certificates / "tom")) as channel,
+    ):
+        session = await SessionsStub(channel).Open(OpenSessionRequest())
+        fields = {"session_id": session.session_id, "sequence": 1, "slices": True} | typed("ACME", 1, 2)
+        (whole,) = await answers(channel, "OrderEntry.Stream", fields)
+        await market.ada.grant("tom", [(EVES, EVES)])
+        (rest,) = await answers(channel, "OrderEntry.Stream", fields | {"position": 2})
     assert [report.exec_type for report in whole.reports] == ["0", "F", "0", "F"]
     assert list(rest.reports) == whole.reports[2:]
 
 
-def test_a_revoked_trader_leaves_the_stream_of_a_gateway_with_a_message_and_others_stay(
+async def test_a_revoked_trader_leaves_the_stream_of_a_gateway_with_a_message_and_others_stay(
     certificates, tmp_path, monkeypatch
 ):
     monkeypatch.setattr(many_reports, "QUIET_S", 0.01)
-
-    async def main():
-        async with secret_market(certificates, tmp_path) as market, market.reader("ada") as gateway:
-            shared = gateway.shared_reports(lambda: "")
-            running = asyncio.create_task(shared.run())
-            async with (
-                aclosing(shared.batches(TOMS, 0, "tom")) as toms,
-                aclosing(shared.batches(EVES, 3, "eve")) as eves,
-            ):
-                await asyncio.gather(anext(toms), anext(eves))
-                await market.ada.revoke("tom")
-                for refused in (toms, shared.batches(TOMS, 0, "tom")):
-                    with pytest.raises(ForbiddenError, match="account: 8 is not granted to trader tom"):
-                        await anext(refused)
-                await market.ada.cancel("secret-3ACME")
-                assert [report.exec_type for report in (await anext(eves)).reports] == ["4"]
-            running.cancel()
-
-    asyncio.run(asyncio.wait_for(main(), TIMEOUT_S))
+    async with secret_market(certificates, tmp_path) as market, market.reader("ada") as gateway:
+        shared = gateway.shared_reports(lambda: "")
+        running = asyncio.create_task(shared.run())
+        async with (
+            aclosing(shared.batches(TOMS, 0, "tom")) as toms,
+            aclosing(shared.batches(EVES, 3, "eve")) as eves,
+        ):
+            await asyncio.gather(anext(toms), anext(eves))
+            await market.ada.revoke("tom")
+            for refused in (toms, shared.batches(TOMS, 0, "tom")):
+                with pytest.raises(ForbiddenError, match="account: 8 is not granted to trader tom"):
+                    await anext(refused)
+            await market.ada.cancel("secret-3ACME")
+            assert [report.exec_type for report in (await anext(eves)).reports] == ["4"]
+        running.cancel()

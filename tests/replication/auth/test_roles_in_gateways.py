@@ -37,6 +37,7 @@ from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server import many_reports, subscribers
+from tiers import ci
 
 
 async def rest_order(market):
@@ -159,7 +160,7 @@ def test_every_route_of_the_web_gateway_has_a_row():
 
 
 @pytest.mark.parametrize("way", [WebClient.by_rest, WebClient.by_socket])
-def test_a_key_works_while_its_trader_has_the_account_and_tells_of_no_other(certificates, tmp_path, way):
+async def test_a_key_works_while_its_trader_has_the_account_and_tells_of_no_other(certificates, tmp_path, way):
     async def ask_all(market, web, key):
         answers = {}
         for name, values in SIGNED.items():
@@ -167,72 +168,60 @@ def test_a_key_works_while_its_trader_has_the_account_and_tells_of_no_other(cert
             answers[name] = await way(web, name, key, values)
         return answers
 
-    async def main():
-        async with secret_market(certificates, tmp_path) as market, web_client(market, tmp_path) as web:
-            toms, nobodys = web.key("tom"), web.key()
-            granted = await ask_all(market, web, toms)
-            granted |= {name: await way(web, name, None, values) for name, values in PUBLIC.items()}
-            assert {name: (code_of(each), secrets_in(each)) for name, each in granted.items()} == {
-                name: (0, set()) for name in granted
-            }
-            assert granted["order.place"]["executedQty"] == "1"
-            assert code_of(await way(web, "order.status", toms, ACME | {"orderId": 1})) == -2013
+    async with secret_market(certificates, tmp_path) as market, web_client(market, tmp_path) as web:
+        toms, nobodys = web.key("tom"), web.key()
+        granted = await ask_all(market, web, toms)
+        granted |= {name: await way(web, name, None, values) for name, values in PUBLIC.items()}
+        assert {name: (code_of(each), secrets_in(each)) for name, each in granted.items()} == {
+            name: (0, set()) for name in granted
+        }
+        assert granted["order.place"]["executedQty"] == "1"
+        assert code_of(await way(web, "order.status", toms, ACME | {"orderId": 1})) == -2013
 
-            await market.ada.revoke("tom")
-            await rest_order(market)
-            before = await last_report(market)
-            revoked = await ask_all(market, web, toms)
-            assert {name: code_of(each) for name, each in revoked.items()} == dict.fromkeys(SIGNED, NOT_PERMITTED)
-            assert await last_report(market) == before
-            assert code_of(await way(web, "order.place", nobodys, TAKING | {"quantity": "2"})) == 0
+        await market.ada.revoke("tom")
+        await rest_order(market)
+        before = await last_report(market)
+        revoked = await ask_all(market, web, toms)
+        assert {name: code_of(each) for name, each in revoked.items()} == dict.fromkeys(SIGNED, NOT_PERMITTED)
+        assert await last_report(market) == before
+        assert code_of(await way(web, "order.place", nobodys, TAKING | {"quantity": "2"})) == 0
 
-            await market.ada.grant("tom", [(TOMS, TOMS)])
-            assert code_of(await way(web, "order.place", toms, TAKING | {"quantity": "3"})) == 0
-
-    asyncio.run(main())
+        await market.ada.grant("tom", [(TOMS, TOMS)])
+        assert code_of(await way(web, "order.place", toms, TAKING | {"quantity": "3"})) == 0
 
 
 @pytest.mark.parametrize(("certificate", "trader"), [("ada", "tom"), ("tom", "")], ids=["of the key", "of the gateway"])
-def test_a_quiet_user_data_stream_ends_with_the_grant(certificates, tmp_path, monkeypatch, certificate, trader):
+async def test_a_quiet_user_data_stream_ends_with_the_grant(certificates, tmp_path, monkeypatch, certificate, trader):
     monkeypatch.setattr(subscribers, "QUIET_S", 0.01)
-
-    async def main():
-        async with secret_market(certificates, tmp_path) as market, web_client(market, tmp_path, certificate) as web:
-            key = web.key(trader)
-            assert await web.by_socket("userDataStream.subscribe.signature", key, {}) == {"subscriptionId": 0}
-            await market.ada.revoke("tom")
-            assert json.loads(await web.socket.recv())["event"]["e"] == "eventStreamTerminated"
-            with pytest.raises(ConnectionClosed, match="feed of account 8 is not granted"):
-                await web.socket.recv()
-            for name in ("order.place", "myTrades"):
-                assert code_of(await web.by_rest(name, key, SIGNED[name])) == NOT_PERMITTED
-
-    asyncio.run(asyncio.wait_for(main(), TIMEOUT_S))
+    async with secret_market(certificates, tmp_path) as market, web_client(market, tmp_path, certificate) as web:
+        key = web.key(trader)
+        assert await web.by_socket("userDataStream.subscribe.signature", key, {}) == {"subscriptionId": 0}
+        await market.ada.revoke("tom")
+        assert json.loads(await web.socket.recv())["event"]["e"] == "eventStreamTerminated"
+        with pytest.raises(ConnectionClosed, match="feed of account 8 is not granted"):
+            await web.socket.recv()
+        for name in ("order.place", "myTrades"):
+            assert code_of(await web.by_rest(name, key, SIGNED[name])) == NOT_PERMITTED
 
 
-@pytest.mark.long
-def test_operators_need_a_gateway_with_the_certificate_of_an_administrator(certificates, tmp_path):
+async def test_operators_need_a_gateway_with_the_certificate_of_an_administrator(certificates, tmp_path):
     halt = {"symbol": "ACME", "phase": "halted"}
+    async with secret_market(certificates, tmp_path) as market:
+        teacher = issue_key(tmp_path / "keys", operator="teacher")
+        async with web_client(market, tmp_path, "tom", ranking=[TOMS]) as web:
+            for method, path, values in ("POST", "phase", halt), ("GET", "accounts", {}), ("GET", "actions", {}):
+                refused = await web.by_path(method, f"/operator/{path}", teacher, **values)
+                assert refused["detail"].startswith("this gateway's certificate is not an administrator's")
+            ranking = await web.by_path("GET", "/ranking", None)
+            assert ranking["leftOut"] == ["names: they need an administrator's certificate"]
+        async with web_client(market, tmp_path) as web:
+            await web.by_path("POST", "/operator/phase", teacher, **halt)
+            told = (await web.by_path("GET", "/operator/actions", teacher))["actions"]
+            assert (told[-1]["who"], told[-1]["what"]) == ("admin ada/operator teacher", "halt ACME")
 
-    async def main():
-        async with secret_market(certificates, tmp_path) as market:
-            teacher = issue_key(tmp_path / "keys", operator="teacher")
-            async with web_client(market, tmp_path, "tom", ranking=[TOMS]) as web:
-                for method, path, values in ("POST", "phase", halt), ("GET", "accounts", {}), ("GET", "actions", {}):
-                    refused = await web.by_path(method, f"/operator/{path}", teacher, **values)
-                    assert refused["detail"].startswith("this gateway's certificate is not an administrator's")
-                ranking = await web.by_path("GET", "/ranking", None)
-                assert ranking["leftOut"] == ["names: they need an administrator's certificate"]
-            async with web_client(market, tmp_path) as web:
-                await web.by_path("POST", "/operator/phase", teacher, **halt)
-                told = (await web.by_path("GET", "/operator/actions", teacher))["actions"]
-                assert (told[-1]["who"], told[-1]["what"]) == ("admin ada/operator teacher", "halt ACME")
-
-                assert "has no ranking" in (await web.by_path("GET", "/ranking", None))["detail"]
-                assert await web.by_path("GET", "/positions", web.key("tom")) == []
-                assert code_of(await web.by_path("GET", "/positions", web.key("eve"))) == NOT_PERMITTED
-
-    asyncio.run(main())
+            assert "has no ranking" in (await web.by_path("GET", "/ranking", None))["detail"]
+            assert await web.by_path("GET", "/positions", web.key("tom")) == []
+            assert code_of(await web.by_path("GET", "/positions", web.key("eve"))) == NOT_PERMITTED
 
 
 # --- the FIX gateway -----------------------------------------------------------------------
@@ -307,38 +296,31 @@ def test_every_message_of_the_fix_gateway_has_a_row():
     assert {*FOR_ACCOUNT, *FOR_ALL} == {*ORDERS, *QUERIES, *MARKET_DATA}
 
 
-def test_no_message_tells_a_fix_client_of_another_account(certificates, tmp_path, listener):
-    async def main():
-        async with secret_market(certificates, tmp_path) as market, fix_client(market, listener) as tom:
-            told = []
-            for kind, fields in (FOR_ALL | FOR_ACCOUNT).items():
-                await rest_order(market)
-                told += await asyncio.to_thread(answers_to, tom, kind, fields)
-            return told
-
-    told = asyncio.run(main())
+async def test_no_message_tells_a_fix_client_of_another_account(certificates, tmp_path, listener):
+    async with secret_market(certificates, tmp_path) as market, fix_client(market, listener) as tom:
+        told = []
+        for kind, fields in (FOR_ALL | FOR_ACCOUNT).items():
+            await rest_order(market)
+            told += await asyncio.to_thread(answers_to, tom, kind, fields)
     assert {message.type for message in told} == {"8", "r", "y", "d", "S", "W", "f", "h", "AQ", "AE", "AO", "AP"}
     assert "F" in {message.get(150) for message in told}
     assert not secrets_in(value for message in told for _, value in message.fields)
 
 
-@pytest.mark.long(every=len(FOR_ACCOUNT))
-@pytest.mark.parametrize("kind", FOR_ACCOUNT)
-def test_after_a_revocation_no_fix_message_changes_or_tells_anything(certificates, tmp_path, listener, kind):
-    async def main():
-        async with secret_market(certificates, tmp_path) as market:
-            await rest_order(market)
-            async with fix_client(market, listener) as tom:
-                await market.ada.revoke("tom")
-                told = await asyncio.to_thread(answers_to, tom, kind, FOR_ACCOUNT[kind])
-            return told, await last_report(market)
-
-    told, reports = asyncio.run(main())
-    assert reports == 1
+@pytest.mark.parametrize("kind", ["D", *ci(kind for kind in FOR_ACCOUNT if kind != "D")])
+async def test_after_a_revocation_no_fix_message_changes_or_tells_anything(certificates, tmp_path, listener, kind):
+    async with secret_market(certificates, tmp_path) as market:
+        await rest_order(market)
+        async with fix_client(market, listener) as tom:
+            await market.ada.revoke("tom")
+            told = await asyncio.to_thread(answers_to, tom, kind, FOR_ACCOUNT[kind])
+        assert await last_report(market) == 1
     assert told and all(message.get(58).startswith(("ACCOUNT_NOT_GRANTED", NOT_GRANTED)) for message in told), told
 
 
-def test_a_quiet_fix_client_is_logged_out_until_it_has_its_account_again(certificates, tmp_path, listener, monkeypatch):
+async def test_a_quiet_fix_client_is_logged_out_until_it_has_its_account_again(
+    certificates, tmp_path, listener, monkeypatch
+):
     monkeypatch.setattr(many_reports, "QUIET_S", 0.01)
 
     def logout(client):
@@ -346,27 +328,23 @@ def test_a_quiet_fix_client_is_logged_out_until_it_has_its_account_again(certifi
             pass
         return message.get(58)
 
-    async def main():
-        async with secret_market(certificates, tmp_path) as market, fix_client(market, listener) as tom:
-            await market.ada.revoke("tom")
-            assert await asyncio.to_thread(logout, tom) == NOT_GRANTED
-            with pytest.raises(AssertionError, match="is not granted to trader tom"):
-                await asyncio.to_thread(tom.log_on, (141, "Y"))
-            await market.ada.grant("tom", [(TOMS, TOMS)])
+    async with secret_market(certificates, tmp_path) as market, fix_client(market, listener) as tom:
+        await market.ada.revoke("tom")
+        assert await asyncio.to_thread(logout, tom) == NOT_GRANTED
+        with pytest.raises(AssertionError, match="is not granted to trader tom"):
             await asyncio.to_thread(tom.log_on, (141, "Y"))
-            tom.order("again", 1, "1", "50")
-            assert [each.get(150) for each in await asyncio.to_thread(tom.expect, 1)] == ["0"]
-
-    asyncio.run(main())
+        await market.ada.grant("tom", [(TOMS, TOMS)])
+        await asyncio.to_thread(tom.log_on, (141, "Y"))
+        tom.order("again", 1, "1", "50")
+        assert [each.get(150) for each in await asyncio.to_thread(tom.expect, 1)] == ["0"]
 
 
 @pytest.mark.parametrize(("name", "has_certificate"), [("ada", True), ("tom", False)])
-def test_a_fix_client_that_shows_no_trader_needs_no_grant(certificates, tmp_path, listener, name, has_certificate):
-    async def main():
-        async with secret_market(certificates, tmp_path) as market:
-            await market.ada.revoke("tom")
-            async with fix_client(market, listener if has_certificate else "", name) as client:
-                client.order("a", 1, "1", "50")
-                return await asyncio.to_thread(client.expect, 1)
-
-    assert [each.get(150) for each in asyncio.run(main())] == ["0"]
+async def test_a_fix_client_that_shows_no_trader_needs_no_grant(
+    certificates, tmp_path, listener, name, has_certificate
+):
+    async with secret_market(certificates, tmp_path) as market:
+        await market.ada.revoke("tom")
+        async with fix_client(market, listener if has_certificate else "", name) as client:
+            client.order("a", 1, "1", "50")
+            assert [each.get(150) for each in await asyncio.to_thread(client.expect, 1)] == ["0"]

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
+from contextlib import AsyncExitStack
 
 import grpc
 import pytest
-from library_nodes import TIMEOUT_S, Words
+from library_nodes import Cluster
 
-from matchengine import MachineClient, Node, NodeConfig
-from matchengine.cluster.processes import free_addresses
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.v1 import machine_pb2 as pb
@@ -31,50 +29,31 @@ async def statuses(channel, session_id):
 
 
 @pytest.fixture
-def ask(certificates, tmp_path):
-    """Runs ``ask(channels)`` beside a node, with a channel for each client."""
-
-    def run(function, *names):
-        async def main():
-            (address,) = free_addresses(1)
-            async with Node(
-                NodeConfig("a", address, tmp_path / "a", bootstrap=True, tls=certificates / "ours" / "a"), Words()
-            ):
-                async with MachineClient(
-                    Words, [address], tls=certificates / "ours" / "tom", timeout_s=TIMEOUT_S
-                ) as tom:
-                    await tom.apply("word")
-                channels = [service_channel(address, TlsDirectory(certificates / "ours" / name)) for name in names]
-                try:
-                    return await function(*channels)
-                finally:
-                    for channel in channels:
-                        await channel.close()
-
-        return asyncio.run(main())
-
-    return run
+async def channels(certificates, tmp_path):
+    """Of tom, eve and ada to a node."""
+    ours = certificates / "ours"
+    async with Cluster(tmp_path, "a", ours) as cluster, AsyncExitStack() as stack:
+        await cluster.start()
+        async with cluster.client("tom") as tom:
+            await tom.apply("word")
+        made = (service_channel(cluster.members["a"], TlsDirectory(ours / name)) for name in ("tom", "eve", "ada"))
+        yield [await stack.enter_async_context(channel) for channel in made]
 
 
-def test_to_others_a_session_is_unknown(ask):
-    async def use(tom, eve, ada):
-        session_id = (await SessionsStub(tom).Open(pb.OpenSessionRequest(client_name="trader eve/x"))).session_id
-        (listed,) = (await SessionsStub(ada).List(pb.ListSessionsRequest())).sessions
-        assert listed.client_name == "trader tom/trader eve/x"
-        return [await statuses(channel, session_id) for channel in (eve, ada, tom, tom)]
-
-    eve, ada, tom, later = ask(use, "tom", "eve", "ada")
-    assert set(eve.values()) == set(ada.values()) == set(later.values()) == {pb.SESSION_STATUS_UNKNOWN_SESSION}
-    assert set(tom.values()) == {pb.SESSION_STATUS_OK}
+async def test_to_others_a_session_is_unknown(channels):
+    tom, eve, ada = channels
+    session_id = (await SessionsStub(tom).Open(pb.OpenSessionRequest(client_name="trader eve/x"))).session_id
+    (listed,) = (await SessionsStub(ada).List(pb.ListSessionsRequest())).sessions
+    assert listed.client_name == "trader tom/trader eve/x"
+    unknown, ok = {pb.SESSION_STATUS_UNKNOWN_SESSION}, {pb.SESSION_STATUS_OK}
+    found = [set((await statuses(channel, session_id)).values()) for channel in (eve, ada, tom, tom)]
+    assert found == [unknown, unknown, ok, unknown]
 
 
-def test_an_operator_ends_the_sessions_of_others(ask):
-    async def use(tom, ada):
-        session_id = (await SessionsStub(tom).Open(pb.OpenSessionRequest())).session_id
-        closed = await SessionsStub(ada).Close(pb.CloseSessionRequest(client_name="trader tom"))
-        with pytest.raises(grpc.aio.AioRpcError, match="needs the role admin; this is trader tom"):
-            await SessionsStub(tom).Close(pb.CloseSessionRequest(client_name="admin ada"))
-        return closed.closed, await statuses(tom, session_id)
-
-    closed, tom = ask(use, "tom", "ada")
-    assert (closed, set(tom.values())) == (1, {pb.SESSION_STATUS_ENDED_BY_OPERATOR})
+async def test_an_operator_ends_the_sessions_of_others(channels):
+    tom, _, ada = channels
+    session_id = (await SessionsStub(tom).Open(pb.OpenSessionRequest())).session_id
+    assert (await SessionsStub(ada).Close(pb.CloseSessionRequest(client_name="trader tom"))).closed == 1
+    with pytest.raises(grpc.aio.AioRpcError, match="needs the role admin; this is trader tom"):
+        await SessionsStub(tom).Close(pb.CloseSessionRequest(client_name="admin ada"))
+    assert set((await statuses(tom, session_id)).values()) == {pb.SESSION_STATUS_ENDED_BY_OPERATOR}

@@ -13,13 +13,17 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.settings import Timing
-from matchengine.replication.raft.types import Entry
+from matchengine.replication.raft.types import Entry, Role
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
-from matchengine.service import core_services
+from matchengine.replication.sessions import SessionMachine
+from matchengine.service import core_services, exchange_services, serve
+from matchengine.venue.exchange_machine import RecordedExchange
 
 TIMEOUT_S = 60
 #: Quick to elect, and patient enough for a machine that does other things as well.
 TIMING = Timing("test", 10, 50, 800, 800, 800, 10)
+#: The only voter cannot lose an election.
+ALONE = Timing("test", 10, 20, 100, 100, 100, 10)
 
 
 class Journal:
@@ -62,24 +66,23 @@ class Journal:
 
 
 class Nodes:
-    """Starts nodes on ``engine``, and stops what still runs."""
+    """Starts nodes on ``engine``, and stops what still runs at the end of ``async with``."""
 
-    def __init__(self, directory, engine):
+    def __init__(self, directory, engine="matchengine"):
         self.directory = directory
         self.engine = engine
         self.running: list[RaftNode] = []
 
-    def make(self, name="a", *, engine=None, machine=None, address=None, bootstrap=False, **more):
-        config = NodeConfig(
-            name,
-            address or free_addresses(1)[0],
-            self.directory / name,
-            bootstrap=bootstrap,
-            timing=TIMING,
-            engine=engine or self.engine,
-            **more,
-        )
-        return RaftNode(config, machine if machine is not None else Journal(), [core_services])
+    async def __aenter__(self):
+        return self
+
+    async def __aexit__(self, *_error):
+        await self.stop()
+
+    def make(self, name="a", *, machine=None, services=core_services, address=None, **more):
+        settings = {"timing": TIMING, "engine": self.engine} | more
+        config = NodeConfig(name, address or free_addresses(1)[0], self.directory / name, **settings)
+        return RaftNode(config, machine if machine is not None else Journal(), [services])
 
     async def start(self, name="a", **more):
         node = self.make(name, **more)
@@ -90,6 +93,11 @@ class Nodes:
     async def led(self, name="a", **more):
         """A node that leads a cluster of its own, or the one that it was in alone."""
         node = await self.start(name, bootstrap=True, **more)
+        if node.config.engine == "matchengine":
+            replica = node.group.backend.replica
+            for _ in range(2 * TIMING.heartbeat_timeout_ms // TIMING.tick_ms):
+                if replica.status().role is Role.FOLLOWER:
+                    replica.tick()  # instead of a second of waiting
         await leads(node)
         return node
 
@@ -102,15 +110,26 @@ class Nodes:
         await asyncio.gather(*(node.stop() for node in self.running), return_exceptions=True)
 
 
+def of_exchange(services=exchange_services, **settings):
+    """The arguments for a node of an exchange."""
+    return {"machine": SessionMachine(RecordedExchange(1, **settings)), "services": serve(services)}
+
+
+def with_order_entry():
+    """The same with a port for binary order entry."""
+    return of_exchange() | {"order_entry": free_addresses(1)[0]}
+
+
 async def until(check):
-    """Poll ``check``, which may be a coroutine function; the scenario's time limit bounds it."""
-    while True:
-        found = check()
-        if inspect.isawaitable(found):
-            found = await found
-        if found:
-            return found
-        await asyncio.sleep(0.01)
+    """Poll ``check``, which may be a coroutine function, until it returns something true."""
+    async with asyncio.timeout(TIMEOUT_S):
+        while True:
+            found = check()
+            if inspect.isawaitable(found):
+                found = await found
+            if found:
+                return found
+            await asyncio.sleep(0.01)
 
 
 async def reads(node):

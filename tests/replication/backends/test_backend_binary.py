@@ -5,12 +5,11 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 MODULE = Path(__file__).resolve().parents[3] / "engines" / "hashicorp"
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     "command", [("vet", "./..."), ("test", "-count=1", "-timeout=100s", "./...")], ids=["vet", "test"]
 )

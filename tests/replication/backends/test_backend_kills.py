@@ -20,9 +20,7 @@ from matchengine.replication.backends.hashicorp.bridge_frames import BridgeFrame
 from matchengine.replication.backends.hashicorp.bridge_snapshots import SnapshotConnection
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 
-pytestmark = pytest.mark.integration
-
-ENGINE = "hashicorp"
+pytestmark = [pytest.mark.ci, pytest.mark.parametrize("engine", ["hashicorp"])]
 
 
 def kill_raft_when(monkeypatch, node, kind, *, before):
@@ -102,199 +100,159 @@ async def it_goes_on(nodes, address, acknowledged, maybe=()):
 ACKNOWLEDGED = [b"%d" % number for number in range(5)]
 
 
-@pytest.mark.long(every=4)
 @pytest.mark.parametrize("before", [True, False], ids=["unseen", "seen"])
 @pytest.mark.parametrize("kind", [FrameKind.READY, FrameKind.STATE])
-def test_raft_dies_while_it_starts(play, monkeypatch, kind, before):
-    async def scenario(nodes):
-        node = await filled(nodes, 5)
-        await node.stop()
-        with monkeypatch.context() as patch:
-            second = nodes.make(address=node.config.address)
-            nodes.running.append(second)
-            kill_raft_when(patch, second, kind, before=before)
-            with pytest.raises(EngineError, match=r"killed by signal 9"):
-                await second.start()
-                await second.wait_stopped()
-        await second.stop()
-        await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
-
-    play(scenario, ENGINE)
+async def test_raft_dies_while_it_starts(nodes, monkeypatch, kind, before):
+    node = await filled(nodes, 5)
+    await node.stop()
+    with monkeypatch.context() as patch:
+        second = nodes.make(address=node.config.address)
+        nodes.running.append(second)
+        kill_raft_when(patch, second, kind, before=before)
+        with pytest.raises(EngineError, match=r"killed by signal 9"):
+            await second.start()
+            await second.wait_stopped()
+    await second.stop()
+    await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
 
 
-@pytest.mark.long
-def test_a_start_ends_when_raft_is_dead_before_its_word_that_it_is_ready_is_read(play, monkeypatch):
-    async def scenario(nodes):
-        node = await filled(nodes, 5)
-        await node.stop()
-        with monkeypatch.context() as patch:
-            second = nodes.make(address=node.config.address)
-            nodes.running.append(second)
-            hold_back_until_the_end(patch, second, FrameKind.READY)
-            with pytest.raises(EngineError, match=r"killed by signal 9"):
-                await second.start()
-        await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
-
-    play(scenario, ENGINE)
+async def test_a_start_ends_when_raft_is_dead_before_its_word_that_it_is_ready_is_read(nodes, monkeypatch):
+    node = await filled(nodes, 5)
+    await node.stop()
+    with monkeypatch.context() as patch:
+        second = nodes.make(address=node.config.address)
+        nodes.running.append(second)
+        hold_back_until_the_end(patch, second, FrameKind.READY)
+        with pytest.raises(EngineError, match=r"killed by signal 9"):
+            await second.start()
+    await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
 
 
-@pytest.mark.long(every=4)
 @pytest.mark.parametrize("before", [True, False], ids=["unseen", "seen"])
 @pytest.mark.parametrize("kind", [FrameKind.ENTRIES, FrameKind.OUTCOME])
-def test_raft_dies_around_an_entry(play, monkeypatch, kind, before):
-    async def scenario(nodes):
-        node = await filled(nodes, 5)
-        with monkeypatch.context() as patch:
-            kill_raft_when(patch, node, kind, before=before)
-            in_flight = [node.propose(b"a"), node.propose(b"b")]
-            found = await asyncio.gather(*in_flight, return_exceptions=True)
-            with pytest.raises(EngineError, match="killed by signal 9"):
-                await node.wait_stopped()
-        answered = [b for b, outcome in zip((b"a", b"b"), found, strict=True) if not isinstance(outcome, Exception)]
-        assert all(isinstance(outcome, MatchEngineError) for outcome in found[len(answered) :])
-        rest = (b"a", b"b")[len(answered) :]
-        await it_goes_on(nodes, node.config.address, [*ACKNOWLEDGED, *answered], rest)
-
-    play(scenario, ENGINE)
+async def test_raft_dies_around_an_entry(nodes, monkeypatch, kind, before):
+    node = await filled(nodes, 5)
+    with monkeypatch.context() as patch:
+        kill_raft_when(patch, node, kind, before=before)
+        in_flight = [node.propose(b"a"), node.propose(b"b")]
+        found = await asyncio.gather(*in_flight, return_exceptions=True)
+        with pytest.raises(EngineError, match="killed by signal 9"):
+            await node.wait_stopped()
+    answered = [b for b, outcome in zip((b"a", b"b"), found, strict=True) if not isinstance(outcome, Exception)]
+    assert all(isinstance(outcome, MatchEngineError) for outcome in found[len(answered) :])
+    rest = (b"a", b"b")[len(answered) :]
+    await it_goes_on(nodes, node.config.address, [*ACKNOWLEDGED, *answered], rest)
 
 
-@pytest.mark.long(every=4)
 @pytest.mark.parametrize("before", [True, False], ids=["unseen", "seen"])
 @pytest.mark.parametrize("kind", [FrameKind.CAPTURE, FrameKind.RELEASE])
-def test_raft_dies_around_a_snapshot(play, monkeypatch, kind, before):
-    async def scenario(nodes):
-        node = await filled(nodes, 5)
-        with monkeypatch.context() as patch:
-            kill_raft_when(patch, node, kind, before=before)
-            asked = asyncio.ensure_future(node.snapshot())
-            with pytest.raises(EngineError):
-                await node.wait_stopped()
-        await asyncio.gather(asked, return_exceptions=True)
-        await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
-
-    play(scenario, ENGINE)
+async def test_raft_dies_around_a_snapshot(nodes, monkeypatch, kind, before):
+    node = await filled(nodes, 5)
+    with monkeypatch.context() as patch:
+        kill_raft_when(patch, node, kind, before=before)
+        asked = asyncio.ensure_future(node.snapshot())
+        with pytest.raises(EngineError):
+            await node.wait_stopped()
+    await asyncio.gather(asked, return_exceptions=True)
+    await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
 
 
-@pytest.mark.long(every=2)
 @pytest.mark.parametrize("kind", [FrameKind.CHUNK, FrameKind.END])
-def test_raft_dies_in_the_middle_of_a_snapshot(play, monkeypatch, kind):
-    async def scenario(nodes):
-        node = await filled(nodes, 5, machine=Journal(b"x" * 3_000_000))
-        with monkeypatch.context() as patch:
-            kill_raft_when_sent(patch, kind).append(node.group.backend._process.pid)
-            asked = asyncio.ensure_future(node.snapshot())
-            with pytest.raises(EngineError):
-                await node.wait_stopped()
-        await asyncio.gather(asked, return_exceptions=True)
-        left = nodes.directory / "a" / "raft" / "snapshots"
-        assert [each for each in left.iterdir() if each.suffix != ".tmp"] == []
-        await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
-
-    play(scenario, ENGINE)
+async def test_raft_dies_in_the_middle_of_a_snapshot(nodes, monkeypatch, kind):
+    node = await filled(nodes, 5, machine=Journal(b"x" * 3_000_000))
+    with monkeypatch.context() as patch:
+        kill_raft_when_sent(patch, kind).append(node.group.backend._process.pid)
+        asked = asyncio.ensure_future(node.snapshot())
+        with pytest.raises(EngineError):
+            await node.wait_stopped()
+    await asyncio.gather(asked, return_exceptions=True)
+    left = nodes.directory / "a" / "raft" / "snapshots"
+    assert [each for each in left.iterdir() if each.suffix != ".tmp"] == []
+    await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
 
 
-def test_raft_dies_in_the_middle_of_a_restore(play):
+async def test_raft_dies_in_the_middle_of_a_restore(nodes):
     class Slow(Journal):
         def restore(self, chunks):
             for _ in chunks:
                 os.kill(victim[0], signal.SIGKILL)
 
     victim = []
+    node = await filled(nodes, 5, machine=Journal(b"x" * 3_000_000))
+    await node.snapshot()
+    await node.stop()
+    second = nodes.make(address=node.config.address, machine=Slow())
+    nodes.running.append(second)
+    started = asyncio.ensure_future(second.start())
+    await until(lambda: hasattr(second.group.backend, "_process"))
+    victim.append(second.group.backend._process.pid)
+    with pytest.raises(EngineError):
+        await started
+    await second.stop()
+    await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
 
-    async def scenario(nodes):
-        node = await filled(nodes, 5, machine=Journal(b"x" * 3_000_000))
-        await node.snapshot()
-        await node.stop()
-        second = nodes.make(address=node.config.address, machine=Slow())
+
+async def test_raft_dies_when_a_restore_is_done(nodes, monkeypatch):
+    node = await filled(nodes, 5)
+    await node.snapshot()
+    await node.stop()
+    with monkeypatch.context() as patch:
+        second = nodes.make(address=node.config.address)
         nodes.running.append(second)
-        started = asyncio.ensure_future(second.start())
-        await until(lambda: hasattr(second.group.backend, "_process"))
-        victim.append(second.group.backend._process.pid)
+        send = SnapshotConnection.send
+
+        def dead_before_it_hears(self, kind, body=b""):
+            os.kill(second.group.backend._process.pid, signal.SIGKILL)
+            send(self, kind, body)
+
+        patch.setattr(SnapshotConnection, "send", dead_before_it_hears)
         with pytest.raises(EngineError):
-            await started
-        await second.stop()
-        await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
-
-    play(scenario, ENGINE)
-
-
-@pytest.mark.long
-def test_raft_dies_when_a_restore_is_done(play, monkeypatch):
-    async def scenario(nodes):
-        node = await filled(nodes, 5)
-        await node.snapshot()
-        await node.stop()
-        with monkeypatch.context() as patch:
-            second = nodes.make(address=node.config.address)
-            nodes.running.append(second)
-            send = SnapshotConnection.send
-
-            def dead_before_it_hears(self, kind, body=b""):
-                os.kill(second.group.backend._process.pid, signal.SIGKILL)
-                send(self, kind, body)
-
-            patch.setattr(SnapshotConnection, "send", dead_before_it_hears)
-            with pytest.raises(EngineError):
-                await second.start()
-        await second.stop()
-        assert second.machine.restores == 1
-        await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
-
-    play(scenario, ENGINE)
+            await second.start()
+    await second.stop()
+    assert second.machine.restores == 1
+    await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
 
 
-def test_raft_dies_while_the_snapshot_of_a_leader_is_loaded(play):
+async def test_raft_dies_while_the_snapshot_of_a_leader_is_loaded(nodes):
     class Fatal(Journal):
         def restore(self, chunks):
             for _ in chunks:
                 os.kill(follower.group.backend._process.pid, signal.SIGKILL)
 
-    async def scenario(nodes):
-        nonlocal follower
-        leader = await filled(nodes, 5, machine=Journal(b"x" * 3_000_000), trailing_entries=0)
-        await leader.snapshot()
-        last = await leader.propose(b"more")
-        follower = nodes.make("b", machine=Fatal())
-        nodes.running.append(follower)
-        await follower.start()
-        change = ChangeMembership(ChangeKind.ADD_NONVOTER, "b", follower.config.address)
-        await leader.change_membership(change)
-        with pytest.raises(EngineError):
-            await follower.wait_stopped()
-        await follower.stop()
-        again = await nodes.start("b", address=follower.config.address)
-        await again.wait_applied(last.index)
-        assert again.machine.entries == leader.machine.entries
-
     follower = None
-    play(scenario, ENGINE)
+    leader = await filled(nodes, 5, machine=Journal(b"x" * 3_000_000), trailing_entries=0)
+    await leader.snapshot()
+    last = await leader.propose(b"more")
+    follower = nodes.make("b", machine=Fatal())
+    nodes.running.append(follower)
+    await follower.start()
+    change = ChangeMembership(ChangeKind.ADD_NONVOTER, "b", follower.config.address)
+    await leader.change_membership(change)
+    with pytest.raises(EngineError):
+        await follower.wait_stopped()
+    await follower.stop()
+    again = await nodes.start("b", address=follower.config.address)
+    await again.wait_applied(last.index)
+    assert again.machine.entries == leader.machine.entries
 
 
-def test_raft_dies_while_the_node_stops(play, monkeypatch):
-    async def scenario(nodes):
-        node = await filled(nodes, 5)
-        node.group.backend._send_request = lambda _request, _told: os.kill(
-            node.group.backend._process.pid, signal.SIGKILL
-        )
-        await node.stop()
-        await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
-
-    play(scenario, ENGINE)
+async def test_raft_dies_while_the_node_stops(nodes, monkeypatch):
+    node = await filled(nodes, 5)
+    node.group.backend._send_request = lambda _request, _told: os.kill(node.group.backend._process.pid, signal.SIGKILL)
+    await node.stop()
+    await it_goes_on(nodes, node.config.address, ACKNOWLEDGED)
 
 
-def test_an_entry_that_comes_twice_or_not_at_all_stops_the_node(play, monkeypatch):
-    async def scenario(nodes):
-        for name, shift, text in (("a", -1, "applied twice"), ("b", 1, "skipped")):
-            node = await nodes.led(name, snapshots=small(1000))
-            await node.propose(b"x")
-            node.group.backend._next += -shift
-            with pytest.raises(MatchEngineError):
-                await node.propose(b"y")
-            with pytest.raises(EngineError, match=text):
-                await node.wait_stopped()
-            assert node.machine.commands == [b"x"]
-
-    play(scenario, ENGINE)
+async def test_an_entry_that_comes_twice_or_not_at_all_stops_the_node(nodes, monkeypatch):
+    for name, shift, text in (("a", -1, "applied twice"), ("b", 1, "skipped")):
+        node = await nodes.led(name, snapshots=small(1000))
+        await node.propose(b"x")
+        node.group.backend._next += -shift
+        with pytest.raises(MatchEngineError):
+            await node.propose(b"y")
+        with pytest.raises(EngineError, match=text):
+            await node.wait_stopped()
+        assert node.machine.commands == [b"x"]
 
 
 def run_node(directory, address, step, commands):
@@ -323,42 +281,30 @@ STEPS = [
 ]
 
 
-@pytest.mark.long(every=6)
 @pytest.mark.parametrize(("step", "last", "maybe"), STEPS, ids=[step for step, _, _ in STEPS])
-def test_the_node_dies_and_takes_raft_along(play, step, last, maybe):
-    async def scenario(nodes):
-        address = free_addresses(1)[0]
-        sent = [command.decode() for command in ACKNOWLEDGED]
-        seen, code = await asyncio.to_thread(run_node, nodes.directory / "a", address, step, [*sent, *last])
-        assert (seen, code) == (["leads", *sent], -signal.SIGKILL)
-        await it_goes_on(nodes, address, ACKNOWLEDGED, [command.encode() for command in maybe])
-
-    play(scenario, ENGINE)
+async def test_the_node_dies_and_takes_raft_along(nodes, step, last, maybe):
+    address = free_addresses(1)[0]
+    sent = [command.decode() for command in ACKNOWLEDGED]
+    seen, code = await asyncio.to_thread(run_node, nodes.directory / "a", address, step, [*sent, *last])
+    assert (seen, code) == (["leads", *sent], -signal.SIGKILL)
+    await it_goes_on(nodes, address, ACKNOWLEDGED, [command.encode() for command in maybe])
 
 
-@pytest.mark.long
-def test_the_node_dies_while_it_starts(play):
-    async def scenario(nodes):
-        address = free_addresses(1)[0]
-        sent = [command.decode() for command in ACKNOWLEDGED]
-        await asyncio.to_thread(run_node, nodes.directory / "a", address, "none", sent)
-        seen, code = await asyncio.to_thread(run_node, nodes.directory / "a", address, "start", [])
-        assert (seen, code) == ([], -signal.SIGKILL)
-        await it_goes_on(nodes, address, ACKNOWLEDGED)
-
-    play(scenario, ENGINE)
+async def test_the_node_dies_while_it_starts(nodes):
+    address = free_addresses(1)[0]
+    sent = [command.decode() for command in ACKNOWLEDGED]
+    await asyncio.to_thread(run_node, nodes.directory / "a", address, "none", sent)
+    seen, code = await asyncio.to_thread(run_node, nodes.directory / "a", address, "start", [])
+    assert (seen, code) == ([], -signal.SIGKILL)
+    await it_goes_on(nodes, address, ACKNOWLEDGED)
 
 
-@pytest.mark.long(every=2)
 @pytest.mark.parametrize("step", ["restore", "restored"])
-def test_the_node_dies_while_it_restores(play, step):
-    async def scenario(nodes):
-        address = free_addresses(1)[0]
-        sent = [command.decode() for command in ACKNOWLEDGED]
-        seen, code = await asyncio.to_thread(run_node, nodes.directory / "a", address, "none", [*sent, "!snapshot"])
-        assert (seen, code) == (["leads", *sent, "!snapshot"], 0)
-        seen, code = await asyncio.to_thread(run_node, nodes.directory / "a", address, step, [])
-        assert (seen, code) == ([], -signal.SIGKILL)
-        await it_goes_on(nodes, address, ACKNOWLEDGED)
-
-    play(scenario, ENGINE)
+async def test_the_node_dies_while_it_restores(nodes, step):
+    address = free_addresses(1)[0]
+    sent = [command.decode() for command in ACKNOWLEDGED]
+    seen, code = await asyncio.to_thread(run_node, nodes.directory / "a", address, "none", [*sent, "!snapshot"])
+    assert (seen, code) == (["leads", *sent, "!snapshot"], 0)
+    seen, code = await asyncio.to_thread(run_node, nodes.directory / "a", address, step, [])
+    assert (seen, code) == ([], -signal.SIGKILL)
+    await it_goes_on(nodes, address, ACKNOWLEDGED)

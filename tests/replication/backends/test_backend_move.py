@@ -9,7 +9,7 @@ from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
 
-pytestmark = [pytest.mark.integration, pytest.mark.long]
+pytestmark = pytest.mark.ci
 
 #: The founder and the second become HashiCorp Raft's, the third stays ours, and the first newcomer becomes ours again.
 JOURNEY = ("hashicorp", "hashicorp", "matchengine", "matchengine")
@@ -51,5 +51,5 @@ async def move(directory):
         await cluster.stop()
 
 
-def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_other_backend_and_back(go_programs, runner, tmp_path):
-    runner.run(move(tmp_path))
+async def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_other_backend_and_back(go_programs, tmp_path):
+    await move(tmp_path)

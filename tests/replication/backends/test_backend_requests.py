@@ -10,7 +10,7 @@ from backend_nodes import Journal, small, until
 from matchengine.errors import BusyError
 from matchengine.replication.backends.hashicorp import hashicorp_backend
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.ci, pytest.mark.parametrize("engine", ["hashicorp"])]
 
 
 class Observed(Journal):
@@ -25,15 +25,12 @@ class Observed(Journal):
         return super().snapshot()
 
 
-def test_a_due_snapshot_is_taken_although_the_limit_is_reached(play, monkeypatch):
-    async def scenario(nodes):
-        node = await nodes.led(machine=Observed(), snapshots=small(10))
-        monkeypatch.setattr(hashicorp_backend, "_MOST_REQUESTS", 1)
-        for _ in range(10):
-            node.propose(b"x")
-        # The answer to the first barrier comes after the commands, so it is pending when the snapshot is due.
-        found = await asyncio.gather(node.barrier(), node.barrier(), return_exceptions=True)
-        assert isinstance(found[1], BusyError)
-        await until(lambda: node.machine.snapshots)
-
-    play(scenario, "hashicorp")
+async def test_a_due_snapshot_is_taken_although_the_limit_is_reached(nodes, monkeypatch):
+    node = await nodes.led(machine=Observed(), snapshots=small(10))
+    monkeypatch.setattr(hashicorp_backend, "_MOST_REQUESTS", 1)
+    for _ in range(10):
+        node.propose(b"x")
+    # The answer to the first barrier comes after the commands, so it is pending when the snapshot is due.
+    found = await asyncio.gather(node.barrier(), node.barrier(), return_exceptions=True)
+    assert isinstance(found[1], BusyError)
+    await until(lambda: node.machine.snapshots)

@@ -18,15 +18,12 @@ def make_backend(directory):
     return HashicorpBackend(NodeConfig("a", "127.0.0.1:1", directory, engine="hashicorp"), Journal(), None)
 
 
-def test_a_read_whose_leader_is_replaced_has_no_unknown_outcome(tmp_path):
-    async def scenario():
-        engine, found = make_backend(tmp_path), []
-        engine.read_index(found.append)
-        (number,) = engine._requests
-        engine._take_outcome(BridgeOutcome(number, Code.UNKNOWN, 0, b"leadership lost while committing log"))
-        return [type(each.error) for each in found]
-
-    assert asyncio.run(scenario()) == [NotLeaderError]
+async def test_a_read_whose_leader_is_replaced_has_no_unknown_outcome(tmp_path):
+    engine, found = make_backend(tmp_path), []
+    engine.read_index(found.append)
+    (number,) = engine._requests
+    engine._take_outcome(BridgeOutcome(number, Code.UNKNOWN, 0, b"leadership lost while committing log"))
+    assert [type(each.error) for each in found] == [NotLeaderError]
 
 
 class CrowdedLoop:
@@ -42,17 +39,13 @@ class CrowdedLoop:
         return outcome
 
 
-def test_a_connection_that_finds_no_file_descriptor_is_accepted_later(tmp_path, monkeypatch):
+async def test_a_connection_that_finds_no_file_descriptor_is_accepted_later(tmp_path, monkeypatch):
     """Otherwise no snapshot would ever be taken again, and the log would grow."""
     monkeypatch.setattr(hashicorp_backend, "_ACCEPT_PAUSE_S", 0)
-
-    async def scenario():
-        engine, accepted = make_backend(tmp_path), asyncio.get_running_loop().create_future()
-        engine._loop, engine._listener_socket, engine._greet = CrowdedLoop(), None, lambda connection: connection
-        engine._background = accepted.set_result
-        accepting = asyncio.create_task(engine._accept())
-        await asyncio.wait([accepting, accepted], return_when=asyncio.FIRST_COMPLETED)
-        accepting.cancel()
-        return accepted.done() and accepted.result()
-
-    assert asyncio.run(scenario()) == "connection"
+    engine, accepted = make_backend(tmp_path), asyncio.get_running_loop().create_future()
+    engine._loop, engine._listener_socket, engine._greet = CrowdedLoop(), None, lambda connection: connection
+    engine._background = accepted.set_result
+    accepting = asyncio.create_task(engine._accept())
+    await asyncio.wait([accepting, accepted], return_when=asyncio.FIRST_COMPLETED)
+    accepting.cancel()
+    assert (accepted.done() and accepted.result()) == "connection"

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import grpc
 
 from matchengine.replication.client import admin
@@ -12,7 +10,7 @@ from matchengine.replication.client.channel_pool import Channels
 from matchengine.wire import raft_admin_pb2 as pb
 
 
-def test_an_outcome_counts_although_the_node_stops_before_it_can_forget_it(monkeypatch):
+async def test_an_outcome_counts_although_the_node_stops_before_it_can_forget_it(monkeypatch):
     class Stub:
         def __init__(self, _channel):
             pass
@@ -26,12 +24,9 @@ def test_an_outcome_counts_although_the_node_stops_before_it_can_forget_it(monke
         async def Forget(self, _operation, **_):
             raise grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), grpc.aio.Metadata())
 
-    async def remove():
-        channels = Channels()
-        try:
-            return await Admin(channels).remove_server("127.0.0.1:1", "b")
-        finally:
-            await channels.close()
-
     monkeypatch.setattr(admin, "RaftAdminStub", Stub)
-    assert asyncio.run(remove()) == 12
+    channels = Channels()
+    try:
+        assert await Admin(channels).remove_server("127.0.0.1:1", "b") == 12
+    finally:
+        await channels.close()

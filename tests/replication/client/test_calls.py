@@ -33,49 +33,37 @@ def test_a_client_knows_whether_a_node_has_taken_its_command(error, is_refusal):
     assert (found.may_retry, found.hint, found.is_refusal) == (True, told.leader, is_refusal)
 
 
-def test_a_timer_that_has_struck_is_forgotten():
-    async def scenario():
-        calls, struck = Calls(Channels(), tuple, pytest.fail), asyncio.Event()
-        calls.later(0, struck.set)
-        await struck.wait()
-        assert not calls._timers
-
-    asyncio.run(scenario())
+async def test_a_timer_that_has_struck_is_forgotten():
+    calls, struck = Calls(Channels(), tuple, pytest.fail), asyncio.Event()
+    calls.later(0, struck.set)
+    await struck.wait()
+    assert not calls._timers
 
 
-def test_what_is_in_flight_ends_with_the_client():
-    async def scenario():
-        calls, struck = Calls(Channels(), tuple, pytest.fail), asyncio.Event()
-        calls.later(0, struck.set)
-        waiting = calls.spawn(asyncio.Event().wait())
-        await calls.close()
-        assert waiting.cancelled()
+async def test_what_is_in_flight_ends_with_the_client():
+    calls, struck = Calls(Channels(), tuple, pytest.fail), asyncio.Event()
+    calls.later(0, struck.set)
+    waiting = calls.spawn(asyncio.Event().wait())
+    await calls.close()
+    assert waiting.cancelled()
+    await asyncio.sleep(0)
+    assert not struck.is_set()
+
+
+async def test_channels_are_closed():
+    channels = Channels()
+    channel = channels.get(NOBODY)
+    await channels.close()
+    assert channel.get_state() is grpc.ChannelConnectivity.SHUTDOWN
+
+
+async def test_once_one_node_answers_the_others_are_not_tried_any_more(memory_cluster):
+    channels = Channels()
+    async with memory_cluster(1) as cluster:
+        served = cluster.nodes[0].address
+        assert await connect([NOBODY, served], channels, 60) == served
         await asyncio.sleep(0)
-        assert not struck.is_set()
-
-    asyncio.run(scenario())
-
-
-def test_channels_are_closed():
-    async def scenario():
-        channels = Channels()
-        channel = channels.get(NOBODY)
-        await channels.close()
-        assert channel.get_state() is grpc.ChannelConnectivity.SHUTDOWN
-
-    asyncio.run(scenario())
-
-
-def test_once_one_node_answers_the_others_are_not_tried_any_more(memory_cluster):
-    async def scenario():
-        channels = Channels()
-        async with memory_cluster(1) as cluster:
-            served = cluster.nodes[0].address
-            assert await connect([NOBODY, served], channels, 60) == served
-            await asyncio.sleep(0)
-            attempts = [task for task in asyncio.all_tasks() if "_reach" in repr(task)]
-            assert [task for task in attempts if not task.cancelling()] == []
-            await asyncio.gather(*attempts, return_exceptions=True)
-        await channels.close()
-
-    asyncio.run(scenario())
+        attempts = [task for task in asyncio.all_tasks() if "_reach" in repr(task)]
+        assert [task for task in attempts if not task.cancelling()] == []
+        await asyncio.gather(*attempts, return_exceptions=True)
+    await channels.close()

@@ -169,17 +169,14 @@ def test_a_node_that_is_not_added_is_not_removed():
     assert cluster.changes == []
 
 
-def test_the_operator_is_told_what_is_left_to_do(monkeypatch):
+async def test_the_operator_is_told_what_is_left_to_do(monkeypatch):
     monkeypatch.setattr(joining, "TIMEOUT_S", 0.01)
     cluster, told = Cluster(b=[{}]), []
 
     async def fail(*_):
         raise MatchEngineError("the leader has stopped, too")
 
-    async def run():
-        with pytest.raises(RefusedError, match="b does not answer"):
-            await Joining(cluster, "a:1", "b", "b:1", told.append).join()
-
     cluster.remove_server = fail
-    asyncio.run(run())
+    with pytest.raises(RefusedError, match="b does not answer"):
+        await Joining(cluster, "a:1", "b", "b:1", told.append).join()
     assert told[-1] == "b may still be a member; `matchengine member remove b` removes it"

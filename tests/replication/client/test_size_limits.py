@@ -22,14 +22,6 @@ HUGE = "1" * 5_000_000
 SIZES = r"message larger than max \(50000\d\d vs. 4194304\)"
 
 
-def run(scenario):
-    async def bounded():
-        async with asyncio.timeout(30):
-            await scenario()
-
-    asyncio.run(bounded())
-
-
 def order(number, price="1.00"):
     return pb.Command(account=1, new_order=pb.NewOrder(cl_ord_id=number, symbol="ACME", price=price, quantity="1"))
 
@@ -41,66 +33,54 @@ def largest(number):
     return command
 
 
-def test_a_command_that_no_node_takes_is_refused_to_its_caller_alone(exchange_cluster):
-    async def scenario():
-        async with exchange_cluster(1) as cluster, ExchangeClient(cluster.nodes[0].address, timeout_s=LONG_S) as client:
-            await client.add_instrument("ACME", "0.01", "1")
-            other = asyncio.create_task(client.new_order("ACME", BUY, "1", "1.00", cl_ord_id=1))
-            await asyncio.sleep(0)
-            refusal = rf"commands: command 1 has 5000\d\d\d bytes, above the limit of {MAX_TYPED_BYTES}"
-            for call in (client.send, client.submit, client.apply):
-                with pytest.raises(RefusedError, match=refusal):
-                    await call([order(2), order(3, HUGE)])
-            assert (await other)[0].leaves_qty == "1"
-
-    run(scenario)
+async def test_a_command_that_no_node_takes_is_refused_to_its_caller_alone(exchange_cluster):
+    async with exchange_cluster(1) as cluster, ExchangeClient(cluster.nodes[0].address, timeout_s=LONG_S) as client:
+        await client.add_instrument("ACME", "0.01", "1")
+        other = asyncio.create_task(client.new_order("ACME", BUY, "1", "1.00", cl_ord_id=1))
+        await asyncio.sleep(0)
+        refusal = rf"commands: command 1 has 5000\d\d\d bytes, above the limit of {MAX_TYPED_BYTES}"
+        for call in (client.send, client.submit, client.apply):
+            with pytest.raises(RefusedError, match=refusal):
+                await call([order(2), order(3, HUGE)])
+        assert (await other)[0].leaves_qty == "1"
 
 
-def test_a_message_has_room_for_the_largest_commands(exchange_cluster):
-    async def scenario():
-        async with exchange_cluster(1) as cluster, ExchangeClient(cluster.nodes[0].address, timeout_s=LONG_S) as client:
-            await client.add_instrument("ACME", "0.01", "1")
-            answer = await client.apply([largest(number) for number in range(1, MAX_COMMANDS + 1)])
-            assert [report.exec_type for report in answer.reports] == MAX_COMMANDS * ["8"]
-            reports = await client.send([largest(number) for number in range(1, MOST_COMMANDS + 1)])
-            assert [report.exec_type for report in reports] == MOST_COMMANDS * ["8"]
-
-    run(scenario)
+async def test_a_message_has_room_for_the_largest_commands(exchange_cluster):
+    async with exchange_cluster(1) as cluster, ExchangeClient(cluster.nodes[0].address, timeout_s=LONG_S) as client:
+        await client.add_instrument("ACME", "0.01", "1")
+        answer = await client.apply([largest(number) for number in range(1, MAX_COMMANDS + 1)])
+        assert [report.exec_type for report in answer.reports] == MAX_COMMANDS * ["8"]
+        reports = await client.send([largest(number) for number in range(1, MOST_COMMANDS + 1)])
+        assert [report.exec_type for report in reports] == MOST_COMMANDS * ["8"]
 
 
-def test_calls_with_more_than_a_node_reads_end_at_once_and_spoil_nothing(exchange_cluster):
-    async def scenario():
-        async with exchange_cluster(1) as cluster:
-            address = cluster.nodes[0].address
-            async with (
-                ExchangeClient(address, timeout_s=LONG_S) as client,
-                ExchangeReader(address, timeout_s=LONG_S) as reader,
+async def test_calls_with_more_than_a_node_reads_end_at_once_and_spoil_nothing(exchange_cluster):
+    async with exchange_cluster(1) as cluster:
+        address = cluster.nodes[0].address
+        async with (
+            ExchangeClient(address, timeout_s=LONG_S) as client,
+            ExchangeReader(address, timeout_s=LONG_S) as reader,
+        ):
+            for call in (
+                client.add_instrument(HUGE, "0.01", "1"),
+                client.set_rules(HUGE, low_price="1"),
+                client.set_limits(1, HUGE, blocked=True),
+                client.grant(HUGE, [(1, 1)]),
+                client.change_gateway_sessions([pb.GatewaySessionChange(session=pb.GatewaySession(name=HUGE))]),
+                reader.depth(HUGE),
+                anext(reader.trades(HUGE)),
             ):
-                for call in (
-                    client.add_instrument(HUGE, "0.01", "1"),
-                    client.set_rules(HUGE, low_price="1"),
-                    client.set_limits(1, HUGE, blocked=True),
-                    client.grant(HUGE, [(1, 1)]),
-                    client.change_gateway_sessions([pb.GatewaySessionChange(session=pb.GatewaySession(name=HUGE))]),
-                    reader.depth(HUGE),
-                    anext(reader.trades(HUGE)),
-                ):
-                    with pytest.raises(RefusedError, match=SIZES):
-                        await call
-                assert (await client.add_instrument("ACME", "0.01", "1")).instrument == 1
-
-    run(scenario)
+                with pytest.raises(RefusedError, match=SIZES):
+                    await call
+            assert (await client.add_instrument("ACME", "0.01", "1")).instrument == 1
 
 
-def test_so_do_those_of_other_machines(memory_cluster):
-    async def scenario():
-        async with memory_cluster(1) as cluster, Client(cluster.nodes[0].address, timeout_s=LONG_S) as client:
-            with pytest.raises(RefusedError, match=SIZES):
-                await client.query(HUGE.encode())
-            with pytest.raises(RefusedError, match="command: 5000000 bytes are above the limit of"):
-                await client.apply(HUGE.encode())
-
-    run(scenario)
+async def test_so_do_those_of_other_machines(memory_cluster):
+    async with memory_cluster(1) as cluster, Client(cluster.nodes[0].address, timeout_s=LONG_S) as client:
+        with pytest.raises(RefusedError, match=SIZES):
+            await client.query(HUGE.encode())
+        with pytest.raises(RefusedError, match="command: 5000000 bytes are above the limit of"):
+            await client.apply(HUGE.encode())
 
 
 def test_a_busy_node_is_asked_again_whatever_it_says():

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import logging
 from unittest.mock import AsyncMock
 
 import msgspec
 import pytest
+from backend_nodes import of_exchange
 
 from matchengine import BUY, ClusterIdentity, ExchangeClient, ExchangeReader, NoLeaderError, WrongClusterError
 from matchengine.cli.loop import run
@@ -16,43 +16,25 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.replication.client import cluster_check, waiting
 from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.host import host
-from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.types import Server
-from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.cluster_calls import OtherClusters
-from matchengine.service import exchange_services, serve
 from matchengine.v1.cluster_pb2 import StatusResponse
-from matchengine.venue.exchange_machine import RecordedExchange
-
-pytestmark = pytest.mark.integration
 
 
 @pytest.fixture
-def play(tmp_path, monkeypatch):
-    """``play(scenario)`` runs ``scenario(found)``; ``await found()`` is the only node of a new exchange with ACME."""
+def found(nodes, monkeypatch):
+    """``await found()`` is the only node of a new exchange with ACME."""
     monkeypatch.setattr(host, "_FAREWELL_S", 0)
-    nodes = []
 
-    async def found(address=None, **settings):
-        name, address = f"n{len(nodes)}", address or free_addresses(1)[0]
-        config = NodeConfig(name, address, tmp_path / name, bootstrap=True, **settings)
-        nodes.append(node := RaftNode(config, SessionMachine(RecordedExchange(1)), [serve(exchange_services)]))
-        await node.start()
-        async with ExchangeClient(address) as client:
+    async def start(address=None, **settings):
+        node = await nodes.led(f"n{len(nodes.running)}", address=address, **of_exchange(), **settings)
+        async with ExchangeClient(node.config.address) as client:
             await client.add_instrument("ACME", "1", "1")
         return node
 
-    async def bounded(scenario):
-        try:
-            async with asyncio.timeout(60):
-                await scenario(found)
-        finally:
-            await asyncio.gather(*(node.stop() for node in nodes))
-
-    return lambda scenario: asyncio.run(bounded(scenario))
+    return start
 
 
 async def bids(node):
@@ -61,70 +43,57 @@ async def bids(node):
 
 
 @pytest.mark.parametrize("level", [None, Levels(3, 6)])
-def test_orders_reads_and_feeds_end_when_the_cluster_is_replaced(play, level):
-    async def scenario(found):
-        old = await found()
-        at = old.config.address
-        async with ExchangeClient(at) as client, ExchangeReader(at) as reader, ExchangeReader(at) as follower:
-            await client.new_order("ACME", BUY, "1", "10", cl_ord_id=1)
-            await reader.depth("ACME")
-            reports = follower.reports(after=0)
-            await anext(reports)
-            await old.stop()
-            new = await found(at, feature_level=level)
-            for call in (client.new_order("ACME", BUY, "1", "11", cl_ord_id=2), reader.depth("ACME"), anext(reports)):
-                with pytest.raises(WrongClusterError, match=f"{at} answers for .*, not for cluster") as raised:
-                    await call
-                assert (raised.value.expected, raised.value.found) == (old.cluster_id, new.cluster_id)
-        assert await bids(new) == []
-
-    play(scenario)
+async def test_orders_reads_and_feeds_end_when_the_cluster_is_replaced(found, level):
+    old = await found()
+    at = old.config.address
+    async with ExchangeClient(at) as client, ExchangeReader(at) as reader, ExchangeReader(at) as follower:
+        await client.new_order("ACME", BUY, "1", "10", cl_ord_id=1)
+        await reader.depth("ACME")
+        reports = follower.reports(after=0)
+        await anext(reports)
+        await old.stop()
+        new = await found(at, feature_level=level)
+        for call in (client.new_order("ACME", BUY, "1", "11", cl_ord_id=2), reader.depth("ACME"), anext(reports)):
+            with pytest.raises(WrongClusterError, match=f"{at} answers for .*, not for cluster") as raised:
+                await call
+            assert (raised.value.expected, raised.value.found) == (old.cluster_id, new.cluster_id)
+    assert await bids(new) == []
 
 
-def test_a_read_for_a_given_cluster_is_not_served_by_a_node_that_ignores_the_identity(play, monkeypatch):
+async def test_a_read_for_a_given_cluster_is_not_served_by_a_node_that_ignores_the_identity(found, monkeypatch):
     """As those of older versions do."""
     monkeypatch.setattr(OtherClusters, "service", lambda *_: None)
-
-    async def scenario(found):
-        node = await found()
-        async with ExchangeReader(node.config.address, cluster=ClusterIdentity("a" * 16)) as reader:
-            with pytest.raises(WrongClusterError, match=f"cluster {node.cluster_id}, not for cluster aaaa"):
-                await reader.executions(first=5)
-
-    play(scenario)
+    node = await found()
+    async with ExchangeReader(node.config.address, cluster=ClusterIdentity("a" * 16)) as reader:
+        with pytest.raises(WrongClusterError, match=f"cluster {node.cluster_id}, not for cluster aaaa"):
+            await reader.executions(first=5)
 
 
-def test_addresses_of_two_clusters_are_refused_before_anything_is_used(play):
-    async def scenario(found):
-        nodes = [await found(), await found()]
-        both = [node.config.address for node in nodes]
-        clusters = {node.config.address: node.cluster_id for node in nodes}
-        async with ExchangeReader(both) as reader:
-            opening = ExchangeClient(both).__aenter__()
-            for call in (opening, reader.depth("ACME"), reader.depth("NONE"), anext(reader.reports(after=0))):
-                with pytest.raises(WrongClusterError) as raised:
-                    await call
-                error = raised.value
-                assert error.found == clusters[error.address]
-                assert {error.expected, error.found} == set(clusters.values())
-        assert [len(node.machine) for node in nodes] == [0, 0], "no session stays open"
-
-    play(scenario)
+async def test_addresses_of_two_clusters_are_refused_before_anything_is_used(found):
+    nodes = [await found(), await found()]
+    both = [node.config.address for node in nodes]
+    clusters = {node.config.address: node.cluster_id for node in nodes}
+    async with ExchangeReader(both) as reader:
+        opening = ExchangeClient(both).__aenter__()
+        for call in (opening, reader.depth("ACME"), reader.depth("NONE"), anext(reader.reports(after=0))):
+            with pytest.raises(WrongClusterError) as raised:
+                await call
+            error = raised.value
+            assert error.found == clusters[error.address]
+            assert {error.expected, error.found} == set(clusters.values())
+    assert [len(node.machine) for node in nodes] == [0, 0], "no session stays open"
 
 
-def test_a_foreign_address_is_passed_over_while_the_own_cluster_answers(play):
-    async def scenario(found):
-        other, own = await found(), await found()
-        both, cluster = [other.config.address, own.config.address], ClusterIdentity(own.cluster_id)
-        async with ExchangeClient(both, cluster=cluster) as client, ExchangeReader(both, cluster=cluster) as reader:
-            await client.new_order("ACME", BUY, "1", "10", cl_ord_id=1)
-            for _ in both:
-                assert len((await reader.depth("ACME")).bids) == 1
-                async with contextlib.aclosing(reader.reports(after=0)) as reports:
-                    assert (await anext(reports)).cl_ord_id == 1
-        assert (await bids(own), await bids(other)) == (["10"], [])
-
-    play(scenario)
+async def test_a_foreign_address_is_passed_over_while_the_own_cluster_answers(found):
+    other, own = await found(), await found()
+    both, cluster = [other.config.address, own.config.address], ClusterIdentity(own.cluster_id)
+    async with ExchangeClient(both, cluster=cluster) as client, ExchangeReader(both, cluster=cluster) as reader:
+        await client.new_order("ACME", BUY, "1", "10", cl_ord_id=1)
+        for _ in both:
+            assert len((await reader.depth("ACME")).bids) == 1
+            async with contextlib.aclosing(reader.reports(after=0)) as reports:
+                assert (await anext(reports)).cl_ord_id == 1
+    assert (await bids(own), await bids(other)) == (["10"], [])
 
 
 @pytest.mark.parametrize(
@@ -141,7 +110,7 @@ def test_a_foreign_address_is_passed_over_while_the_own_cluster_answers(play):
         ("..b", ""),
     ],
 )
-def test_a_successor_answers_at_most_addresses_and_the_own_cluster_at_none(monkeypatch, nodes, successor):
+async def test_a_successor_answers_at_most_addresses_and_the_own_cluster_at_none(monkeypatch, nodes, successor):
     """The client's cluster is a.  A node is down (-), has no identity (.), or answers for a cluster."""
 
     async def status_at(address, _channels):
@@ -150,90 +119,72 @@ def test_a_successor_answers_at_most_addresses_and_the_own_cluster_at_none(monke
 
     monkeypatch.setattr(cluster_check, "status_at", status_at)
     channels = Channels(cluster=ClusterIdentity("a" * 16))
-    assert asyncio.run(cluster_check.successor_of([*map(str, range(len(nodes)))], channels)) == successor * 16
+    assert await cluster_check.successor_of([*map(str, range(len(nodes)))], channels) == successor * 16
 
 
-def test_a_later_client_keeps_to_the_cluster_that_an_earlier_one_has_met(play):
-    async def scenario(found):
-        first, second, cluster = await found(), await found(), ClusterIdentity()
-        async with ExchangeClient(first.config.address, cluster=cluster):
-            assert cluster.id == first.cluster_id
-        with pytest.raises(WrongClusterError):
-            await ExchangeClient(second.config.address, cluster=cluster).__aenter__()
-
-    play(scenario)
+async def test_a_later_client_keeps_to_the_cluster_that_an_earlier_one_has_met(found):
+    first, second, cluster = await found(), await found(), ClusterIdentity()
+    async with ExchangeClient(first.config.address, cluster=cluster):
+        assert cluster.id == first.cluster_id
+    with pytest.raises(WrongClusterError):
+        await ExchangeClient(second.config.address, cluster=cluster).__aenter__()
 
 
 @pytest.mark.parametrize("what", ["read", "feed"])
-def test_a_reader_learns_the_identity_that_an_upgrade_gives(play, monkeypatch, what):
+async def test_a_reader_learns_the_identity_that_an_upgrade_gives(found, monkeypatch, what):
     monkeypatch.setattr(cluster_check, "ASK_AGAIN_S", 0)
-
-    async def scenario(found):
-        node, cluster = await found(feature_level=Levels(3, 6)), ClusterIdentity()
-        at = node.config.address
-        async with (
-            ExchangeClient(at) as client,
-            ExchangeReader(at, cluster=cluster) as reader,
-            contextlib.aclosing(reader.reports(after=0)) as reports,
-        ):
-            for number in (1, 2):
-                await client.new_order("ACME", BUY, "1", "10", cl_ord_id=number)
-                await (reader.depth("ACME") if what == "read" else anext(reports))
-                assert (cluster.id, cluster.has_answered) == (node.cluster_id, True)
-                await node.feature_levels.upgrade(None)
-        assert cluster.id
-
-    play(scenario)
+    node, cluster = await found(feature_level=Levels(3, 6)), ClusterIdentity()
+    at = node.config.address
+    async with (
+        ExchangeClient(at) as client,
+        ExchangeReader(at, cluster=cluster) as reader,
+        contextlib.aclosing(reader.reports(after=0)) as reports,
+    ):
+        for number in (1, 2):
+            await client.new_order("ACME", BUY, "1", "10", cl_ord_id=number)
+            await (reader.depth("ACME") if what == "read" else anext(reports))
+            assert (cluster.id, cluster.has_answered) == (node.cluster_id, True)
+            await node.feature_levels.upgrade(None)
+    assert cluster.id
 
 
-def test_a_busy_cluster_without_an_identity_does_not_lose_its_clients_to_one_with(play, monkeypatch):
+async def test_a_busy_cluster_without_an_identity_does_not_lose_its_clients_to_one_with(found, monkeypatch):
     monkeypatch.setattr(cluster_check, "ASK_AGAIN_S", 0)
     monkeypatch.setattr(cluster_check, "_OTHERS_S", 60)
+    own, other, cluster = await found(feature_level=Levels(3, 6)), await found(), ClusterIdentity()
+    status = own.status
 
-    async def scenario(found):
-        own, other, cluster = await found(feature_level=Levels(3, 6)), await found(), ClusterIdentity()
-        status = own.status
+    async def with_an_entry_in_flight():
+        now = await status()
+        return msgspec.structs.replace(now, last_index=now.last_index + 1)
 
-        async def with_an_entry_in_flight():
-            now = await status()
-            return msgspec.structs.replace(now, last_index=now.last_index + 1)
-
-        own.status = with_an_entry_in_flight
-        both = [own.config.address, other.config.address]
-        async with ExchangeClient(own.config.address, cluster=cluster) as client:
-            for addresses in (both, both[::-1]):
-                for kept in (ClusterIdentity(), cluster):
-                    async with ExchangeReader(addresses, cluster=kept) as reader:
-                        await reader.depth("ACME")
-                    assert kept.id == ""
-            await client.new_order("ACME", BUY, "1", "10", cl_ord_id=1)
-        assert (await bids(own), await bids(other)) == (["10"], [])
-
-    play(scenario)
+    own.status = with_an_entry_in_flight
+    both = [own.config.address, other.config.address]
+    async with ExchangeClient(own.config.address, cluster=cluster) as client:
+        for addresses in (both, both[::-1]):
+            for kept in (ClusterIdentity(), cluster):
+                async with ExchangeReader(addresses, cluster=kept) as reader:
+                    await reader.depth("ACME")
+                assert kept.id == ""
+        await client.new_order("ACME", BUY, "1", "10", cl_ord_id=1)
+    assert (await bids(own), await bids(other)) == (["10"], [])
 
 
-def test_a_refused_read_costs_a_cluster_without_an_identity_no_further_calls(play, monkeypatch):
+async def test_a_refused_read_costs_a_cluster_without_an_identity_no_further_calls(found, monkeypatch):
     monkeypatch.setattr(cluster_check, "ASK_AGAIN_S", 3600)
-
-    async def scenario(found):
-        node = await found(feature_level=Levels(3, 6))
-        async with ExchangeReader(node.config.address) as reader:
-            await reader.depth("ACME")
-            monkeypatch.setattr(cluster_check, "status_at", status_at := AsyncMock(return_value=None))
-            with pytest.raises(RefusedError):
-                await reader.depth("NONE")
-            status_at.assert_not_called()
-
-    play(scenario)
+    node = await found(feature_level=Levels(3, 6))
+    async with ExchangeReader(node.config.address) as reader:
+        await reader.depth("ACME")
+        monkeypatch.setattr(cluster_check, "status_at", status_at := AsyncMock(return_value=None))
+        with pytest.raises(RefusedError):
+            await reader.depth("NONE")
+        status_at.assert_not_called()
 
 
-def test_an_upgrade_does_not_take_a_namesake_in_another_cluster_for_a_member(play):
-    async def scenario(found):
-        own, other = await found(feature_level=Levels(3, 6)), await found()
-        member = await own.feature_levels._ask_member(Server(id=other.config.id, address=other.config.address))
-        assert member.newest is None
-
-    play(scenario)
+async def test_an_upgrade_does_not_take_a_namesake_in_another_cluster_for_a_member(found):
+    own, other = await found(feature_level=Levels(3, 6)), await found()
+    member = await own.feature_levels._ask_member(Server(id=other.config.id, address=other.config.address))
+    assert member.newest is None
 
 
 def test_an_identity_that_no_cluster_can_have_is_refused():

@@ -43,100 +43,81 @@ def _write(number: int) -> Write:
     return Write(number, hard_state=HardState(number, "a"))
 
 
-def test_writes_are_performed_in_order_and_reported_on_the_loop():
-    async def main() -> None:
-        storage, loop = FakeStorage(), asyncio.get_running_loop()
-        disk = DiskThread(storage, loop)
-        done: list[tuple[int, Exception | None, int]] = []
-        for number in range(1, 6):
-            disk.submit(_write(number), lambda e, n=number: done.append((n, e, threading.get_ident())))
-        assert not done
-        assert await disk.close()
-        await asyncio.sleep(0)
-        assert [n for batch in storage.batches for n in batch] == [1, 2, 3, 4, 5]
-        assert done == [(n, None, threading.get_ident()) for n in range(1, 6)]
-
-    asyncio.run(main())
+async def test_writes_are_performed_in_order_and_reported_on_the_loop():
+    storage, loop = FakeStorage(), asyncio.get_running_loop()
+    disk = DiskThread(storage, loop)
+    done: list[tuple[int, Exception | None, int]] = []
+    for number in range(1, 6):
+        disk.submit(_write(number), lambda e, n=number: done.append((n, e, threading.get_ident())))
+    assert not done
+    assert await disk.close()
+    await asyncio.sleep(0)
+    assert [n for batch in storage.batches for n in batch] == [1, 2, 3, 4, 5]
+    assert done == [(n, None, threading.get_ident()) for n in range(1, 6)]
 
 
-def test_writes_that_wait_share_one_sync():
-    async def main() -> None:
-        storage, loop = FakeStorage(), asyncio.get_running_loop()
-        disk = DiskThread(storage, loop)
-        storage.gate.clear()
-        disk.submit(_write(1), lambda e: None)
-        await asyncio.to_thread(storage.started.wait, 30)
-        for number in range(2, 50):
-            disk.submit(_write(number), lambda e: None)
-        storage.gate.set()
-        assert await disk.close()
-        assert storage.batches == [[1], list(range(2, 50))]
-
-    asyncio.run(main())
+async def test_writes_that_wait_share_one_sync():
+    storage, loop = FakeStorage(), asyncio.get_running_loop()
+    disk = DiskThread(storage, loop)
+    storage.gate.clear()
+    disk.submit(_write(1), lambda e: None)
+    await asyncio.to_thread(storage.started.wait, 30)
+    for number in range(2, 50):
+        disk.submit(_write(number), lambda e: None)
+    storage.gate.set()
+    assert await disk.close()
+    assert storage.batches == [[1], list(range(2, 50))]
 
 
-def test_after_a_failed_write_nothing_is_written():
-    async def main() -> None:
-        storage, loop = FakeStorage(), asyncio.get_running_loop()
-        storage.fail_at = 1
-        disk = DiskThread(storage, loop)
-        failed: asyncio.Future[Exception] = loop.create_future()
-        disk.submit(_write(1), failed.set_result)
-        assert "fire" in str(await failed)
-        disk.submit(_write(2), lambda e: pytest.fail("performed after a failure"))
-        assert await disk.close()
-        assert storage.batches == []
-
-    asyncio.run(main())
+async def test_after_a_failed_write_nothing_is_written():
+    storage, loop = FakeStorage(), asyncio.get_running_loop()
+    storage.fail_at = 1
+    disk = DiskThread(storage, loop)
+    failed: asyncio.Future[Exception] = loop.create_future()
+    disk.submit(_write(1), failed.set_result)
+    assert "fire" in str(await failed)
+    disk.submit(_write(2), lambda e: pytest.fail("performed after a failure"))
+    assert await disk.close()
+    assert storage.batches == []
 
 
-def test_a_hanging_disk_does_not_hang_the_end():
-    async def main() -> None:
-        storage, loop = FakeStorage(), asyncio.get_running_loop()
-        storage.gate.clear()
-        disk = DiskThread(storage, loop)
-        disk.submit(_write(1), lambda e: None)
-        assert not await disk.close(timeout_s=0.01)
-        storage.gate.set()
-
-    asyncio.run(main())
+async def test_a_hanging_disk_does_not_hang_the_end():
+    storage, loop = FakeStorage(), asyncio.get_running_loop()
+    storage.gate.clear()
+    disk = DiskThread(storage, loop)
+    disk.submit(_write(1), lambda e: None)
+    assert not await disk.close(timeout_s=0.01)
+    storage.gate.set()
 
 
-def test_a_close_can_wait_for_a_snapshot_that_is_being_written():
+async def test_a_close_can_wait_for_a_snapshot_that_is_being_written():
     """Its file must not appear when another process has the directory already."""
-
-    async def main() -> None:
-        worker, gate = WorkerThread(asyncio.get_running_loop()), threading.Event()
-        assert await worker.wait_written()
-        worker.write(lambda: gate.wait(30), lambda _: None)
-        worker.close()
-        assert not await worker.wait_written(0)
-        gate.set()
-        assert await worker.wait_written(30)
-
-    asyncio.run(main())
+    worker, gate = WorkerThread(asyncio.get_running_loop()), threading.Event()
+    assert await worker.wait_written()
+    worker.write(lambda: gate.wait(30), lambda _: None)
+    worker.close()
+    assert not await worker.wait_written(0)
+    gate.set()
+    assert await worker.wait_written(30)
 
 
-def test_work_and_its_errors_come_back_on_the_loop():
-    async def main() -> None:
-        loop = asyncio.get_running_loop()
-        worker = WorkerThread(loop)
-        results: asyncio.Queue[Any] = asyncio.Queue()
-        here = threading.get_ident()
+async def test_work_and_its_errors_come_back_on_the_loop():
+    loop = asyncio.get_running_loop()
+    worker = WorkerThread(loop)
+    results: asyncio.Queue[Any] = asyncio.Queue()
+    here = threading.get_ident()
 
-        def done(result: Any) -> None:
-            assert threading.get_ident() == here
-            results.put_nowait(result)
+    def done(result: Any) -> None:
+        assert threading.get_ident() == here
+        results.put_nowait(result)
 
-        worker.run(threading.get_ident, done)
-        there = await results.get()
-        assert isinstance(there, int) and there != here
-        worker.run(lambda: 1 // 0, done)
-        failure = await results.get()
-        assert isinstance(failure, Failure) and isinstance(failure.error, ZeroDivisionError)
-        worker.close()
-
-    asyncio.run(main())
+    worker.run(threading.get_ident, done)
+    there = await results.get()
+    assert isinstance(there, int) and there != here
+    worker.run(lambda: 1 // 0, done)
+    failure = await results.get()
+    assert isinstance(failure, Failure) and isinstance(failure.error, ZeroDivisionError)
+    worker.close()
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,11 @@ import os
 import subprocess
 import sys
 
+import pytest
+
 from matchengine.cluster.processes import free_addresses
+
+pytestmark = pytest.mark.ci
 
 PROGRAM = """
 import asyncio, ctypes, gc, logging, os, resource, signal, sys

@@ -19,10 +19,10 @@ from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 from matchengine.venue.exchange_machine import RecordedExchange
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 
-def test_an_order_is_executed_during_a_hash_and_is_not_in_it(tmp_path, monkeypatch):
+async def test_an_order_is_executed_during_a_hash_and_is_not_in_it(tmp_path, monkeypatch):
     (address,) = free_addresses(1)
     has_begun, may_end, state = threading.Event(), threading.Event(), MatchingEngine._state
 
@@ -43,15 +43,12 @@ def test_an_order_is_executed_during_a_hash_and_is_not_in_it(tmp_path, monkeypat
         assert (await hashing).state_hash == before.state_hash
         assert (await cluster.Status(StatusRequest(state_hash=True))).state_hash != before.state_hash
 
-    async def scenario():
-        config = NodeConfig("a", address, tmp_path, bootstrap=True)
-        node = RaftNode(config, SessionMachine(RecordedExchange()), (serve(exchange_services),))
-        await node.start()
-        try:
-            async with ExchangeClient(address) as client, service_channel(address) as channel:
-                await trade(client, ClusterStub(channel))
-        finally:
-            may_end.set()
-            await node.stop()
-
-    asyncio.run(scenario())
+    config = NodeConfig("a", address, tmp_path, bootstrap=True)
+    node = RaftNode(config, SessionMachine(RecordedExchange()), (serve(exchange_services),))
+    await node.start()
+    try:
+        async with ExchangeClient(address) as client, service_channel(address) as channel:
+            await trade(client, ClusterStub(channel))
+    finally:
+        may_end.set()
+        await node.stop()

@@ -41,12 +41,14 @@ pytestmark = pytest.mark.skipif(
 )
 
 
+@pytest.mark.ci
 def test_large_pieces_cause_page_faults_only_once() -> None:
     done = subprocess.run([sys.executable, "-c", PROGRAM], capture_output=True, text=True, check=True)
     # There are 1,953 pages.
     assert int(done.stdout.split()[1]) < 100
 
 
+@pytest.mark.ci
 def test_copies_into_warmed_memory_cause_no_page_faults() -> None:
     done = subprocess.run([sys.executable, "-c", WARMED], capture_output=True, text=True, check=True)
     assert int(done.stdout) < 100

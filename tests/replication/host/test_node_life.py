@@ -83,260 +83,200 @@ async def led(node: RaftNode) -> RaftNode:
     return node
 
 
-@pytest.fixture(scope="module")
-def run() -> Iterator[Run]:
-    """Runs a scenario; all on one event loop, as gRPC likes it."""
-
-    async def bounded(scenario: Coroutine[Any, Any, None]) -> None:
-        async with asyncio.timeout(TIMEOUT_S):
-            await scenario
-
-    with asyncio.Runner() as runner:
-        yield lambda scenario: runner.run(bounded(scenario))
-
-
-def test_a_snapshot_that_cannot_be_restored_fails_the_start(tmp_path: Path, run: Run) -> None:
-    async def scenario() -> None:
-        first = await led(node(tmp_path, Counter()))
-        await first.propose(b"x")
-        await first.snapshot()
-        await first.stop()
-        second = node(tmp_path, Counter(unreadable=True))
-        with pytest.raises(ValueError, match="means nothing"):
-            await second.start()
-            await second.wait_stopped()
-        await second.stop()
-        third = await led(node(tmp_path, Counter()))  # the failed one let go of the directory
-        assert third.machine.count == 1  # type: ignore[attr-defined]
-        await third.stop()
-
-    run(scenario())
+async def test_a_snapshot_that_cannot_be_restored_fails_the_start(tmp_path: Path) -> None:
+    first = await led(node(tmp_path, Counter()))
+    await first.propose(b"x")
+    await first.snapshot()
+    await first.stop()
+    second = node(tmp_path, Counter(unreadable=True))
+    with pytest.raises(ValueError, match="means nothing"):
+        await second.start()
+        await second.wait_stopped()
+    await second.stop()
+    third = await led(node(tmp_path, Counter()))  # the failed one let go of the directory
+    assert third.machine.count == 1  # type: ignore[attr-defined]
+    await third.stop()
 
 
-def test_an_address_in_use_fails_the_start_and_frees_the_directory(tmp_path: Path, run: Run, capfd: Any) -> None:
-    async def scenario() -> None:
-        first = await led(node(tmp_path, Counter()))
-        second = node(tmp_path, Counter(), node_id="b", address=first.config.address)
-        with pytest.raises(OSError, match=f"address: cannot bind {first.config.address}: the port is in use; "):
-            await second.start()
-        assert capfd.readouterr().err == ""  # what gRPC writes there is not a line of the log
-        await second.stop()
-        await first.stop()
-        again = node(tmp_path, Counter(), node_id="b")
-        await again.start()
-        await again.stop()
-
-    run(scenario())
+async def test_an_address_in_use_fails_the_start_and_frees_the_directory(tmp_path: Path, capfd: Any) -> None:
+    first = await led(node(tmp_path, Counter()))
+    second = node(tmp_path, Counter(), node_id="b", address=first.config.address)
+    with pytest.raises(OSError, match=f"address: cannot bind {first.config.address}: the port is in use; "):
+        await second.start()
+    assert capfd.readouterr().err == ""  # what gRPC writes there is not a line of the log
+    await second.stop()
+    await first.stop()
+    again = node(tmp_path, Counter(), node_id="b")
+    await again.start()
+    await again.stop()
 
 
-def test_a_node_that_fails_while_it_starts_leaves_nothing_running(
-    tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch
+async def test_a_node_that_fails_while_it_starts_leaves_nothing_running(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def scenario() -> None:
-        failing = node(tmp_path, Counter())
+    failing = node(tmp_path, Counter())
 
-        def fail(*_: object) -> None:
-            failing.group.backend.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
+    def fail(*_: object) -> None:
+        failing.group.backend.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
 
-        monkeypatch.setattr(host, "add_port", fail)
-        with pytest.raises(StorageError, match="gone"):
-            await failing.start()
-        assert all(task.cancelling() for task in failing._host._tasks)
-
-    run(scenario())
+    monkeypatch.setattr(host, "add_port", fail)
+    with pytest.raises(StorageError, match="gone"):
+        await failing.start()
+    assert all(task.cancelling() for task in failing._host._tasks)
 
 
-def test_stopping_a_node_that_never_ran_does_nothing(tmp_path: Path, run: Run) -> None:
-    async def scenario() -> None:
-        (tmp_path / "a").mkdir()
-        (tmp_path / "a" / "raft.db").touch()
-        foreign = node(tmp_path, Counter())
-        await foreign.stop()
-        with pytest.raises(StorageError, match="HashiCorp"):
-            await foreign.start()
-        await foreign.stop()
-
-    run(scenario())
+async def test_stopping_a_node_that_never_ran_does_nothing(tmp_path: Path) -> None:
+    (tmp_path / "a").mkdir()
+    (tmp_path / "a" / "raft.db").touch()
+    foreign = node(tmp_path, Counter())
+    await foreign.stop()
+    with pytest.raises(StorageError, match="HashiCorp"):
+        await foreign.start()
+    await foreign.stop()
 
 
-def test_no_call_is_cancelled_because_the_node_stops(tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_no_call_is_cancelled_because_the_node_stops(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A client of a node that stops must hear something after which it tries another node."""
     # Client and node share a loop here, which a busy machine can stop for longer than the usual farewell.
     monkeypatch.setattr(host, "_FAREWELL_S", 1.5)
-
-    async def scenario() -> None:
-        running = await led(node(tmp_path, Counter()))
-        request = pb.RequestVoteRequest(rpc_header=wire.make_header("b", "h:1"), term=1)
-        async with grpc.aio.insecure_channel(running.config.address) as channel:
-            stub = RaftTransportStub(channel)
-            await stub.RequestVote(request)
-            calls = [stub.RequestVote(request) for _ in range(10)]
-            await running.stop()
-            codes = {await call.code() for call in calls}
-        assert grpc.StatusCode.CANCELLED not in codes, codes
-
-    run(scenario())
+    running = await led(node(tmp_path, Counter()))
+    request = pb.RequestVoteRequest(rpc_header=wire.make_header("b", "h:1"), term=1)
+    async with grpc.aio.insecure_channel(running.config.address) as channel:
+        stub = RaftTransportStub(channel)
+        await stub.RequestVote(request)
+        calls = [stub.RequestVote(request) for _ in range(10)]
+        await running.stop()
+        codes = {await call.code() for call in calls}
+    assert grpc.StatusCode.CANCELLED not in codes, codes
 
 
 @pytest.mark.parametrize("lazy", [False, True], ids=["captured", "written"])
-def test_a_snapshot_in_flight_when_the_node_stops_is_reported(tmp_path: Path, run: Run, lazy: bool) -> None:
-    async def scenario() -> None:
-        machine = Counter(lazy=lazy)
-        running = await led(node(tmp_path, machine))
-        await running.propose(b"x")
-        machine.gate.clear()
-        asked = [asyncio.ensure_future(running.snapshot())]
-        await asyncio.to_thread(machine.reached.wait, TIMEOUT_S)
-        if lazy:  # commands are applied meanwhile, so a second snapshot makes sense
-            await running.propose(b"y")
-            asked.append(asyncio.ensure_future(running.snapshot()))
-            await asyncio.sleep(0)
-        await running.stop()
-        machine.gate.set()
-        assert [type(e) for e in await asyncio.gather(*asked, return_exceptions=True)] == [StoppedError] * len(asked)
-
-    run(scenario())
+async def test_a_snapshot_in_flight_when_the_node_stops_is_reported(tmp_path: Path, lazy: bool) -> None:
+    machine = Counter(lazy=lazy)
+    running = await led(node(tmp_path, machine))
+    await running.propose(b"x")
+    machine.gate.clear()
+    asked = [asyncio.ensure_future(running.snapshot())]
+    await asyncio.to_thread(machine.reached.wait, TIMEOUT_S)
+    if lazy:  # commands are applied meanwhile, so a second snapshot makes sense
+        await running.propose(b"y")
+        asked.append(asyncio.ensure_future(running.snapshot()))
+        await asyncio.sleep(0)
+    stopping = asyncio.create_task(running.stop())
+    assert [type(e) for e in await asyncio.gather(*asked, return_exceptions=True)] == [StoppedError] * len(asked)
+    machine.gate.set()
+    await stopping
 
 
-def test_an_error_of_a_watcher_stops_the_node(tmp_path: Path, run: Run) -> None:
-    async def scenario() -> None:
-        def watcher(_leading: bool) -> None:
-            raise RuntimeError("the watcher fell over")
+async def test_an_error_of_a_watcher_stops_the_node(tmp_path: Path) -> None:
+    def watcher(_leading: bool) -> None:
+        raise RuntimeError("the watcher fell over")
 
-        running = node(tmp_path, Counter())
-        running.on_leadership(watcher)
-        await running.start()
-        with pytest.raises(RuntimeError, match="fell over"):
-            await running.wait_stopped()
-
-    run(scenario())
+    running = node(tmp_path, Counter())
+    running.on_leadership(watcher)
+    asyncio.get_running_loop().set_exception_handler(None)  # it raises again when the node has stopped
+    await running.start()
+    with pytest.raises(RuntimeError, match="fell over"):
+        await running.wait_stopped()
 
 
-def test_a_machine_that_runs_out_of_memory_stops_the_node(tmp_path: Path, run: Run, caplog: Any) -> None:
+async def test_a_machine_that_runs_out_of_memory_stops_the_node(tmp_path: Path, caplog: Any) -> None:
     """In the middle of a command, as the exchange may; the text names the error, which has none of its own."""
 
     class Exhausted(Counter):
         def begin(self, _entry: Entry) -> Execution:
             raise MemoryError
 
-    async def scenario() -> None:
-        running = await led(node(tmp_path, Exhausted()))
-        with pytest.raises(UnknownOutcomeError):
-            await running.propose(b"x")
-        with pytest.raises(MemoryError):
-            await running.wait_stopped()
-
-    run(scenario())
+    running = await led(node(tmp_path, Exhausted()))
+    with pytest.raises(UnknownOutcomeError):
+        await running.propose(b"x")
+    with pytest.raises(MemoryError):
+        await running.wait_stopped()
     assert "node a stops: MemoryError" in caplog.messages
 
 
 @pytest.mark.parametrize("place", ["step", "tick"])
-def test_an_error_of_the_core_stops_the_node(
-    tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch, place: str
-) -> None:
+async def test_an_error_of_the_core_stops_the_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, place: str) -> None:
     """Whatever it was told: a lost event, such as a finished write, would leave commands without an answer."""
+    running = await led(node(tmp_path, Counter()))
 
-    async def scenario() -> None:
-        running = await led(node(tmp_path, Counter()))
+    def fail(*_: object) -> None:
+        raise MemoryError
 
-        def fail(*_: object) -> None:
-            raise MemoryError
-
-        monkeypatch.setattr(Raft, place, fail)
-        running.propose(b"x").add_done_callback(lambda outcome: outcome.exception())
-        async with asyncio.timeout(5):
-            with pytest.raises(MemoryError):
-                await running.wait_stopped()
-
-    run(scenario())
-
-
-def test_a_disk_that_fails_while_the_node_hands_over_is_not_a_clean_stop(tmp_path: Path, run: Run) -> None:
-    async def scenario() -> None:
-        running = await led(node(tmp_path, Counter()))
-
-        async def hand_over(_target: str | None = None) -> None:
-            running.group.backend.stop(StorageError("the disk is gone"))
-            raise RefusedError("nobody there")
-
-        running.group.transfer_leadership = hand_over  # type: ignore[method-assign]
-        await running.stop()
-        with pytest.raises(StorageError, match="gone"):
-            await running.wait_stopped()
-
-    run(scenario())
-
-
-def test_a_node_whose_files_cannot_be_closed_stops_all_the_same(tmp_path: Path, run: Run) -> None:
-    """As on a network disk that is gone: otherwise the process would stay, and never be started again."""
-
-    async def scenario() -> None:
-        running = await led(node(tmp_path, Counter()))
-        close = running.group.backend.close
-
-        async def fail() -> None:
-            await close()
-            raise OSError("input/output error")
-
-        running.group.backend.close = fail  # type: ignore[method-assign]
-        running.group.backend.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
-        async with asyncio.timeout(5):
-            with pytest.raises(StorageError, match="gone"):
-                await running.wait_stopped()
-
-    run(scenario())
-
-
-def test_a_disk_that_fails_while_a_snapshot_comes_in_stops_the_node(tmp_path: Path, run: Run) -> None:
-    """Nothing else may ever be written: a follower without news would refuse its leader's snapshots for ever."""
-
-    async def scenario() -> None:
-        follower = RaftNode(NodeConfig("a", free_addresses(1)[0], tmp_path / "a"), Counter())
-        await follower.start()
-        boss = wire.make_header("boss", "127.0.0.1:1")
-        members = Configuration((Server("a", follower.config.address), Server("boss", "127.0.0.1:1")))
-        offer = InstallSnapshot(5, SnapshotMeta(9, 4, members, 1, 1))
-        first = wire.encode_install_snapshot(boss, offer, 1)
-        async with grpc.aio.insecure_channel(follower.config.address) as channel:
-            stub = RaftTransportStub(channel)
-            heartbeat = pb.AppendEntriesRequest(rpc_header=boss, term=5, leader=b"127.0.0.1:1")
-            assert (await stub.AppendEntries(heartbeat)).success  # the term is written, and nothing more will be
-            shutil.rmtree(tmp_path / "a" / "snapshots")
-            with pytest.raises(grpc.aio.AioRpcError, match="creating"):
-                await stub.InstallSnapshot(iter([first, wire.encode_snapshot_data(first.rpc_header, b"1")]))
-            with pytest.raises(StorageError, match=r"creating .* restart the node"):
-                await follower.wait_stopped()
-
-    run(scenario())
-
-
-def test_a_shutdown_before_the_start_does_nothing(tmp_path: Path, run: Run) -> None:
-    async def scenario() -> None:
-        early = node(tmp_path, Counter())
-        await early.shutdown(0)
-        assert not early.is_stopping
-        await (await led(early)).stop()
-        await early.wait_stopped()
-
-    run(scenario())
-
-
-def test_after_a_shutdown_the_services_answer_for_a_while(tmp_path: Path, run: Run) -> None:
-    async def scenario() -> None:
-        told: list[bool] = []
-        running = await led(node(tmp_path, Counter()))
-        running.on_leadership(told.append)
-        await running.shutdown(0.2)
-        assert (await running.status()).is_shut_down
-        with pytest.raises(StoppedError):
-            await running.barrier()
-        async with grpc.aio.insecure_channel(running.config.address) as channel:
-            await channel.channel_ready()
-        assert told == [False]
-        await running.stop()
+    monkeypatch.setattr(Raft, place, fail)
+    running.propose(b"x").add_done_callback(lambda outcome: outcome.exception())
+    with pytest.raises(MemoryError):
         await running.wait_stopped()
 
-    run(scenario())
+
+async def test_a_disk_that_fails_while_the_node_hands_over_is_not_a_clean_stop(tmp_path: Path) -> None:
+    running = await led(node(tmp_path, Counter()))
+
+    async def hand_over(_target: str | None = None) -> None:
+        running.group.backend.stop(StorageError("the disk is gone"))
+        raise RefusedError("nobody there")
+
+    running.group.transfer_leadership = hand_over  # type: ignore[method-assign]
+    await running.stop()
+    with pytest.raises(StorageError, match="gone"):
+        await running.wait_stopped()
+
+
+async def test_a_node_whose_files_cannot_be_closed_stops_all_the_same(tmp_path: Path) -> None:
+    """As on a network disk that is gone: otherwise the process would stay, and never be started again."""
+    running = await led(node(tmp_path, Counter()))
+    close = running.group.backend.close
+
+    async def fail() -> None:
+        await close()
+        raise OSError("input/output error")
+
+    running.group.backend.close = fail  # type: ignore[method-assign]
+    running.group.backend.replica.stop(StorageError("the disk is gone"))  # type: ignore[attr-defined]
+    with pytest.raises(StorageError, match="gone"):
+        await running.wait_stopped()
+
+
+async def test_a_disk_that_fails_while_a_snapshot_comes_in_stops_the_node(tmp_path: Path) -> None:
+    """Nothing else may ever be written: a follower without news would refuse its leader's snapshots for ever."""
+    follower = RaftNode(NodeConfig("a", free_addresses(1)[0], tmp_path / "a"), Counter())
+    await follower.start()
+    boss = wire.make_header("boss", "127.0.0.1:1")
+    members = Configuration((Server("a", follower.config.address), Server("boss", "127.0.0.1:1")))
+    offer = InstallSnapshot(5, SnapshotMeta(9, 4, members, 1, 1))
+    first = wire.encode_install_snapshot(boss, offer, 1)
+    async with grpc.aio.insecure_channel(follower.config.address) as channel:
+        stub = RaftTransportStub(channel)
+        heartbeat = pb.AppendEntriesRequest(rpc_header=boss, term=5, leader=b"127.0.0.1:1")
+        assert (await stub.AppendEntries(heartbeat)).success  # the term is written, and nothing more will be
+        shutil.rmtree(tmp_path / "a" / "snapshots")
+        with pytest.raises(grpc.aio.AioRpcError, match="creating"):
+            await stub.InstallSnapshot(iter([first, wire.encode_snapshot_data(first.rpc_header, b"1")]))
+        with pytest.raises(StorageError, match=r"creating .* restart the node"):
+            await follower.wait_stopped()
+
+
+async def test_a_shutdown_before_the_start_does_nothing(tmp_path: Path) -> None:
+    early = node(tmp_path, Counter())
+    await early.shutdown(0)
+    assert not early.is_stopping
+    await (await led(early)).stop()
+    await early.wait_stopped()
+
+
+async def test_after_a_shutdown_the_services_answer_for_a_while(tmp_path: Path) -> None:
+    told: list[bool] = []
+    running = await led(node(tmp_path, Counter()))
+    running.on_leadership(told.append)
+    await running.shutdown(0.2)
+    assert (await running.status()).is_shut_down
+    with pytest.raises(StoppedError):
+        await running.barrier()
+    async with grpc.aio.insecure_channel(running.config.address) as channel:
+        await channel.channel_ready()
+    assert told == [False]
+    await running.stop()
+    await running.wait_stopped()
 
 
 def test_the_log_says_whom_a_node_follows_once_for_each_leader_and_term(tmp_path, caplog):
@@ -371,64 +311,52 @@ def test_a_node_that_cannot_take_part_as_it_stands_says_so_at_its_start(servers,
     assert re.match(words, membership_hint(config, Configuration(servers)))
 
 
-def test_the_hint_reaches_the_log_of_a_node_that_was_never_bootstrapped(run, tmp_path, caplog):
-    async def scenario() -> None:
-        lonely = RaftNode(NodeConfig("a", free_addresses(1)[0], tmp_path / "a"), Counter())
-        await lonely.start()
-        await lonely.stop()
-
-    run(scenario())
+async def test_the_hint_reaches_the_log_of_a_node_that_was_never_bootstrapped(tmp_path, caplog):
+    lonely = RaftNode(NodeConfig("a", free_addresses(1)[0], tmp_path / "a"), Counter())
+    await lonely.start()
+    await lonely.stop()
     assert any("belongs to no cluster yet" in message for message in caplog.messages)
 
 
-def test_a_start_that_is_cancelled_frees_the_directory(
-    tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_start_that_is_cancelled_frees_the_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Although the thread that opens it cannot be cancelled."""
     opened = native_backend.open_storage
+    loop = asyncio.get_running_loop()
 
-    async def scenario() -> None:
-        loop = asyncio.get_running_loop()
+    def interrupted(*arguments: Any) -> Any:
+        asyncio.run_coroutine_threadsafe(_cancel(starting), loop).result()
+        return opened(*arguments)
 
-        def interrupted(*arguments: Any) -> Any:
-            asyncio.run_coroutine_threadsafe(_cancel(starting), loop).result()
-            return opened(*arguments)
-
-        monkeypatch.setattr(native_backend, "open_storage", interrupted)
-        starting = asyncio.create_task(node(tmp_path, Counter()).start())
-        with pytest.raises(asyncio.CancelledError):
-            await starting
-        monkeypatch.undo()
-        again = node(tmp_path, Counter())
-        await again.start()
-        await again.stop()
-
-    run(scenario())
+    monkeypatch.setattr(native_backend, "open_storage", interrupted)
+    starting = asyncio.create_task(node(tmp_path, Counter()).start())
+    with pytest.raises(asyncio.CancelledError):
+        await starting
+    monkeypatch.undo()
+    again = node(tmp_path, Counter())
+    await again.start()
+    await again.stop()
 
 
 async def _cancel(task: asyncio.Task[None]) -> None:
     task.cancel()
 
 
-def test_a_start_that_is_cancelled_as_the_server_starts_leaves_no_error_in_the_log(
-    tmp_path: Path, run: Run, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+async def test_a_start_that_is_cancelled_as_the_server_starts_leaves_no_error_in_the_log(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """As by a SIGTERM at that moment: the node stops cleanly, and nothing but that is told."""
     start = GrpcServer.start
 
-    async def scenario() -> None:
-        async def interrupted(self: GrpcServer) -> None:
-            starting.cancel()
-            await start(self)
+    async def interrupted(self: GrpcServer) -> None:
+        starting.cancel()
+        await start(self)
 
-        monkeypatch.setattr(GrpcServer, "start", interrupted)
-        halted = node(tmp_path, Counter())
-        starting = asyncio.create_task(halted.start())
-        with pytest.raises(asyncio.CancelledError):
-            await starting
-        await asyncio.sleep(0)
-
-    run(scenario())
+    monkeypatch.setattr(GrpcServer, "start", interrupted)
+    halted = node(tmp_path, Counter())
+    starting = asyncio.create_task(halted.start())
+    with pytest.raises(asyncio.CancelledError):
+        await starting
+    await asyncio.sleep(0)
     assert [r.getMessage() for r in caplog.records if r.levelno >= logging.WARNING] == []
 
 

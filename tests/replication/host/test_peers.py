@@ -33,55 +33,46 @@ class Leader(PeerServicer):
         return ReadIndexResponse(index=self.index)
 
 
-def test_a_read_that_waits_for_a_former_leader_fails_and_the_next_one_works():
-    async def scenario() -> None:
-        old, new = Leader(1), Leader(2)
-        for leader in (old, new):
-            await leader.server.start()
-        reader = LeaderReader(30)
-        waiting = asyncio.ensure_future(reader.read_index(old.address))
-        await old.asked.wait()
-        new.gate.set()
-        assert await asyncio.gather(*(reader.read_index(new.address) for _ in range(3))) == [2, 2, 2]
-        with pytest.raises(NotLeaderError):
-            await waiting
-        await reader.close()
-        for leader in (old, new):
-            await leader.server.stop(0)
-
-    asyncio.run(asyncio.wait_for(scenario(), 30))
-
-
-def test_many_reads_cost_the_leader_few_calls_and_end_with_the_reader():
-    async def scenario() -> None:
-        leader = Leader(1)
+async def test_a_read_that_waits_for_a_former_leader_fails_and_the_next_one_works():
+    old, new = Leader(1), Leader(2)
+    for leader in (old, new):
         await leader.server.start()
-        reader = LeaderReader(30)
-        leader.gate.set()
-        assert await asyncio.gather(*(reader.read_index(leader.address) for _ in range(700))) == [1] * 700
-        assert leader.questions == 2
-        leader.gate.clear()
-        leader.asked.clear()
-        waiting = asyncio.gather(*(reader.read_index(leader.address) for _ in range(3)), return_exceptions=True)
-        await leader.asked.wait()
-        await reader.close()
-        assert [type(error) for error in await waiting] == [NotLeaderError] * 3
+    reader = LeaderReader(30)
+    waiting = asyncio.ensure_future(reader.read_index(old.address))
+    await old.asked.wait()
+    new.gate.set()
+    assert await asyncio.gather(*(reader.read_index(new.address) for _ in range(3))) == [2, 2, 2]
+    with pytest.raises(NotLeaderError):
+        await waiting
+    await reader.close()
+    for leader in (old, new):
         await leader.server.stop(0)
 
-    asyncio.run(asyncio.wait_for(scenario(), 30))
+
+async def test_many_reads_cost_the_leader_few_calls_and_end_with_the_reader():
+    leader = Leader(1)
+    await leader.server.start()
+    reader = LeaderReader(30)
+    leader.gate.set()
+    assert await asyncio.gather(*(reader.read_index(leader.address) for _ in range(700))) == [1] * 700
+    assert leader.questions == 2
+    leader.gate.clear()
+    leader.asked.clear()
+    waiting = asyncio.gather(*(reader.read_index(leader.address) for _ in range(3)), return_exceptions=True)
+    await leader.asked.wait()
+    await reader.close()
+    assert [type(error) for error in await waiting] == [NotLeaderError] * 3
+    await leader.server.stop(0)
 
 
-def test_a_reader_that_is_cancelled_is_cancelled():
-    async def scenario() -> None:
-        leader = Leader(1)
-        await leader.server.start()
-        reader = LeaderReader(30)
-        waiting = asyncio.ensure_future(reader.read_index(leader.address))
-        await leader.asked.wait()
-        waiting.cancel()
-        await asyncio.wait([waiting])
-        assert waiting.cancelled()
-        await reader.close()
-        await leader.server.stop(0)
-
-    asyncio.run(asyncio.wait_for(scenario(), 30))
+async def test_a_reader_that_is_cancelled_is_cancelled():
+    leader = Leader(1)
+    await leader.server.start()
+    reader = LeaderReader(30)
+    waiting = asyncio.ensure_future(reader.read_index(leader.address))
+    await leader.asked.wait()
+    waiting.cancel()
+    await asyncio.wait([waiting])
+    assert waiting.cancelled()
+    await reader.close()
+    await leader.server.stop(0)

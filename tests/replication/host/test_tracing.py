@@ -44,44 +44,35 @@ def _clock(monkeypatch):
     monkeypatch.setattr(tracing, "perf_counter", lambda: next(ticks) / 10)
 
 
-def test_each_step_has_the_time_of_the_first_look_that_shows_it():
-    async def trace():
-        steps = [
-            status(6, 6, 6, b=6, c=6),
-            status(7, 6, 6, b=6, c=6),
-            status(7, 6, 6, b=7, c=6),
-            status(7, 7, 7, b=7, c=6),
-            status(7, 7, 7, b=7, c=6),
-            status(7, 7, 7, b=7, c=7),
-        ]
-        return await trace_entry(Node(*steps, executed=4))
-
-    found = asyncio.run(trace())
+async def test_each_step_has_the_time_of_the_first_look_that_shows_it():
+    steps = [
+        status(6, 6, 6, b=6, c=6),
+        status(7, 6, 6, b=6, c=6),
+        status(7, 6, 6, b=7, c=6),
+        status(7, 7, 7, b=7, c=6),
+        status(7, 7, 7, b=7, c=6),
+        status(7, 7, 7, b=7, c=7),
+    ]
+    found = await trace_entry(Node(*steps, executed=4))
     assert (found.index, found.logged_s, found.durable_s, found.committed_s) == (7, 0.2, 0.4, 0.4)
     assert found.acknowledged_s["b"] == 0.3
     assert found.acknowledged_s["c"] > found.executed_s > found.committed_s
 
 
-def test_a_follower_that_is_silent_is_left_out():
-    async def trace():
-        return await trace_entry(Node(status(7, 7, 7, b=7, c=0), executed=1))
-
-    assert [*asyncio.run(trace()).acknowledged_s] == ["b"]
+async def test_a_follower_that_is_silent_is_left_out():
+    assert [*(await trace_entry(Node(status(7, 7, 7, b=7, c=0), executed=1))).acknowledged_s] == ["b"]
 
 
-def test_a_backend_that_tells_less_gives_less():
-    async def trace():
-        return await trace_entry(Node(status(7, 0, 7), executed=1))
-
-    found = asyncio.run(trace())
+async def test_a_backend_that_tells_less_gives_less():
+    found = await trace_entry(Node(status(7, 0, 7), executed=1))
     assert (found.durable_s, found.acknowledged_s) == (None, {})
 
 
-def test_a_follower_traces_nothing():
+async def test_a_follower_traces_nothing():
     async def trace():
         node = Node(status(7, 7, 7), executed=0)
         node.entry.set_exception(NotLeaderError("b", "b:1"))
         await trace_entry(node)
 
     with pytest.raises(NotLeaderError):
-        asyncio.run(trace())
+        await trace()

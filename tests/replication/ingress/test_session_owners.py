@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import pytest
 from library_nodes import Words
 
@@ -42,11 +40,7 @@ class Lagging:
         ("anything", "", SessionStatus.OK),
     ],
 )
-def test_a_session_that_is_not_applied_yet_is_judged_when_it_is(name, caller, status):
+async def test_a_session_that_is_not_applied_yet_is_judged_when_it_is(name, caller, status):
     node = Lagging(raise_levels_envelope(Levels(SESSION_RULES, 0)), open_envelope(name, 77))
-
-    async def resume():
-        CALLER.set(caller)
-        return await SessionRequests(node, node.machine).resume(77)
-
-    assert asyncio.run(resume()) is status
+    CALLER.set(caller)
+    assert await SessionRequests(node, node.machine).resume(77) is status

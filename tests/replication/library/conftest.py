@@ -1,28 +1,16 @@
-"""Runs scenarios on a cluster of the library's own nodes."""
-
-from __future__ import annotations
-
-import asyncio
-import contextlib
+"""Clusters of the library's own nodes, none of which has started."""
 
 import pytest
-from library_nodes import TIMEOUT_S, Cluster
+from library_nodes import Cluster
 
 
 @pytest.fixture
-def play(tmp_path):
-    """Runs ``scenario(cluster)`` and stops what still runs."""
+async def cluster(tmp_path):
+    async with Cluster(tmp_path, "abc") as cluster:
+        yield cluster
 
-    def run(scenario, ids="a"):
-        async def playing():
-            async with asyncio.timeout(TIMEOUT_S):
-                cluster = Cluster(tmp_path, ids)
-                try:
-                    await scenario(cluster)
-                finally:
-                    with contextlib.suppress(Exception):
-                        await cluster.stop()
 
-        asyncio.run(playing())
-
-    return run
+@pytest.fixture
+async def single(tmp_path):
+    async with Cluster(tmp_path, "a") as cluster:
+        yield cluster

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 
-from matchengine import Machine, Node, NodeConfig, RejectedError, Timing, query
+from backend_nodes import ALONE, TIMING
+
+from matchengine import Machine, MachineClient, Node, NodeConfig, RejectedError, query
 from matchengine.cluster.processes import free_addresses
 
 TIMEOUT_S = 120
-#: Quick to elect, and patient enough for a machine that does other things as well.
-TIMING = Timing("test", 10, 50, 800, 800, 800, 10)
 
 
 class Words(Machine[str, int]):
@@ -29,18 +29,28 @@ class Words(Machine[str, int]):
 
 
 class Cluster:
-    """Nodes by id; ``settings`` of each survive, so that one can be started again."""
+    """Nodes by id, which keep their addresses when they start again.  ``certificates`` has a directory for each."""
 
-    def __init__(self, directory, ids):
+    def __init__(self, directory, ids, certificates=None):
         self.members = dict(zip(ids, free_addresses(len(ids)), strict=True))
         self.addresses = list(self.members.values())
-        self.directory = directory
+        self.directory, self.certificates = directory, certificates
         self.nodes = {}
         self.changed = asyncio.Event()
 
+    async def __aenter__(self):
+        return self
+
+    async def __aexit__(self, *_error):
+        await asyncio.gather(*(node.stop() for node in self.nodes.values()), return_exceptions=True)
+
+    def client(self, name):
+        return MachineClient(Words, self.addresses, tls=self.certificates / name, timeout_s=TIMEOUT_S)
+
     def make(self, name, machine=None, **more):
-        more = more or {"members": self.members}
-        config = NodeConfig(name, self.members[name], str(self.directory / name), timing=TIMING, **more)
+        more = (more or {"members": self.members}) | {"tls": self.certificates / name if self.certificates else ""}
+        timing = TIMING if len(self.members) > 1 else ALONE
+        config = NodeConfig(name, self.members[name], str(self.directory / name), timing=timing, **more)
         self.nodes[name] = node = Node(config, Words() if machine is None else machine)
         node.on_leadership(lambda _leading: self.changed.set())
         return node

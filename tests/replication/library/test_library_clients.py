@@ -25,8 +25,6 @@ from matchengine import (
 from matchengine.replication.client.client import MAX_COMMAND_BYTES
 from matchengine.replication.server import machine as service
 
-pytestmark = pytest.mark.integration
-
 SOMEWHERE = "127.0.0.1:1"
 
 
@@ -46,84 +44,51 @@ class Echo:
         return {b"there": b"yes"}[request]
 
 
-def test_a_command_too_large_for_an_entry_costs_nothing(play):
+async def test_a_command_too_large_for_an_entry_costs_nothing(single):
     assert MAX_COMMAND_BYTES == service.MAX_COMMAND_BYTES
-
-    async def scenario(cluster):
-        async with cluster.make("a", Echo()) as node, node.client() as client:
-            with pytest.raises(RefusedError, match=f"command: {MAX_COMMAND_BYTES + 1} bytes are above the limit"):
-                await client.apply(bytes(MAX_COMMAND_BYTES + 1))
-            assert await client.apply(bytes(MAX_COMMAND_BYTES)) == bytes(MAX_COMMAND_BYTES)
-
-    play(scenario)
+    async with single.make("a", Echo()) as node, node.client() as client:
+        with pytest.raises(RefusedError, match=f"command: {MAX_COMMAND_BYTES + 1} bytes are above the limit"):
+            await client.apply(bytes(MAX_COMMAND_BYTES + 1))
+        assert await client.apply(bytes(MAX_COMMAND_BYTES)) == bytes(MAX_COMMAND_BYTES)
 
 
-def test_a_query_that_fails_is_reported_at_once(play, caplog):
-    async def scenario(cluster):
-        async with cluster.make("a", Echo()) as node, node.client(timeout_s=600) as client:
-            with pytest.raises(RefusedError, match="Echo raised KeyError: b'gone'"):
-                await client.query(b"gone")
-            assert await client.query(b"there") == b"yes"
-
-    play(scenario)
+async def test_a_query_that_fails_is_reported_at_once(single, caplog):
+    async with single.make("a", Echo()) as node, node.client(timeout_s=600) as client:
+        with pytest.raises(RefusedError, match="Echo raised KeyError: b'gone'"):
+            await client.query(b"gone")
+        assert await client.query(b"there") == b"yes"
     assert "Echo.query failed" in caplog.text
 
 
-def test_a_client_that_is_not_open_says_so():
-    async def scenario():
-        client = Client(SOMEWHERE)
-        for call in (client.apply, client.submit, client.query):
-            with pytest.raises(RefusedError, match="the client is not open; use it with `async with`"):
-                await call(b"x")
-
-    asyncio.run(scenario())
+async def test_a_client_that_is_not_open_says_so():
+    client = Client(SOMEWHERE)
+    for call in (client.apply, client.submit, client.query):
+        with pytest.raises(RefusedError, match="the client is not open; use it with `async with`"):
+            await call(b"x")
 
 
-def test_a_client_belongs_to_one_event_loop(play):
-    clients = []
-
-    async def scenario(cluster):
-        async with cluster.make("a", Echo()) as node:
-            client = node.client()
-            await client.open()
-            clients.append(client)
-            assert await client.apply(b"x") == b"x"
-            await client.close()
-
-    play(scenario)
-
-    async def again(use):
+async def test_a_client_belongs_to_one_event_loop(single):
+    async with single.make("a", Echo()) as node, node.client() as client:
+        assert await client.apply(b"x") == b"x"
+    for use in (lambda: client.apply(b"x"), client.open):
         with pytest.raises(RefusedError, match="opened in another event loop"):
-            await use
-
-    asyncio.run(again(clients[0].apply(b"x")))
-    asyncio.run(again(clients[0].open()))
+            await asyncio.to_thread(asyncio.run, use())
 
 
-def test_who_finds_no_leader_hears_why(play):
-    async def scenario(cluster):
-        async with cluster.make("a", Echo(), listen="") as node:
-            with pytest.raises(NoLeaderError, match="belongs to no cluster yet; bootstrap it, or add it to a cluster"):
-                await node.client(timeout_s=0.1).open()
-
-    play(scenario)
-
-    async def nobody():
-        with pytest.raises(NoLeaderError, match=f"{SOMEWHERE} does not answer"):
-            await Client(SOMEWHERE, timeout_s=0.1).open()
-
-    asyncio.run(nobody())
+async def test_who_finds_no_leader_hears_why(single):
+    async with single.make("a", Echo(), listen="") as node:
+        with pytest.raises(NoLeaderError, match="belongs to no cluster yet; bootstrap it, or add it to a cluster"):
+            await node.client(timeout_s=0.1).open()
+    with pytest.raises(NoLeaderError, match=f"{SOMEWHERE} does not answer"):
+        await Client(SOMEWHERE, timeout_s=0.1).open()
 
 
-def test_prices_are_strings():
-    async def scenario():
-        client = ExchangeClient(SOMEWHERE)
-        with pytest.raises(TypeError, match=r"price: Decimal\('1.5'\) is Decimal, not a decimal string"):
-            await client.new_order("ACME", BUY, "1", Decimal("1.5"), cl_ord_id=1)
-        with pytest.raises(TypeError, match=r"quantity: 1 is int"):
-            await ExchangeReader(SOMEWHERE).quote("ACME", BUY, 1)
-
-    asyncio.run(scenario())
+async def test_prices_are_strings():
+    client = ExchangeClient(SOMEWHERE)
+    with pytest.raises(TypeError, match=r"price: Decimal\('1.5'\) is Decimal, not a decimal string"):
+        await client.new_order("ACME", BUY, "1", Decimal("1.5"), cl_ord_id=1)
+    with pytest.raises(TypeError, match=r"quantity: 1 is int"):
+        await ExchangeReader(SOMEWHERE).quote("ACME", BUY, 1)
 
 
 # --- without async -------------------------------------------------------------------------
@@ -144,7 +109,7 @@ def test_the_synchronous_client_has_the_same_methods_with_the_same_arguments(nam
         assert list(first) == list(second)
 
 
-def test_a_script_needs_no_event_loop(play):
+async def test_a_script_needs_no_event_loop(single):
     def script(address):
         with sync.MachineClient(Words, address) as client:
             assert [client.apply("x"), client.apply("x")] == [1, 2]
@@ -160,11 +125,8 @@ def test_a_script_needs_no_event_loop(play):
         with pytest.raises(RefusedError, match="a client opens only once"):
             client.open()
 
-    async def scenario(cluster):
-        async with cluster.make("a"):
-            await asyncio.to_thread(script, cluster.addresses[0])
-
-    play(scenario)
+    async with single.make("a"):
+        await asyncio.to_thread(script, single.addresses[0])
     assert "matchengine-sync" not in {thread.name for thread in threading.enumerate()}
 
 

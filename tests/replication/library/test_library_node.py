@@ -24,169 +24,139 @@ from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL
 from matchengine.replication.raft.types import HardState
 from matchengine.replication.storage.storage import open_storage
 
-pytestmark = pytest.mark.integration
-
 A = "127.0.0.1:7001"
 B = "127.0.0.1:7002"
 
 
-def test_members_found_one_cluster_and_founding_again_changes_nothing(play):
-    async def scenario(cluster):
-        nodes = await cluster.start()
-        async with nodes[0].client() as client:
-            assert [await client.apply("x") for _ in range(3)] == [1, 2, 3]
-        for node in nodes:
-            await node.read_index()
-            assert node.machine.counts == {"x": 3}
-            status = await node.status()
-            assert {server.id: server.address for server in status.configuration.servers} == cluster.members
-        await (await cluster.leader()).remove("c")
-        await cluster.stop()
-        again = await cluster.start("a", "b")
-        async with again[1].client() as client:
-            assert await client.apply("x") == 4
-        for node in again:
-            await node.read_index()
-            assert (await node.status()).configuration.voters() == ("a", "b")
-
-    play(scenario, "abc")
+async def test_members_found_one_cluster_and_founding_again_changes_nothing(cluster):
+    nodes = await cluster.start()
+    async with nodes[0].client() as client:
+        assert [await client.apply("x") for _ in range(3)] == [1, 2, 3]
+    for node in nodes:
+        await node.read_index()
+        assert node.machine.counts == {"x": 3}
+        status = await node.status()
+        assert {server.id: server.address for server in status.configuration.servers} == cluster.members
+    await (await cluster.leader()).remove("c")
+    await cluster.stop()
+    again = await cluster.start("a", "b")
+    async with again[1].client() as client:
+        assert await client.apply("x") == 4
+    for node in again:
+        await node.read_index()
+        assert (await node.status()).configuration.voters() == ("a", "b")
 
 
-def test_the_first_leader_of_several_founders_puts_the_levels_in_force(play):
+async def test_the_first_leader_of_several_founders_puts_the_levels_in_force(cluster):
     """Whichever it is, also after a restart; once there is a command, no founder does it any more."""
 
     def has_founded(node):
         return node._raft.group.backend.has_founded
 
-    async def scenario(cluster):
-        (alone,) = await cluster.start("a")
-        assert (await alone.status()).last_index == 1
-        await alone.stop()
-        (again,) = await cluster.start("a")
-        assert has_founded(again)
-        (other,) = await cluster.start("b")
-        leader = await cluster.leader()
-        async with leader.client() as client:
-            await client.apply("x")
-        assert (await leader.upgrade(dry_run=True)).before == Levels(NEWEST_LIBRARY_LEVEL, 0)
-        assert [has_founded(node) for node in (again, other)] == [False, False]
-
-    play(scenario, "ab")
+    del cluster.members["c"]
+    (alone,) = await cluster.start("a")
+    assert (await alone.status()).last_index == 1
+    await alone.stop()
+    (again,) = await cluster.start("a")
+    assert has_founded(again)
+    (other,) = await cluster.start("b")
+    leader = await cluster.leader()
+    async with leader.client() as client:
+        await client.apply("x")
+    assert (await leader.upgrade(dry_run=True)).before == Levels(NEWEST_LIBRARY_LEVEL, 0)
+    assert [has_founded(node) for node in (again, other)] == [False, False]
 
 
-def test_a_founder_that_lost_its_directory_founds_nothing(play, caplog):
+async def test_a_founder_that_lost_its_directory_founds_nothing(cluster, caplog):
     """It could vote for the second time in a term, and acknowledged commands could be lost."""
-
-    async def scenario(cluster):
-        first, *_, lost = await cluster.start()
-        async with first.client() as client:
-            assert await client.apply("x") == 1
-        await lost.stop()
-        shutil.rmtree(cluster.directory / "c")
-        (again,) = await cluster.start("c")
-        assert "founds no cluster" in caplog.text
-        await again._raft.wait_applied((await first.status()).last_index)
-        assert again.machine.counts == {"x": 1}
-
-    play(scenario, "abc")
+    first, *_, lost = await cluster.start()
+    async with first.client() as client:
+        assert await client.apply("x") == 1
+    await lost.stop()
+    shutil.rmtree(cluster.directory / "c")
+    (again,) = await cluster.start("c")
+    assert "founds no cluster" in caplog.text
+    await again._raft.wait_applied((await first.status()).last_index)
+    assert again.machine.counts == {"x": 1}
 
 
-def test_a_founder_that_has_heard_of_a_leader_waits_for_its_log(play):
+async def test_a_founder_that_has_heard_of_a_leader_waits_for_its_log(cluster):
     """It was stopped before the log came, and starts again while no other node answers."""
-
-    async def scenario(cluster):
-        storage = open_storage(cluster.directory / "b", "b")
-        storage.stable.save(HardState(5, "a"))
-        storage.close()
-        (late,) = await cluster.start("b")
-        status = await late.status()
-        assert (status.term, status.last_index) == (5, 0)
-
-    play(scenario, "abc")
+    storage = open_storage(cluster.directory / "b", "b")
+    storage.stable.save(HardState(5, "a"))
+    storage.close()
+    (late,) = await cluster.start("b")
+    status = await late.status()
+    assert (status.term, status.last_index) == (5, 0)
 
 
-def test_new_nodes_that_name_a_member_of_a_cluster_found_no_second_one(play):
-    async def scenario(cluster):
-        (first,) = await cluster.start("a", bootstrap=True)
-        async with first.client() as client:
-            await client.apply("x")
-        strangers = await cluster.start("b", "c")
-        assert [(await node.status()).last_index for node in strangers] == [0, 0]
-
-    play(scenario, "abc")
+async def test_new_nodes_that_name_a_member_of_a_cluster_found_no_second_one(cluster):
+    (first,) = await cluster.start("a", bootstrap=True)
+    async with first.client() as client:
+        await client.apply("x")
+    strangers = await cluster.start("b", "c")
+    assert [(await node.status()).last_index for node in strangers] == [0, 0]
 
 
-def test_a_program_that_is_too_old_is_refused_as_soon_as_the_founder_leads(play):
+async def test_a_program_that_is_too_old_is_refused_as_soon_as_the_founder_leads(cluster):
     """The entry that puts the founder's levels in force may not be applied yet."""
 
     class Newer(Words):
         newest_level = 1
 
-    async def scenario(cluster):
-        await cluster.start("a", machine=Newer, bootstrap=True)
-        await cluster.start("b", machine=Words, feature_level=None)
-        with pytest.raises(RefusedError, match="start it with a newer version"):
-            await (await cluster.leader()).add_voter("b", cluster.members["b"])
-
-    play(scenario, "ab")
+    await cluster.start("a", machine=Newer, bootstrap=True)
+    await cluster.start("b", machine=Words, feature_level=None)
+    with pytest.raises(RefusedError, match="start it with a newer version"):
+        await (await cluster.leader()).add_voter("b", cluster.members["b"])
 
 
-def test_members_are_added_demoted_and_removed_and_leadership_moves(play):
-    async def scenario(cluster):
-        (first,) = await cluster.start("a", bootstrap=True)
-        await cluster.start("b", "c", listen="")
-        await cluster.leader()
-        await first.add_voter("b", cluster.members["b"])
-        await first.add_nonvoter("c", cluster.members["c"])
-        assert (await first.status()).configuration.voters() == ("a", "b")
-        await first.transfer_leadership("b")
-        second = await cluster.leader()
-        assert second is cluster.nodes["b"]
-        with pytest.raises(NotLeaderError):
-            await first.remove("c")
-        await second.demote("a")
-        await second.remove("c")
-        servers = (await second.status()).configuration.servers
-        assert [(server.id, server.suffrage.name) for server in servers] == [("a", "NONVOTER"), ("b", "VOTER")]
-
-    play(scenario, "abc")
+async def test_members_are_added_demoted_and_removed_and_leadership_moves(cluster):
+    (first,) = await cluster.start("a", bootstrap=True)
+    await cluster.start("b", "c", listen="")
+    await cluster.leader()
+    await first.add_voter("b", cluster.members["b"])
+    await first.add_nonvoter("c", cluster.members["c"])
+    assert (await first.status()).configuration.voters() == ("a", "b")
+    await first.transfer_leadership("b")
+    second = await cluster.leader()
+    assert second is cluster.nodes["b"]
+    with pytest.raises(NotLeaderError):
+        await first.remove("c")
+    await second.demote("a")
+    await second.remove("c")
+    servers = (await second.status()).configuration.servers
+    assert [(server.id, server.suffrage.name) for server in servers] == [("a", "NONVOTER"), ("b", "VOTER")]
 
 
-def test_the_machine_is_the_one_that_was_passed_in(play):
-    async def scenario(cluster):
-        machine = Words()
-        async with cluster.make("a", machine) as node:
-            assert node.machine is machine
-            async with node.client() as client:
-                assert await client.apply("x") == 1
-                with pytest.raises(RejectedError, match="a word has letters"):
-                    await client.apply("")
-            assert (await node.examine(lambda: None))[1] is None
-            assert (await node.examine(lambda: machine.counts))[1] == {"x": 1}
-        with pytest.raises(StoppedError, match="starts only once"):
-            await node.start()
-        async with cluster.make("a") as again:
-            await cluster.leader()
-            await again.read_index()
-            assert again.machine.counts == {"x": 1}
-
-    play(scenario)
+async def test_the_machine_is_the_one_that_was_passed_in(single):
+    machine = Words()
+    async with single.make("a", machine) as node:
+        assert node.machine is machine
+        async with node.client() as client:
+            assert await client.apply("x") == 1
+            with pytest.raises(RejectedError, match="a word has letters"):
+                await client.apply("")
+        assert (await node.examine(lambda: None))[1] is None
+        assert (await node.examine(lambda: machine.counts))[1] == {"x": 1}
+    with pytest.raises(StoppedError, match="starts only once"):
+        await node.start()
+    async with single.make("a") as again:
+        await single.leader()
+        await again.read_index()
+        assert again.machine.counts == {"x": 1}
 
 
-def test_a_node_that_was_not_started_says_so(play):
-    async def scenario(cluster):
-        node = cluster.make("a")
-        assert (node.is_leader, node.leader_id, node.leader_address) == (False, "", "")
-        starting = asyncio.create_task(node.start())
-        for ask in (node.status, node.snapshot):
-            with pytest.raises(StoppedError, match="has not been started"):
-                await ask()
-            await asyncio.sleep(0)  # the start begins, and has no backend yet
-        await starting
-        assert (await node.status()).id == "a"
-        await node.stop()
-
-    play(scenario)
+async def test_a_node_that_was_not_started_says_so(single):
+    node = single.make("a")
+    assert (node.is_leader, node.leader_id, node.leader_address) == (False, "", "")
+    starting = asyncio.create_task(node.start())
+    for ask in (node.status, node.snapshot):
+        with pytest.raises(StoppedError, match="has not been started"):
+            await ask()
+        await asyncio.sleep(0)  # the start begins, and has no backend yet
+    await starting
+    assert (await node.status()).id == "a"
+    await node.stop()
 
 
 # --- machines that fail --------------------------------------------------------------------
@@ -206,18 +176,15 @@ class Silent(Words):
         super().apply(entries)
 
 
-def test_a_machine_that_fails_stops_the_node_with_its_name_and_goes_on_once_it_is_mended(play, caplog):
-    async def scenario(cluster):
-        with pytest.raises(MachineError, match=r"Silent\.apply returned None.*\(entry \d+\)"):
-            await fails_at(cluster.make("a", Silent()), "x")
-        with pytest.raises(MachineError, match=r"Silent\.apply returned None"):
-            async with cluster.make("a", Silent()) as node:
-                await node.wait_stopped()
-        async with cluster.make("a") as node, node.client() as client:
-            assert await client.apply("x") == 2
-
+async def test_a_machine_that_fails_stops_the_node_with_its_name_and_goes_on_once_it_is_mended(single, caplog):
     caplog.set_level(logging.CRITICAL)
-    play(scenario)
+    with pytest.raises(MachineError, match=r"Silent\.apply returned None.*\(entry \d+\)"):
+        await fails_at(single.make("a", Silent()), "x")
+    with pytest.raises(MachineError, match=r"Silent\.apply returned None"):
+        async with single.make("a", Silent()) as node:
+            await node.wait_stopped()
+    async with single.make("a") as node, node.client() as client:
+        assert await client.apply("x") == 2
 
 
 class Failing(Machine[int, int]):
@@ -225,12 +192,9 @@ class Failing(Machine[int, int]):
         return 1 // number
 
 
-def test_the_log_has_the_line_of_the_machine_that_failed(play, caplog):
-    async def scenario(cluster):
-        with pytest.raises(MachineError, match=r"Failing\.apply raised ZeroDivisionError"):
-            await fails_at(cluster.make("a", Failing()), 0)
-
-    play(scenario)
+async def test_the_log_has_the_line_of_the_machine_that_failed(single, caplog):
+    with pytest.raises(MachineError, match=r"Failing\.apply raised ZeroDivisionError"):
+        await fails_at(single.make("a", Failing()), 0)
     assert "return 1 // number" in caplog.text
 
 

@@ -188,6 +188,7 @@ def test_an_infinite_float_is_found_in_a_large_state():
         Floats(floats=[1.5] * 100_000 + [math.inf]).snapshot()
 
 
+@pytest.mark.ci
 def test_answers_do_not_depend_on_the_order_of_a_set():
     program = (
         "import sys; sys.path[:0] = sys.argv[1:]\n"

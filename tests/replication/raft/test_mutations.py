@@ -96,7 +96,7 @@ def test_scenarios_are_harmless_while_the_rules_hold(scenario: Callable[[], None
     scenario()
 
 
-@pytest.mark.long(every=3)
+@pytest.mark.ci
 @pytest.mark.parametrize("rule", MUTATIONS)
 def test_a_broken_rule_is_noticed(rule: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The random schedules are strong enough to see this rule broken."""

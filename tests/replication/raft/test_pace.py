@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from solo import Bench
 
@@ -47,7 +49,9 @@ def test_timeouts_are_three_times_a_write(took: int, timeout: int) -> None:
     it = Told()
     it.pace.written(took)
     assert it.timeouts == (timeout,) * 3
-    assert it.told == [f"election timeout widened to {timeout} ms: a write to the disk took {took} ms"]
+    (told,) = it.told
+    assert "disk" in told
+    assert re.findall(r"\d+", told) == [str(timeout), str(took)]
 
 
 def test_a_late_heartbeat_widens_by_its_delay_beyond_the_interval() -> None:

@@ -8,24 +8,23 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from cluster import Cluster
+from tiers import ci, nightly
 
 SCHEDULES = st.lists(st.tuples(st.sampled_from(sorted(set(ACTIONS))), st.integers(0, 999)), max_size=50)
 
 
-@pytest.mark.long(every=4)
-@pytest.mark.parametrize("first", range(0, 160, 40))
-@pytest.mark.exhaustive(every=2)
+@pytest.mark.parametrize("first", [0, *ci(range(10, 80, 10)), *nightly(range(80, 400, 10))])
 def test_seeds(first: int) -> None:
     """Fixed seeds: election safety, log matching, leader completeness, state-machine safety (figure 3)."""
-    for seed in range(first, first + 40):
+    for seed in range(first, first + 10):
         run_seed(seed)
 
 
-@pytest.mark.long(every=3)
+@pytest.mark.parametrize("first", [1000, *ci(range(1005, 1025, 5))])
 @pytest.mark.parametrize("old", [("n1",), ("n2", "n3"), ("n1", "n2", "n3", "n4", "n5")], ids=len)
-def test_seeds_with_servers_that_announce_no_id(old: tuple[str, ...]) -> None:
+def test_seeds_with_servers_that_announce_no_id(old: tuple[str, ...], first: int) -> None:
     """The same with servers of an old version; n4 may be one without a configuration."""
-    for seed in range(1000, 1025):
+    for seed in range(first, first + 5):
         run_seed(seed, old=old)
 
 

@@ -25,7 +25,6 @@ def chunked(data: bytes, rng: random.Random) -> bytes | tuple[bytes, ...]:
     return from_chunks(tuple(data[a:b] for a, b in zip([0, *cuts], [*cuts, len(data)], strict=True)))
 
 
-@pytest.mark.long(every=10)
 @pytest.mark.parametrize("seed", range(200))
 def test_pieces_do_not_depend_on_the_bounds_of_chunks(seed):
     rng = random.Random(seed)

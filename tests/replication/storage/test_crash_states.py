@@ -1,9 +1,4 @@
-"""After a crash at any call, in whatever state it leaves the disk, the stores have all that they had acknowledged.
-
-``make crash`` looks much further than ``make test``.
-"""
-
-import os
+"""After a crash at any call, in whatever state it leaves the disk, the stores have all that they had acknowledged."""
 
 import msgspec
 import pytest
@@ -12,11 +7,14 @@ from crash_explorer import CrashError, Effort, Explorer
 from crash_workloads import WORKLOADS, random_life
 from version_1 import directory_1, version_1
 
-FURTHER = os.environ.get("MATCHENGINE_CRASH") == "further"
-EFFORT = Effort(states=2000, recoveries=3, kills=2) if FURTHER else Effort(states=512, recoveries=6, kills=4)
-LIVES = range(24 if FURTHER else 4)
+from tiers import nightly
+
+pytestmark = pytest.mark.ci
+
+EFFORT = Effort(states=512, recoveries=6, kills=4)
+FURTHER = Effort(states=2000, recoveries=3, kills=2)
 #: Here the recovery is what counts.
-UPGRADES = msgspec.structs.replace(EFFORT, recoveries=1 if FURTHER else 2)
+UPGRADES = msgspec.structs.replace(EFFORT, recoveries=2)
 SEARCH = Effort(states=64, recoveries=1, kills=1)
 
 
@@ -27,30 +25,23 @@ def small_chunks(monkeypatch):
     monkeypatch.setattr("matchengine.replication.storage.snapshot_file._SYNC_BYTES", 1000)
 
 
-@pytest.mark.long(every=5)
-@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("effort", [EFFORT, *nightly([FURTHER])], ids=lambda effort: effort.states)
 @pytest.mark.parametrize("name", WORKLOADS)
-def test_every_crash_of_a_workload_is_survived(name, record_property):
-    explorer = Explorer(name, EFFORT)
+def test_every_crash_of_a_workload_is_survived(name, effort, record_property):
+    explorer = Explorer(name, effort)
     explorer.power_losses(WORKLOADS[name])
     explorer.kills(WORKLOADS[name])
     record_property("counted", str(explorer.counts))
 
 
-@pytest.mark.long(every=4)
-@pytest.mark.timeout(3600)
-@pytest.mark.parametrize("part", range(4))
-def test_every_crash_of_a_random_life_is_survived(part, record_property):
-    explorer = Explorer("", EFFORT)
-    for seed in LIVES[part::4]:
-        explorer.name = f"random life {seed}"
-        explorer.power_losses(random_life(seed))
-        explorer.kills(random_life(seed))
+@pytest.mark.parametrize("seed", [*range(4), *nightly(range(4, 24))])
+def test_every_crash_of_a_random_life_is_survived(seed, record_property):
+    explorer = Explorer(f"random life {seed}", EFFORT)
+    explorer.power_losses(random_life(seed))
+    explorer.kills(random_life(seed))
     record_property("counted", str(explorer.counts))
 
 
-@pytest.mark.long(every=4)
-@pytest.mark.timeout(1800)
 @pytest.mark.parametrize(
     ("name", "program"),
     [
@@ -78,7 +69,6 @@ def test_an_upgrade_in_place_is_found(monkeypatch):
         Explorer("upgraded in place", SEARCH).power_losses(WORKLOADS["append"], version_1)
 
 
-@pytest.mark.long(every=15)
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_planted_bug_is_found(bug, monkeypatch, record_property):
     plant, names = BUGS[bug]
@@ -102,7 +92,7 @@ def find(names, ways, record_property):
                 way(explorer, WORKLOADS[name])
             except CrashError as failure:
                 tried += explorer.counts.tried
-                record_property("counted" if FURTHER else "found", f"found after {tried:,} states, {failure.headline}")
+                record_property("found", f"found after {tried:,} states, {failure.headline}")
                 return
             tried += explorer.counts.tried
     pytest.fail(f"not found in {tried} states")

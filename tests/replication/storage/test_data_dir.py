@@ -51,6 +51,7 @@ def test_the_lock_is_given_back_once(tmp_path):
         other.write("still open")
 
 
+@pytest.mark.ci
 def test_another_process_is_refused(tmp_path):
     first = DataDir.open(tmp_path / "node", "node-a")
     program = (

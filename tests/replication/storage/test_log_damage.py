@@ -7,6 +7,7 @@ from logs import open_log
 
 from matchengine.errors import CorruptionError
 from matchengine.replication.raft.types import Entry
+from tiers import ci
 
 SEGMENT_BYTES = 8192
 
@@ -51,7 +52,7 @@ def everything(log):
     return list(log.read(log.first_index, log.last_index))
 
 
-@pytest.mark.long
+@pytest.mark.ci
 def test_a_tail_torn_at_any_byte_is_cut_off(reopen, tmp_path, make_entries, caplog):
     *_, start, end = fill(reopen(), make_entries)
     whole = only_file(tmp_path).read_bytes()
@@ -133,8 +134,7 @@ def test_no_bit_of_a_frame_can_flip_unnoticed(reopen, tmp_path, make_entries):
             change(path, offset, whole[offset : offset + 1])
 
 
-@pytest.mark.long(every=3)
-@pytest.mark.parametrize("size", [600, 1700, 4000])
+@pytest.mark.parametrize("size", [600, *ci([1700, 4000])])
 def test_payload_of_zeros_hides_no_changed_byte(reopen, tmp_path, make_entries, size):
     """Whole sectors of the last frame are zero by themselves: no holes that a crash left."""
     log = reopen()

@@ -131,7 +131,7 @@ LogMachine.TestCase.settings = settings(
     phases=(Phase.generate, Phase.shrink),
     suppress_health_check=list(HealthCheck),
 )
-test_log_behaves_like_a_list_that_survives = LogMachine.TestCase
+test_log_behaves_like_a_list_that_survives = pytest.mark.ci(LogMachine.TestCase)
 
 
 SCRIPTS = {

@@ -198,7 +198,7 @@ def damaged(files: Files, path: Path, data: bytes | None) -> Files:
     return rest if data is None else {**rest, path: data}
 
 
-@pytest.mark.long(every=12)
+@pytest.mark.ci
 @pytest.mark.parametrize("damage", DAMAGES, ids=lambda damage: damage.__name__.replace("_", " "))
 def test_no_damage_to_a_file_passes_in_silence(lives, damage, record_property):
     seen: Counter[str] = Counter()
@@ -257,7 +257,7 @@ def test_no_files_that_are_gone_together_are_missed_in_silence(lives, record_pro
     record_property("counted", ", ".join(f"{count} {what}" for what, count in sorted(seen.items())))
 
 
-@pytest.mark.long(every=3)
+@pytest.mark.ci
 @pytest.mark.parametrize("name", LIVES)
 def test_no_loss_after_a_kill_at_any_call_passes_in_silence(name, record_property):
     explorer = Explorer(name, Effort(states=0, recoveries=1, kills=1))

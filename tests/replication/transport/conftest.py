@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 
 import grpc
 import msgspec
@@ -85,3 +85,9 @@ class World:
 @pytest.fixture
 def world() -> type[World]:
     return World
+
+
+@pytest.fixture
+async def w() -> AsyncIterator[World]:
+    async with World() as world:
+        yield world

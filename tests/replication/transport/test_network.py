@@ -76,16 +76,15 @@ class Script:
         (TimeoutNow(), TimeoutNowResponse()),
     ],
 )
-async def test_requests_arrive_as_sent(world, request_, response):
+async def test_requests_arrive_as_sent(w, request_, response):
     seen = []
 
     def handler(call, request):
         seen.append((call.sender, call.sender_address, request))
         accept(call, request)
 
-    async with world() as w:
-        assert await w.send(await w.serve(handler), request_) == response
-        assert seen == [("n1", "127.0.0.1:1", request_)]
+    assert await w.send(await w.serve(handler), request_) == response
+    assert seen == [("n1", "127.0.0.1:1", request_)]
 
 
 @pytest.mark.parametrize(
@@ -103,7 +102,7 @@ async def test_the_answer_of_another_server_at_the_address_is_none(world, reques
     assert caplog.messages.count(told) == 1
 
 
-async def test_a_pipeline_ends_when_another_server_answers(world):
+async def test_a_pipeline_ends_when_another_server_answers(w):
     """As behind a proxy that turns to another server in the middle of a stream."""
     answers = []
 
@@ -118,11 +117,10 @@ async def test_a_pipeline_ends_when_another_server_answers(world):
                 header = pb.RPCHeader(protocol_version=3, id=name)
                 await context.write(pb.AppendEntriesResponse(rpc_header=header, term=1, success=True))
 
-    async with world() as w:
-        peer = await w.serve_with(lambda server: add_RaftTransportServicer_to_server(TwoServers(), server))
-        results = [w.send(peer, append(i)) for i in range(1, 4)]
-        assert [await r == "unanswered" for r in results] == [False, False, True]
-        assert answers == [b"n2", b"n3"]
+    peer = await w.serve_with(lambda server: add_RaftTransportServicer_to_server(TwoServers(), server))
+    results = [w.send(peer, append(i)) for i in range(1, 4)]
+    assert [await r == "unanswered" for r in results] == [False, False, True]
+    assert answers == [b"n2", b"n3"]
 
 
 async def test_the_snapshot_answer_of_another_server_is_none(world, caplog):
@@ -135,19 +133,18 @@ async def test_the_snapshot_answer_of_another_server_is_none(world, caplog):
     assert sum("'n3' has answered at the address of 'n2'" in told for told in caplog.messages) == 1
 
 
-async def test_pipeline_keeps_order_while_answers_wait(world):
+async def test_pipeline_keeps_order_while_answers_wait(w):
     script = Script()
-    async with world() as w:
-        peer = await w.serve(script)
-        results = [w.send(peer, append(i)) for i in range(1, 40)]
-        call, request = await script.calls.get()
+    peer = await w.serve(script)
+    results = [w.send(peer, append(i)) for i in range(1, 40)]
+    call, request = await script.calls.get()
+    accept(call, request)
+    taken = [await script.calls.get() for _ in range(38)]
+    assert [r.entries[0].index for _, r in taken] == list(range(2, 40))
+    for call, request in reversed(taken):
         accept(call, request)
-        taken = [await script.calls.get() for _ in range(38)]
-        assert [r.entries[0].index for _, r in taken] == list(range(2, 40))
-        for call, request in reversed(taken):
-            accept(call, request)
-        assert [(await r).last_log for r in results] == list(range(39))
-        assert {r.times for r in results} == {1}
+    assert [(await r).last_log for r in results] == list(range(39))
+    assert {r.times for r in results} == {1}
 
 
 class Connections(RaftTransportServicer):
@@ -216,34 +213,32 @@ async def test_heartbeats_cause_no_pings_of_their_sender(world):
     assert b"\0\0\x08\x06\0\0\0\0\0" not in sent
 
 
-async def test_outcomes_never_come_from_inside_send(world):
-    async with world() as w:
-        peer = await w.serve(Script())
-        results = [w.send(peer, append(i)) for i in range(1, MAX_WAITING + 2)]
-        heartbeats = [w.send(peer, AppendEntries(1)) for _ in range(100)]
-        await w.network.close()
-        late = w.send(peer, append(1))
-        assert {r.times for r in [*results, *heartbeats]} == {1} and late.times == 0
-        assert await late == "unanswered"
+async def test_outcomes_never_come_from_inside_send(w):
+    peer = await w.serve(Script())
+    results = [w.send(peer, append(i)) for i in range(1, MAX_WAITING + 2)]
+    heartbeats = [w.send(peer, AppendEntries(1)) for _ in range(100)]
+    await w.network.close()
+    late = w.send(peer, append(1))
+    assert {r.times for r in [*results, *heartbeats]} == {1} and late.times == 0
+    assert await late == "unanswered"
 
 
-async def test_failed_call_ends_the_pipeline_and_the_next_opens_another(world):
+async def test_failed_call_ends_the_pipeline_and_the_next_opens_another(w):
     script = Script()
-    async with world() as w:
-        peer = await w.serve(script)
-        results = [w.send(peer, append(i)) for i in range(1, 6)]
+    peer = await w.serve(script)
+    results = [w.send(peer, append(i)) for i in range(1, 6)]
+    accept(*await script.calls.get())
+    calls = [await script.calls.get() for _ in range(4)]
+    calls[0][0].fail("no disk")
+    assert await results[0] == AppendEntriesResponse(1, 0, True)
+    assert [await r for r in results[1:]] == ["unanswered"] * 4
+    for call, request in calls:
+        accept(call, request)
+    for index in (2, 3):
+        result = w.send(peer, append(index))
         accept(*await script.calls.get())
-        calls = [await script.calls.get() for _ in range(4)]
-        calls[0][0].fail("no disk")
-        assert await results[0] == AppendEntriesResponse(1, 0, True)
-        assert [await r for r in results[1:]] == ["unanswered"] * 4
-        for call, request in calls:
-            accept(call, request)
-        for index in (2, 3):
-            result = w.send(peer, append(index))
-            accept(*await script.calls.get())
-            assert (await result).last_log == index - 1
-        assert {r.times for r in results} == {1}
+        assert (await result).last_log == index - 1
+    assert {r.times for r in results} == {1}
 
 
 async def test_silent_peer_runs_into_deadlines(world):
@@ -258,43 +253,39 @@ async def test_silent_peer_runs_into_deadlines(world):
         assert [await r for r in waiting] == ["unanswered"] * 4
 
 
-async def test_nobody_there_is_unanswered(world):
-    async with world() as w:
-        peer = await w.serve(Script())
-        await w.servers.pop().stop(0)
-        assert await w.send(peer, append(1)) == "unanswered"
-        assert await w.send(peer, RequestVote(1, 1, 1)) == "unanswered"
+async def test_nobody_there_is_unanswered(w):
+    peer = await w.serve(Script())
+    await w.servers.pop().stop(0)
+    assert await w.send(peer, append(1)) == "unanswered"
+    assert await w.send(peer, RequestVote(1, 1, 1)) == "unanswered"
 
 
-async def test_changed_address_gets_a_new_channel(world):
+async def test_changed_address_gets_a_new_channel(w):
     script = Script()
-    async with world() as w:
-        old, new = await w.serve(script), await w.serve(accept)
-        stuck = w.send(old, append(1))
+    old, new = await w.serve(script), await w.serve(accept)
+    stuck = w.send(old, append(1))
+    await script.calls.get()
+    assert await w.send(new, append(1)) == AppendEntriesResponse(1, 0, True)
+    assert await stuck == "unanswered"
+
+
+async def test_stopping_server_leaves_nothing_unreported(w):
+    script = Script()
+    peer = await w.serve(script)
+    first = w.send(peer, append(1))
+    accept(*await script.calls.get())
+    await first
+    waiting = [w.send(peer, r) for r in (append(2), append(3), AppendEntries(1))]
+    for _ in waiting:
         await script.calls.get()
-        assert await w.send(new, append(1)) == AppendEntriesResponse(1, 0, True)
-        assert await stuck == "unanswered"
+    await w.servers.pop().stop(0)
+    assert [await r for r in waiting] == ["unanswered"] * 3
 
 
-async def test_stopping_server_leaves_nothing_unreported(world):
-    script = Script()
-    async with world() as w:
-        peer = await w.serve(script)
-        first = w.send(peer, append(1))
-        accept(*await script.calls.get())
-        await first
-        waiting = [w.send(peer, r) for r in (append(2), append(3), AppendEntries(1))]
-        for _ in waiting:
-            await script.calls.get()
-        await w.servers.pop().stop(0)
-        assert [await r for r in waiting] == ["unanswered"] * 3
-
-
-async def test_more_than_a_stock_server_takes_is_not_sent(world):
-    async with world() as w:
-        peer = await w.serve(accept)
-        assert await w.send(peer, append(1, bytes(4 * 1024 * 1024))) == "unanswered"
-        assert await w.send(peer, append(1)) == AppendEntriesResponse(1, 0, True)
+async def test_more_than_a_stock_server_takes_is_not_sent(w):
+    peer = await w.serve(accept)
+    assert await w.send(peer, append(1, bytes(4 * 1024 * 1024))) == "unanswered"
+    assert await w.send(peer, append(1)) == AppendEntriesResponse(1, 0, True)
 
 
 class Foreign(RaftTransportServicer):
@@ -332,13 +323,12 @@ def limits_of_connections_to(port):
 
 
 @pytest.mark.parametrize("connect", [service_channel, lambda address: peer_channel(address, 1)])
-async def test_a_connection_that_was_cut_off_is_replaced(world, connect):
+async def test_a_connection_that_was_cut_off_is_replaced(w, connect):
     """By itself the system sends again after a pause as long as the outage, up to two minutes."""
-    async with world() as w:
-        address = (await w.serve(accept)).address
-        async with connect(address) as channel:
-            await channel.channel_ready()
-            assert limits_of_connections_to(int(address.rpartition(":")[2])) == [5000]
+    address = (await w.serve(accept)).address
+    async with connect(address) as channel:
+        await channel.channel_ready()
+        assert limits_of_connections_to(int(address.rpartition(":")[2])) == [5000]
 
 
 @pytest.mark.parametrize(
@@ -351,14 +341,13 @@ async def test_a_connection_that_was_cut_off_is_replaced(world, connect):
         (grpc.StatusCode.CANCELLED, "gone", "unanswered"),
     ],
 )
-async def test_a_peer_without_pre_votes_says_so_by_code_or_text(world, code, text, outcome):
-    async with world() as w:
-        peer = await w.serve_with(lambda s: add_RaftTransportServicer_to_server(Foreign(code, text), s))
-        assert await w.send(peer, RequestPreVote(1, 1, 1)) == outcome
-        # An ended pipeline is opened again, whatever its status.
-        for index in range(1, 8):
-            result = await w.send(peer, append(index))
-            assert result == "unanswered" or result.success
+async def test_a_peer_without_pre_votes_says_so_by_code_or_text(w, code, text, outcome):
+    peer = await w.serve_with(lambda s: add_RaftTransportServicer_to_server(Foreign(code, text), s))
+    assert await w.send(peer, RequestPreVote(1, 1, 1)) == outcome
+    # An ended pipeline is opened again, whatever its status.
+    for index in range(1, 8):
+        result = await w.send(peer, append(index))
+        assert result == "unanswered" or result.success
 
 
 # --- snapshots ----------------------------------------------------------------------------
@@ -378,43 +367,40 @@ def installing(call, request) -> None:
     call.receive_snapshot(request.snapshot, done)
 
 
-async def test_snapshot_of_ten_megabytes_arrives(world):
+async def test_snapshot_of_ten_megabytes_arrives(w):
     chunks = [bytes([i]) * 1_000_003 for i in range(10)]
     size = sum(map(len, chunks))
-    async with world() as w:
-        w.outgoing[7] = (size, chunks)
-        assert await w.send(await w.serve(installing), offer(size)) == InstallSnapshotResponse(2, True)
-        meta = w.snapshots.newest()
-        assert meta == offer(size).snapshot
-        assert b"".join(w.snapshots.open(meta)) == b"".join(chunks)
+    w.outgoing[7] = (size, chunks)
+    assert await w.send(await w.serve(installing), offer(size)) == InstallSnapshotResponse(2, True)
+    meta = w.snapshots.newest()
+    assert meta == offer(size).snapshot
+    assert b"".join(w.snapshots.open(meta)) == b"".join(chunks)
 
 
 @pytest.mark.parametrize(
     ("announced", "text"),
     [(999_999, "size: more bytes come than the 999999 that were announced"), (1_000_001, "short read")],
 )
-async def test_snapshot_of_another_size_is_thrown_away(world, announced, text):
+async def test_snapshot_of_another_size_is_thrown_away(w, announced, text):
     errors = []
 
     def handler(call, request):
         call.receive_snapshot(request.snapshot, lambda error: (errors.append(error), call.fail(error)))
 
-    async with world() as w:
-        w.outgoing[7] = (announced, [bytes(1_000_000)])
-        assert await w.send(await w.serve(handler), offer(announced)) == "unanswered"
-        assert errors == [text] and w.snapshots.newest() is None
+    w.outgoing[7] = (announced, [bytes(1_000_000)])
+    assert await w.send(await w.serve(handler), offer(announced)) == "unanswered"
+    assert errors == [text] and w.snapshots.newest() is None
 
 
-async def test_refused_snapshot_is_read_to_its_end(world):
+async def test_refused_snapshot_is_read_to_its_end(w):
     def refuse(call, request):
         call.answer(InstallSnapshotResponse(9, False))
 
-    async with world() as w:
-        w.outgoing[7] = (10_000_000, [bytes(1_000_000)] * 10)
-        assert await w.send(await w.serve(refuse), offer(10_000_000)) == InstallSnapshotResponse(9, False)
+    w.outgoing[7] = (10_000_000, [bytes(1_000_000)] * 10)
+    assert await w.send(await w.serve(refuse), offer(10_000_000)) == InstallSnapshotResponse(9, False)
 
 
-async def test_sender_that_breaks_off_is_reported_to_the_core_and_leaves_nothing(world):
+async def test_sender_that_breaks_off_is_reported_to_the_core_and_leaves_nothing(w):
     errors = asyncio.Queue()
     aborted = asyncio.Event()
     has_begun = threading.Event()
@@ -439,27 +425,25 @@ async def test_sender_that_breaks_off_is_reported_to_the_core_and_leaves_nothing
         assert has_begun.wait(10)
         raise OSError("the disk is gone")
 
-    async with world() as w:
-        peer = await w.serve(handler, create_sink=create_sink)
-        w.outgoing[7] = (5000, broken())
-        assert await w.send(peer, offer(5000)) == "unanswered"
-        assert await errors.get()
-        await aborted.wait()
-        assert errors.empty()
+    peer = await w.serve(handler, create_sink=create_sink)
+    w.outgoing[7] = (5000, broken())
+    assert await w.send(peer, offer(5000)) == "unanswered"
+    assert await errors.get()
+    await aborted.wait()
+    assert errors.empty()
 
 
-async def test_a_peer_that_is_down_is_complained_of_once(world, caplog):
-    async with world() as w:
-        w.outgoing[7] = (10, [bytes(10)])
-        peer = await w.serve(installing)
-        await w.servers[0].stop(0)
-        for _ in range(5):
-            assert await w.send(peer, offer(10)) == "unanswered"
-        assert caplog.text.count(f"sending a snapshot to {peer.address} failed") == 1
-        assert "debug_error_string" not in caplog.text
+async def test_a_peer_that_is_down_is_complained_of_once(w, caplog):
+    w.outgoing[7] = (10, [bytes(10)])
+    peer = await w.serve(installing)
+    await w.servers[0].stop(0)
+    for _ in range(5):
+        assert await w.send(peer, offer(10)) == "unanswered"
+    assert caplog.text.count(f"sending a snapshot to {peer.address} failed") == 1
+    assert "debug_error_string" not in caplog.text
 
 
-async def test_failing_store_fails_the_call_with_its_text(world):
+async def test_failing_store_fails_the_call_with_its_text(w):
     texts = asyncio.Queue()
 
     def create_sink(meta):
@@ -468,7 +452,6 @@ async def test_failing_store_fails_the_call_with_its_text(world):
     def handler(call, request):
         call.receive_snapshot(request.snapshot, lambda error: (texts.put_nowait(error), call.fail(error)))
 
-    async with world() as w:
-        w.outgoing[7] = (10, [bytes(10)])
-        assert await w.send(await w.serve(handler, create_sink=create_sink), offer(10)) == "unanswered"
-        assert await texts.get() == "no space"
+    w.outgoing[7] = (10, [bytes(10)])
+    assert await w.send(await w.serve(handler, create_sink=create_sink), offer(10)) == "unanswered"
+    assert await texts.get() == "no space"

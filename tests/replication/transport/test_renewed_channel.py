@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import grpc
 import pytest
 
@@ -12,32 +10,26 @@ from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.replication.transport.renewed_channel import RenewedChannel
 
 
-def test_a_stub_reaches_the_host_that_the_name_has_now():
-    async def scenario():
-        gone, there = free_addresses(2)
-        server = grpc.aio.server()
-        server.add_insecure_port(there)
-        await server.start()
-        old, new = service_channel(gone), service_channel(there)
-        now, codes = [0], []
-        async with RenewedChannel(iter([old, new]).__next__, lambda: now[0]) as channel:
-            method = channel.unary_unary("/no/method")
-            for now[0] in (0, 4, 5, 100):
-                with pytest.raises(grpc.aio.AioRpcError) as failure:
-                    await method(b"")
-                codes.append(failure.value.code().name)
-            assert old.get_state() is grpc.ChannelConnectivity.SHUTDOWN
-        await server.stop(None)
-        assert codes == ["UNAVAILABLE", "UNAVAILABLE", "UNIMPLEMENTED", "UNIMPLEMENTED"]
-        assert new.get_state() is grpc.ChannelConnectivity.SHUTDOWN
-
-    asyncio.run(scenario())
+async def test_a_stub_reaches_the_host_that_the_name_has_now():
+    gone, there = free_addresses(2)
+    server = grpc.aio.server()
+    server.add_insecure_port(there)
+    await server.start()
+    old, new = service_channel(gone), service_channel(there)
+    now, codes = [0], []
+    async with RenewedChannel(iter([old, new]).__next__, lambda: now[0]) as channel:
+        method = channel.unary_unary("/no/method")
+        for now[0] in (0, 4, 5, 100):
+            with pytest.raises(grpc.aio.AioRpcError) as failure:
+                await method(b"")
+            codes.append(failure.value.code().name)
+        assert old.get_state() is grpc.ChannelConnectivity.SHUTDOWN
+    await server.stop(None)
+    assert codes == ["UNAVAILABLE", "UNAVAILABLE", "UNIMPLEMENTED", "UNIMPLEMENTED"]
+    assert new.get_state() is grpc.ChannelConnectivity.SHUTDOWN
 
 
 @pytest.mark.parametrize(("address", "is_name"), [("localhost:1", True), ("127.0.0.1:1", False), ("[::1]:1", False)])
-def test_only_names_are_renewed(address, is_name):
-    async def scenario():
-        async with service_channel(address) as channel:
-            assert isinstance(channel, RenewedChannel) is is_name
-
-    asyncio.run(scenario())
+async def test_only_names_are_renewed(address, is_name):
+    async with service_channel(address) as channel:
+        assert isinstance(channel, RenewedChannel) is is_name

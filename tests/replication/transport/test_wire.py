@@ -190,6 +190,7 @@ def test_refused_snapshots(message, text):
         wire.decode_install_snapshot(message)
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("given", [None, "-tcp_frame_size_tuning"])
 def test_commands_make_settings_before_grpc_is_imported(given):
     environment = {k: v for k, v in os.environ.items() if k != "GRPC_EXPERIMENTS"}

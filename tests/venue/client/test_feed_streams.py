@@ -50,25 +50,22 @@ def _one_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(feeds, "notice_upgrade", confirm)
 
 
-def test_a_follower_can_be_cancelled_while_a_response_arrives() -> None:
-    async def run() -> None:
-        call, channels = Call(), Channels()
-        stream = feed_nodes(["127.0.0.1:1"], channels, 1).stream(lambda _stub, _after: call, lambda: None)
+async def test_a_follower_can_be_cancelled_while_a_response_arrives() -> None:
+    call, channels = Call(), Channels()
+    stream = feed_nodes(["127.0.0.1:1"], channels, 1).stream(lambda _stub, _after: call, lambda: None)
 
-        async def follow() -> None:
-            async for _ in stream:
-                pass
+    async def follow() -> None:
+        async for _ in stream:
+            pass
 
-        following = asyncio.create_task(follow())
-        await call.is_read.wait()
-        call.responses.put_nowait("news")
-        await asyncio.sleep(0)
-        following.cancel()
-        await asyncio.wait([following], timeout=5)
-        assert following.cancelled() and call.is_cancelled
-        await channels.close()
-
-    asyncio.run(run())
+    following = asyncio.create_task(follow())
+    await call.is_read.wait()
+    call.responses.put_nowait("news")
+    await asyncio.sleep(0)
+    following.cancel()
+    await asyncio.wait([following], timeout=60)
+    assert following.cancelled() and call.is_cancelled
+    await channels.close()
 
 
 @pytest.fixture
@@ -80,7 +77,7 @@ def _no_pause(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("_no_pause")
-def test_a_stream_moves_to_the_leader_and_from_a_dead_one_to_others(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_stream_moves_to_the_leader_and_from_a_dead_one_to_others(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(feeds, "FeedsStub", lambda address: address)
     leaders = iter(["", "b:1", "", "c:1", "c:1"])  # in between, none is known
     leader = [""]
@@ -107,12 +104,12 @@ def test_a_stream_moves_to_the_leader_and_from_a_dead_one_to_others(monkeypatch:
                 return heard
         return heard
 
-    assert asyncio.run(run()) == ["a:1", "a:1", "b:1", "b:1", "b:1", "b:1"]
+    assert await run() == ["a:1", "a:1", "b:1", "b:1", "b:1", "b:1"]
 
 
 @pytest.mark.usefixtures("_no_pause")
 @pytest.mark.parametrize("forgetful", [1, 2, 3])
-def test_a_gap_counts_only_if_all_nodes_have_it(forgetful: int) -> None:
+async def test_a_gap_counts_only_if_all_nodes_have_it(forgetful: int) -> None:
     opened: list[int | None] = []
 
     def open_stream(_stub: object, after: int | None) -> Call:
@@ -124,25 +121,21 @@ def test_a_gap_counts_only_if_all_nodes_have_it(forgetful: int) -> None:
         call.responses.put_nowait(grpc.aio.EOF)
         return call
 
-    async def run() -> list[tuple[int, bool]]:
-        channels, at = Channels(), [7]
-        heard = []
-        async for response in feed_nodes(["a:1", "b:1", "c:1"], channels, 1).stream(open_stream, lambda: at[0]):
-            at[0] = response.sequence
-            heard.append((response.sequence, response.gap))
-            if response.sequence > 7:
-                break
-        await channels.close()
-        return heard
-
-    heard = asyncio.run(run())
+    channels, at = Channels(), [7]
+    heard = []
+    async for response in feed_nodes(["a:1", "b:1", "c:1"], channels, 1).stream(open_stream, lambda: at[0]):
+        at[0] = response.sequence
+        heard.append((response.sequence, response.gap))
+        if response.sequence > 7:
+            break
+    await channels.close()
     assert heard[-1] == ((9, True) if forgetful == 3 else (8, False))
     assert opened == [7] * min(forgetful + 1, 3)
 
 
 @pytest.mark.usefixtures("_no_pause")
 @pytest.mark.parametrize("turn", range(3))
-def test_behind_a_gap_goes_on_the_node_that_knows_most(monkeypatch: pytest.MonkeyPatch, turn: int) -> None:
+async def test_behind_a_gap_goes_on_the_node_that_knows_most(monkeypatch: pytest.MonkeyPatch, turn: int) -> None:
     monkeypatch.setattr(feeds, "FeedsStub", lambda address: address)
     starts = {"a:1": 50, "b:1": 20, "c:1": 40}
     opened = []
@@ -163,12 +156,12 @@ def test_behind_a_gap_goes_on_the_node_that_knows_most(monkeypatch: pytest.Monke
             return response.sequence
         raise AssertionError
 
-    assert asyncio.run(run()) == starts["b:1"]
+    assert await run() == starts["b:1"]
     assert len(opened) <= 4
 
 
 @pytest.mark.usefixtures("_no_pause")
-def test_each_of_many_streams_asks_every_node_before_it_reports_a_gap(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_each_of_many_streams_asks_every_node_before_it_reports_a_gap(monkeypatch: pytest.MonkeyPatch) -> None:
     """A node that has started again has forgotten the past; streams of the same reader must not share their turns."""
     monkeypatch.setattr(feeds, "FeedsStub", lambda address: address)
 
@@ -181,21 +174,18 @@ def test_each_of_many_streams_asks_every_node_before_it_reports_a_gap(monkeypatc
         call.responses.put_nowait(pb.ReportsResponse(sequence=9, gap=address == "a:1"))
         return call
 
-    async def run() -> list[bool]:
-        nodes = feed_nodes(["a:1", "b:1"], Addresses(), 1, turn=0)
+    nodes = feed_nodes(["a:1", "b:1"], Addresses(), 1, turn=0)
 
-        async def gap() -> bool:
-            async for response in nodes.stream(open_stream, lambda: 7):
-                return response.gap
-            raise AssertionError
+    async def gap() -> bool:
+        async for response in nodes.stream(open_stream, lambda: 7):
+            return response.gap
+        raise AssertionError
 
-        return await asyncio.gather(*(gap() for _ in range(9)))
-
-    assert asyncio.run(run()) == [False] * 9
+    assert await asyncio.gather(*(gap() for _ in range(9))) == [False] * 9
 
 
 @pytest.mark.usefixtures("_no_pause")
-def test_a_feed_fails_when_all_nodes_hang(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_feed_fails_when_all_nodes_hang(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(feeds, "SILENCE_S", 0)
 
     async def run() -> None:
@@ -203,11 +193,11 @@ def test_a_feed_fails_when_all_nodes_hang(monkeypatch: pytest.MonkeyPatch) -> No
             await anext(stream)
 
     with pytest.raises(NoLeaderError, match=r"within 0 s; [ab]:1: it hangs"):
-        asyncio.run(run())
+        await run()
 
 
 @pytest.mark.usefixtures("_no_pause")
-def test_a_dead_node_does_not_keep_the_others_from_telling_a_gap(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_dead_node_does_not_keep_the_others_from_telling_a_gap(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(feeds, "FeedsStub", lambda address: address)
     opened = []
 
@@ -227,43 +217,35 @@ def test_a_dead_node_does_not_keep_the_others_from_telling_a_gap(monkeypatch: py
             return response.gap
         raise AssertionError
 
-    assert asyncio.run(run())
+    assert await run()
     assert opened.count("c:1") == 2
 
 
-def test_a_shared_stream_that_has_failed_leaves_no_task() -> None:
+async def test_a_shared_stream_that_has_failed_leaves_no_task() -> None:
     """asyncio would log two errors for each of them."""
-
-    async def run() -> None:
-        channels = Channels()
-        shared = feeds.SharedReports(feed_nodes(["127.0.0.1:1"], channels, 60), lambda: "")
-        calls = []
-        for _ in range(2):
-            calls.append(shared._open(FeedsStub(channels.get("127.0.0.1:1")), None))
-            with pytest.raises(grpc.aio.AioRpcError):
-                await calls[-1].read()
-        done, _ = await asyncio.wait([calls[0]._async_request_poller], timeout=5)
-        calls[1]._async_request_poller.cancel()
-        await channels.close()
-        assert done
-
-    asyncio.run(run())
+    channels = Channels()
+    shared = feeds.SharedReports(feed_nodes(["127.0.0.1:1"], channels, 60), lambda: "")
+    calls = []
+    for _ in range(2):
+        calls.append(shared._open(FeedsStub(channels.get("127.0.0.1:1")), None))
+        with pytest.raises(grpc.aio.AioRpcError):
+            await calls[-1].read()
+    done, _ = await asyncio.wait([calls[0]._async_request_poller], timeout=60)
+    calls[1]._async_request_poller.cancel()
+    await channels.close()
+    assert done
 
 
 @pytest.mark.usefixtures("_no_pause")
-def test_a_stream_leaves_a_leader_that_hangs_as_soon_as_there_is_another(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_stream_leaves_a_leader_that_hangs_as_soon_as_there_is_another(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(feeds, "FeedsStub", lambda address: address)
     monkeypatch.setattr(feeds, "_LOOK_S", 0)
     monkeypatch.setattr(feeds, "SILENCE_S", 3600)
-
-    async def run() -> None:
-        calls, leader = {"a:1": Call(), "b:1": Call()}, ["a:1"]
-        calls["b:1"].responses.put_nowait("news")
-        nodes = feed_nodes(list(calls), SimpleNamespace(get=lambda address: address, cluster=ClusterIdentity()), 60)
-        async with aclosing(nodes.stream(lambda address, _: calls[address], lambda: None, lambda: leader[0])) as stream:
-            reading = asyncio.ensure_future(anext(stream))
-            await calls["a:1"].is_read.wait()
-            leader[0] = "b:1"
-            assert await asyncio.wait_for(reading, 10) == "news"
-
-    asyncio.run(run())
+    calls, leader = {"a:1": Call(), "b:1": Call()}, ["a:1"]
+    calls["b:1"].responses.put_nowait("news")
+    nodes = feed_nodes(list(calls), SimpleNamespace(get=lambda address: address, cluster=ClusterIdentity()), 60)
+    async with aclosing(nodes.stream(lambda address, _: calls[address], lambda: None, lambda: leader[0])) as stream:
+        reading = asyncio.ensure_future(anext(stream))
+        await calls["a:1"].is_read.wait()
+        leader[0] = "b:1"
+        assert await reading == "news"

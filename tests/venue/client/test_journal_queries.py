@@ -1,6 +1,5 @@
 """Which node's answer to a query counts, and what a gap makes of it."""
 
-import asyncio
 from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
@@ -30,14 +29,14 @@ def test_the_node_that_has_all_answers_whichever_is_asked_first():
         assert [sequences(reader.past_reports(since=5)) for _ in nodes] == [[1, 2, 3]] * 3
 
 
-def test_a_reader_of_an_account_may_name_the_node_that_is_asked_first():
+async def test_a_reader_of_an_account_may_name_the_node_that_is_asked_first():
     async def ask(addresses):
         async with asynchronous.ExchangeReader(addresses) as reader:
             readers = [reader.for_account(7, first=address) for address in (*addresses[::-1], "elsewhere:1")]
             return [sequences(await each.past_reports()) for each in readers]
 
     with serving(Node({b"": page(1)}), Node({b"": page(2)}), None) as addresses:
-        assert asyncio.run(ask(addresses)) == [[1], [2], [1], [2]]
+        assert await ask(addresses) == [[1], [2], [1], [2]]
 
 
 def test_a_query_without_a_beginning_has_what_is_kept_by_the_node_that_keeps_most():

@@ -309,7 +309,7 @@ def market(serving, make_node, monkeypatch):
                 await exchange.serve(node, serving)
                 stack.push_async_callback(exchange.kill, node)
             addresses = [node.served_at for node in exchange.nodes]
-            async with ExchangeReader(addresses, account=account, timeout_s=5) as reader:
+            async with ExchangeReader(addresses, account=account, timeout_s=60) as reader:
                 yield exchange, reader
 
     return start

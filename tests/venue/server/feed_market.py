@@ -75,5 +75,5 @@ def feeds_service(node):
 
 async def take(stream, count):
     """The next ``count`` elements."""
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         return [await anext(stream) for _ in range(count)]

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
-import sys
-from subprocess import PIPE
-
 import grpc
 import pytest
 
+from command_line import run_here
 from matchengine.errors import RefusedError
+from matchengine.testing import Venue
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from matchengine.venue.server import accounts
@@ -60,21 +58,25 @@ async def test_limits_are_set_told_and_removed(trading):
         assert (account.limits, account.positions[0].limits) == (pb.AccountLimits(), pb.AccountLimits())
 
 
-async def test_the_command_says_if_trades_do_not_count_for_the_position(trading, exchange_node):
-    async with trading(level=2) as (client, _):
+@pytest.fixture
+def venue(monkeypatch):
+    monkeypatch.undo()  # a real backend
+    with Venue('instruments.ACME = { tick = "0.05", lot = "0.1" }') as venue:
+        yield venue
 
-        async def complaint():
-            command = ("account", "set", "1", "ACME", "--max-position", "3", "--addresses", exchange_node.served_at)
-            process = await asyncio.create_subprocess_exec(
-                sys.executable, "-m", "matchengine.cli.main", *command, stderr=PIPE
-            )
-            _, said = await process.communicate()
-            assert process.returncode == 0
-            return said.decode()
 
-        assert "ACME does not book positions, so only open orders count for it" in await complaint()
-        await client.set_rules("ACME", positions=True)
-        assert await complaint() == ""
+def command(venue, *words):
+    done = run_here("account", *words, "--addresses", venue.address)
+    assert done.code == 0, done.err
+    return done
+
+
+def test_the_command_says_if_trades_do_not_count_for_the_position(venue):
+    words = ("set", "1", "ACME", "--max-position", "3")
+    venue.client(1).set_rules("ACME", positions=False)
+    assert "ACME does not book positions, so only open orders count for it" in command(venue, *words).err
+    venue.client(1).set_rules("ACME", positions=True)
+    assert command(venue, *words).err == ""
 
 
 async def test_a_blocked_account_loses_its_orders(trading):
@@ -171,20 +173,10 @@ async def test_a_leader_without_the_call_is_called_too_old_and_the_session_goes_
         await client.set_limits(1, max_orders=1)
 
 
-async def test_the_command_sets_a_range_and_imports_a_file(trading, exchange_node, tmp_path):
-    async def command(*words):
-        process = await asyncio.create_subprocess_exec(
-            *(sys.executable, "-m", "matchengine.cli.main", "account", *words, "--addresses", exchange_node.served_at),
-            stdout=PIPE,
-        )
-        said, _ = await process.communicate()
-        assert process.returncode == 0
-        return said.decode()
-
+def test_the_command_sets_a_range_and_imports_a_file(venue, tmp_path):
     (file := tmp_path / "limits.csv").write_text("account,symbol,max_rate,max_position\n2,,none,\n2,ACME,,2.5\n")
-    async with trading(level=2) as (_, reader):
-        await command("set", "1-2", "--max-rate", "9")
-        assert await command("import", str(file), "--json") == '{"rows":2,"accounts":1}\n'
-        found = [await reader.for_account(number).account_status() for number in (1, 2, 3)]
-        assert [each.limits.max_rate for each in found] == [9, 0, 0]
-        assert found[1].positions[0].limits.max_position == "2.5"
+    command(venue, "set", "1-2", "--max-rate", "9")
+    assert command(venue, "import", file, "--json").out == '{"rows":2,"accounts":1}\n'
+    found = [venue.reader(number).account_status() for number in (1, 2, 3)]
+    assert [each.limits.max_rate for each in found] == [9, 0, 0]
+    assert found[1].positions[0].limits.max_position == "2.5"

@@ -359,11 +359,11 @@ async def test_without_updates_a_client_is_told_so(market, monkeypatch):
             stub.BookByOrder(pb.BookByOrderRequest(symbol="ACME")),
         ]
         for stream in streams:
-            told = [await asyncio.wait_for(stream.read(), 5) for _ in range(4)]
+            told = [await stream.read() for _ in range(4)]
             assert {response.sequence for response in told} == {1}
         exchange.send(order(2, Side.SELL, 1, 10_000))
         for stream in streams:
-            while (await asyncio.wait_for(stream.read(), 5)).sequence == 1:
+            while (await stream.read()).sequence == 1:
                 pass
             stream.cancel()
 

@@ -14,7 +14,7 @@ from matchengine.venue.server import instrument_status
 from matchengine.venue.server.instrument_status import InstrumentStatuses
 
 
-def test_what_clients_wait_for_together_counts_against_none_of_them(monkeypatch):
+async def test_what_clients_wait_for_together_counts_against_none_of_them(monkeypatch):
     """Otherwise one that has reached its limit would end the streams of all others."""
     read_for = []
 
@@ -27,11 +27,8 @@ def test_what_clients_wait_for_together_counts_against_none_of_them(monkeypatch)
         CLIENT.set(client)
         await statuses.change(Instrument(1, "ACME", 2, 0, 1, 1), ())
 
-    async def scenario():
-        statuses = InstrumentStatuses(None)
-        await asyncio.gather(wait(statuses, "tom"), wait(statuses, "eve"))
-
-    asyncio.run(scenario())
+    statuses = InstrumentStatuses(None)
+    await asyncio.gather(wait(statuses, "tom"), wait(statuses, "eve"))
     assert read_for == [""]
 
 
@@ -52,7 +49,7 @@ async def test_a_change_is_told_at_the_next_look_although_others_have_heard_of_i
     assert not statuses._heard
 
 
-def test_a_change_that_nobody_waits_for_any_more_leaves_no_fault_in_the_log(monkeypatch, caplog):
+async def test_a_change_that_nobody_waits_for_any_more_leaves_no_fault_in_the_log(monkeypatch, caplog):
     """As when a client leaves, and the node loses its leader soon afterwards."""
 
     async def fail(_self, _instrument):
@@ -60,15 +57,11 @@ def test_a_change_that_nobody_waits_for_any_more_leaves_no_fault_in_the_log(monk
         raise NotLeaderError
 
     monkeypatch.setattr(InstrumentStatuses, "_next", fail)
-
-    async def scenario():
-        waiting = asyncio.create_task(InstrumentStatuses(None).change(Instrument(1, "ACME", 2, 0, 1, 1), ()))
+    waiting = asyncio.create_task(InstrumentStatuses(None).change(Instrument(1, "ACME", 2, 0, 1, 1), ()))
+    await asyncio.sleep(0)
+    waiting.cancel()
+    await asyncio.wait([waiting])
+    for _ in range(3):
         await asyncio.sleep(0)
-        waiting.cancel()
-        await asyncio.wait([waiting])
-        for _ in range(3):
-            await asyncio.sleep(0)
-        gc.collect()
-
-    asyncio.run(scenario())
+    gc.collect()
     assert caplog.messages == []

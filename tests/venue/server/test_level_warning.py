@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import pytest
 
 from matchengine.errors import NotLeaderError
@@ -26,11 +24,11 @@ class LateNode:
 
 
 @pytest.mark.parametrize(("level", "is_compiled", "warnings"), [(5, True, 1), (6, True, 0), (5, False, 0)])
-def test_only_a_level_that_is_in_force_and_keeps_the_kernel_away_is_warned_of(
+async def test_only_a_level_that_is_in_force_and_keeps_the_kernel_away_is_warned_of(
     monkeypatch, caplog, level, is_compiled, warnings
 ):
     monkeypatch.setattr(level_warning, "_POLL_S", 0)
     monkeypatch.setattr(level_warning, "IS_COMPILED", is_compiled)
     monkeypatch.setattr(level_warning, "level_of", lambda node: node.level)
-    asyncio.run(level_warning.warn_of_reference_book(LateNode(level)))
+    await level_warning.warn_of_reference_book(LateNode(level))
     assert caplog.text.count("the cluster is at 5; run matchengine cluster upgrade") == len(caplog.records) == warnings

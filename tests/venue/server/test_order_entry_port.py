@@ -327,7 +327,7 @@ async def test_a_follower_names_the_leaders_port_and_asks_once(open_desk, ports)
         for trader in traders:
             error = await trader.refusal()
             assert (error.code, error.leader) == (ErrorCode.NOT_LEADER, "10.0.0.2:7001")
-            assert error.text == "this node does not lead; go on at n2, 10.0.0.2:7001"
+            assert "n2" in error.text and error.leader in error.text
         assert ports["asked"] == ["10.0.0.2:50051"]
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import random
 from contextlib import aclosing
 from operator import attrgetter
@@ -25,6 +24,7 @@ from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.venue.server import subscribers
 from matchengine.venue.server.instrument_rules import pack_instrument
 from matchengine.venue.typed_records import ReportRow, reason_name
+from tiers import nightly
 
 
 def stub_of(exchange, reader):
@@ -34,9 +34,8 @@ def stub_of(exchange, reader):
 async def until(stream, sequence):
     """The responses of a stream up to a sequence."""
     told = []
-    async with asyncio.timeout(30):
-        while not told or told[-1].sequence < sequence:
-            told.append(await stream.read())
+    while not told or told[-1].sequence < sequence:
+        told.append(await stream.read())
     stream.cancel()
     return told
 
@@ -72,7 +71,7 @@ def trades_in(told):
     return [trade for response in told for trade in TradeBatch(response).trades]
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, *nightly(range(1, 6))])
 async def test_packed_and_typed_feeds_are_the_same_after_any_commands(market, monkeypatch, seed):
     monkeypatch.setattr(subscribers.Subscribers, "read_bytes", 7 * TRADE.size)
     chance = random.Random(seed)
