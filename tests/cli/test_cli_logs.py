@@ -113,7 +113,7 @@ def unnamed_fields(source):
                 yield text.value
 
 
-@pytest.mark.long
+@pytest.mark.ci
 def test_the_fields_of_all_events_have_names():
     assert [text for path in SOURCES.rglob("*.py") for text in unnamed_fields(path.read_text())] == []
     assert list(unnamed_fields('logger.info("node %s", 1)')) == ["node %s"]

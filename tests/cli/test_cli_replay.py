@@ -187,6 +187,7 @@ def test_no_event_loop_stands_between_ctrl_c_and_what_needs_none(path, monkeypat
 
 
 @pytest.mark.parametrize(("full", "code", "said"), [(False, 141, ""), (True, 3, "No space left on device")])
+@pytest.mark.ci
 def test_output_without_a_place_to_go_is_reported_in_one_line_and_is_no_difference(path, full, code, said):
     if full:
         out = os.open("/dev/full", os.O_WRONLY)

@@ -26,16 +26,19 @@ def run(redirection, *arguments):
 
 
 @pytest.mark.parametrize("redirection", ["2>&-", "<&- >&- 2>&-"])
+@pytest.mark.ci
 def test_closed_streams_change_nothing_but_what_is_seen(redirection):
     done = run(redirection, "book", "ACME", "--addresses", "x")
     assert (done.returncode, done.stdout, done.stderr) == (2, "", "")
 
 
+@pytest.mark.ci
 def test_an_output_that_does_not_fit_the_disk_is_reported_in_one_line():
     done = run("> /dev/full", "node", "--id", "a", "--data-dir", "d", "--print-config")
     assert (done.returncode, done.stderr) == (3, "matchengine: [Errno 28] No space left on device\n")
 
 
+@pytest.mark.ci
 def test_an_error_that_does_not_fit_the_disk_keeps_its_exit_code():
     assert run("2> /dev/full", "book", "ACME", "--addresses", "x").returncode == 2
 

@@ -8,6 +8,8 @@ import pytest
 
 from matchengine.cli.main import main
 
+pytestmark = pytest.mark.ci
+
 ASK = """
 source /dev/stdin
 COMP_WORDS=("$@")
@@ -26,7 +28,6 @@ echo "${COMPREPLY[*]}"
         (["cert", "client", "--role", ""], "viewer trader funder admin"),
     ],
 )
-@pytest.mark.long(every=4)
 def test_bash_completes_commands_options_and_values(capsys, typed, offered):
     assert main(["completion", "bash"]) == 0
     script = capsys.readouterr().out

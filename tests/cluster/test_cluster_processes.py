@@ -88,40 +88,33 @@ def test_a_process_that_was_never_started_can_be_killed(tmp_path):
     process.kill()
 
 
-def test_a_node_that_ends_by_itself_is_an_error_with_its_last_words(tmp_path, monkeypatch):
-    import asyncio
-
+@pytest.mark.ci
+async def test_a_node_that_ends_by_itself_is_an_error_with_its_last_words(tmp_path, monkeypatch):
     monkeypatch.setattr(processes, "node_command", lambda *_, **__: ["/bin/sh", "-c", "echo no luck >&2; exit 3"])
 
-    async def scenario():
-        cluster = LocalCluster(2, tmp_path)
-        try:
-            with pytest.raises(ClusterError, match=r"(?s)node\d has ended by itself.*no luck"):
-                await cluster.start()
-        finally:
-            await cluster.stop()
-
-    asyncio.run(scenario())
+    cluster = LocalCluster(2, tmp_path)
+    try:
+        with pytest.raises(ClusterError, match=r"(?s)node\d has ended by itself.*no luck"):
+            await cluster.start()
+    finally:
+        await cluster.stop()
 
 
-def test_waiting_ends(tmp_path, monkeypatch):
-    import asyncio
-
+@pytest.mark.ci
+async def test_waiting_ends(tmp_path, monkeypatch):
     monkeypatch.setattr(local, "STEP_S", 0.05)
     monkeypatch.setattr(processes, "node_command", lambda *_, **__: ["/bin/sleep", "60"])
 
-    async def scenario():
-        cluster = LocalCluster(1, tmp_path)
-        try:
-            with pytest.raises(ClusterError, match="waiting until a node leads"):
-                await cluster.start()
-        finally:
-            await cluster.stop()
-        assert not cluster.nodes[0].running
-
-    asyncio.run(scenario())
+    cluster = LocalCluster(1, tmp_path)
+    try:
+        with pytest.raises(ClusterError, match="waiting until a node leads"):
+            await cluster.start()
+    finally:
+        await cluster.stop()
+    assert not cluster.nodes[0].running
 
 
+@pytest.mark.ci
 def test_the_name_of_a_process_may_end_within_a_character(tmp_path):
     program = tmp_path / ("ä" * 10)
     program.symlink_to(shutil.which("sleep"))

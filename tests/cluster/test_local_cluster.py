@@ -1,30 +1,25 @@
 """A cluster of node processes."""
 
-import asyncio
-
 import pytest
 
 from matchengine.cluster.local import LocalCluster
 from matchengine.errors import RefusedError
 
 
-@pytest.mark.integration
-def test_a_node_joins_although_the_leader_loses_its_majority_meanwhile(tmp_path):
-    async def failures_left():
-        cluster = LocalCluster(2, tmp_path)
-        add_voter, failures = cluster.admin.add_voter, [RefusedError("leadership lost while committing log")]
+@pytest.mark.ci
+async def test_a_node_joins_although_the_leader_loses_its_majority_meanwhile(tmp_path):
+    cluster = LocalCluster(2, tmp_path)
+    add_voter, failures = cluster.admin.add_voter, [RefusedError("leadership lost while committing log")]
 
-        async def fail_once(*arguments):
-            if failures:
-                raise failures.pop()
-            return await add_voter(*arguments)
+    async def fail_once(*arguments):
+        if failures:
+            raise failures.pop()
+        return await add_voter(*arguments)
 
-        cluster.admin.add_voter = fail_once
-        try:
-            await cluster.start()
-            await cluster.caught_up(cluster.nodes[1])
-        finally:
-            await cluster.stop()
-        return failures
-
-    assert asyncio.run(failures_left()) == []
+    cluster.admin.add_voter = fail_once
+    try:
+        await cluster.start()
+        await cluster.caught_up(cluster.nodes[1])
+    finally:
+        await cluster.stop()
+    assert (failures) == []

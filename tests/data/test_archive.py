@@ -125,7 +125,7 @@ def test_a_day_with_many_rows_has_more_files():
     assert max(map(len, found(fs).values())) <= 24
 
 
-@pytest.mark.long
+@pytest.mark.ci
 @pytest.mark.parametrize("loses_power", [True, False])
 def test_a_crash_at_any_step_neither_loses_nor_doubles_a_row(loses_power):
     for step in count(1):
@@ -154,7 +154,7 @@ def test_a_crash_at_any_step_neither_loses_nor_doubles_a_row(loses_power):
     assert step > 40
 
 
-@pytest.mark.long
+@pytest.mark.ci
 def test_a_call_that_fails_once_neither_loses_nor_doubles_a_row():
     """The archive ends, as with a full disk, but its process goes on and could write again."""
     for step in count(1):
@@ -404,7 +404,7 @@ def change(previous, sequence, *order_ids, **fields):
     return pb.BookByOrderResponse(previous=previous, sequence=sequence, updates=updates, exchange_time=1, **fields)
 
 
-def test_changes_of_a_book_are_whole_after_an_interruption_and_a_resync():
+async def test_changes_of_a_book_are_whole_after_an_interruption_and_a_resync():
     bid = pb.BookOrder(order_id=8, price="1", quantity="2")
     nodes = ScriptedNodes(
         [change(5, 6, 1), change(6, 9, 2, more=True)],
@@ -413,10 +413,7 @@ def test_changes_of_a_book_are_whole_after_an_interruption_and_a_resync():
     )
     nodes.streams[2][0].bids.append(bid)
 
-    async def follow():
-        return [piece async for piece in ArchivedBooks(None, "ACME", nodes).follow(5)]
-
-    pieces = asyncio.run(follow())
+    pieces = [piece async for piece in ArchivedBooks(None, "ACME", nodes).follow(5)]
     found = [
         (piece.sequence, [*zip(piece.rows["action"].to_pylist(), piece.rows["order_id"].to_pylist(), strict=True)])
         for piece in pieces

@@ -10,55 +10,47 @@ import pyarrow.parquet as pq
 import pytest
 from exchange_under_test import Exchange
 
-from matchengine import data, sync
-from matchengine.cluster.local import LocalCluster
+from command_line import run_here
+from matchengine import data
 from matchengine.data.tables import widened
 from matchengine.sync import ExchangeReader
+from matchengine.testing import Venue
 from matchengine.tools.demo.agents import MarketSettings
 from matchengine.tools.demo.market import run_market
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 MAKER = 1001
 
 
-async def archiver(cluster, directory, what, *options):
+async def archiver(address, directory, what, *options):
     """The command, with its output."""
     command = ["-m", "matchengine.cli.main", "archive", *what, "--dir", directory, "--books"]
     return await asyncio.create_subprocess_exec(
-        *(sys.executable, *command, "--addresses", ",".join(cluster.addresses), *options),
+        *(sys.executable, *command, "--addresses", address, *options),
         env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
         stdout=asyncio.subprocess.PIPE,
     )
 
 
-async def follow(cluster, directory, what):
+async def follow(address, directory, what):
     """Archive while agents trade; kill the archiver when it has written some files."""
     settings = MarketSettings(seed=1, volatility=0.01, rate=1000, account=MAKER)
-    market = asyncio.create_task(run_market(cluster.addresses, "ACME", "100", settings, 600, print))
-    await cluster.until("the market is open", lambda: is_listed(cluster))
-    archiving = await archiver(cluster, directory, what, "--every", "0")
+    market = asyncio.create_task(run_market(address, "ACME", "100", settings, 600, print))
+    archiving = await archiver(address, directory, what, "--every", "0")
     for _ in range(20):
         assert await archiving.stdout.readline()
     archiving.kill()
     await archiving.communicate()
     market.cancel()
     await asyncio.gather(market, return_exceptions=True)
-    async with ExchangeClient(cluster.addresses) as client:  # the agents have taken their orders with them
+    async with ExchangeClient(address) as client:  # the agents have taken their orders with them
         await client.new_order("ACME", BUY, "5", "1.00", cl_ord_id=1)
-    last = await archiver(cluster, directory, what, "--once")
+    last = await archiver(address, directory, what, "--once")
     await last.communicate()
     assert last.returncode == 0
-
-
-async def is_listed(cluster):
-    def look():
-        with ExchangeReader(cluster.addresses) as reader:
-            return bool(reader.instruments().instruments)
-
-    return await asyncio.to_thread(look)
 
 
 def compare(addresses, directory, what):
@@ -104,22 +96,13 @@ def book(changes):
     return {level: (str(total), count) for level, (total, count) in levels.items()}
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("what", [(), ("ACME", "--account", str(MAKER))])
-def test_an_archiver_that_is_killed_writes_each_row_once(tmp_path, what):
-    async def run():
-        cluster = LocalCluster(1, tmp_path)
-        try:
-            await cluster.start()
-            await follow(cluster, tmp_path / "archive", what)
-            await asyncio.to_thread(compare, cluster.addresses, tmp_path / "archive", what)
-        finally:
-            await cluster.stop()
-
-    asyncio.run(run())
+async def test_an_archiver_that_is_killed_writes_each_row_once(tmp_path, what):
+    async with Venue("instruments.ACME = {}") as venue:
+        await follow(venue.address, tmp_path / "archive", what)
+        await asyncio.to_thread(compare, venue.address, tmp_path / "archive", what)
 
 
-@pytest.mark.long
 def test_gaps_and_a_restore_are_never_silent(tmp_path):
     lines = ["archive --dir all --books --once", "archive ACME --account 7 --dir some --books --once"]
 
@@ -161,7 +144,6 @@ def test_gaps_and_a_restore_are_never_silent(tmp_path):
         assert prices() == [[20]] * 2
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("is_restored", [False, True])
 def test_an_archive_without_an_identity_tells_a_restore_from_an_upgrade(tmp_path, is_restored):
     lines = [f"archive {what} --once" for what in ("--dir all", "ACME --dir trades", "--account 7 --dir reports")]
@@ -188,21 +170,18 @@ def test_an_archive_without_an_identity_tells_a_restore_from_an_upgrade(tmp_path
             assert (done.code, "lacks the last row" in done.err) == (is_restored, is_restored), done.err
 
 
-@pytest.mark.long
 def test_an_archive_that_is_far_behind_gets_every_change_and_outlives_its_instrument(tmp_path):
     order = pb.NewOrder(symbol="ACME", ord_type=pb.ORD_TYPE_LIMIT, price="5", quantity="1")
     order.time_in_force = pb.TIME_IN_FORCE_GTC
     commands = [pb.Command(account=1 + number % 2, new_order=order) for number in range(600)]
     for number, command in enumerate(commands):
         command.new_order.cl_ord_id, command.new_order.side = number + 1, 1 + number % 2
-    with Exchange(tmp_path) as exchange:
-        exchange.start_node("--id a --data-dir a --profile fast --bootstrap")
-        exchange.call("instrument add ACME --tick 1 --lot 1")
+    with Venue("instruments.ACME = { tick = '1' }") as venue:
+        client, node = venue.client(1), ("--addresses", venue.address)
         for batches, change in ((10, "change ACME --tick 0.5"), (10, "delist ACME"), (0, "list")):
-            with sync.ExchangeClient(exchange.address) as client:
-                for _ in range(batches):
-                    client.apply(commands)
-            assert exchange.call(f"instrument {change}").code == 0
-            done = exchange.call("archive ACME --books --dir archive --once")
+            for _ in range(batches):
+                client.apply(commands)
+            assert run_here("instrument", *change.split(), *node).code == 0
+            done = run_here("archive", "ACME", "--books", "--dir", tmp_path / "archive", "--once", *node)
             assert (done.code, done.err) == (0, "")
     assert pq.read_table(tmp_path / "archive/books/ACME")["action"].to_pylist() == ["added", "traded"] * 6000

@@ -91,6 +91,7 @@ def test_a_wrong_interval_is_named(interval):
         data.candles(trade_table([]), interval)
 
 
+@pytest.mark.ci
 def test_without_pyarrow_the_error_names_the_command():
     program = "import sys; sys.modules['pyarrow'] = None\nimport matchengine.data"
     run = subprocess.run(

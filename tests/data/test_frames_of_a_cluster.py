@@ -1,15 +1,10 @@
 """Tables of what a real node knows."""
 
-import asyncio
 from decimal import Decimal
 
-import pytest
-
 from matchengine import BUY, SELL, data
-from matchengine.cluster.local import LocalCluster
 from matchengine.sync import ExchangeClient, ExchangeReader
-
-pytestmark = pytest.mark.integration
+from matchengine.testing import Venue
 
 FILLS = 30
 
@@ -76,15 +71,8 @@ def send_a_file(addresses, directory):
     assert set(reports["account"].to_pylist()) == {7}
 
 
-def test_trades_executions_and_the_book_of_a_cluster(tmp_path):
-    async def run():
-        cluster = LocalCluster(1, tmp_path)
-        try:
-            await cluster.start()
-            await asyncio.to_thread(check, cluster.addresses)
-            await asyncio.to_thread(check_the_journal, cluster.addresses)
-            await asyncio.to_thread(send_a_file, cluster.addresses, tmp_path)
-        finally:
-            await cluster.stop()
-
-    asyncio.run(run())
+def test_trades_executions_and_the_book_of_a_node(tmp_path):
+    with Venue("[venue]") as venue:
+        check(venue.address)
+        check_the_journal(venue.address)
+        send_a_file(venue.address, tmp_path)

@@ -7,30 +7,28 @@ from itertools import islice, pairwise
 
 import pyarrow.parquet as pq
 import pytest
-from exchange_under_test import Exchange
 from msgspec.structs import astuple
 
+from command_line import run_here
 from matchengine import data
 from matchengine.errors import RefusedError
 from matchengine.sync import ExchangeReader
+from matchengine.testing import Venue
 from money_story import RICH, tell_story
-
-pytestmark = pytest.mark.integration
 
 NONE = "0.00"
 
 
 @pytest.fixture(scope="module")
-def exchange(tmp_path_factory):
-    with Exchange(tmp_path_factory.mktemp("money")) as shared:
-        shared.start_node("--id a --data-dir a --profile fast --bootstrap")
+def venue():
+    with Venue("[venue]") as shared:
         tell_story(shared.address)
         yield shared
 
 
 @pytest.fixture
-def reader(exchange):
-    with ExchangeReader(exchange.address) as own:
+def reader(venue):
+    with ExchangeReader(venue.address) as own:
         yield own
 
 
@@ -70,7 +68,7 @@ def test_statements_add_up_in_every_period(reader):
         assert {line.asset: line.closing for line in lines} == balances(until)
 
 
-def test_frames_are_exact_and_mark_what_is_busted(exchange, reader):
+def test_frames_are_exact_and_mark_what_is_busted(venue, reader):
     dollars = data.movements(reader, asset="USD")
     assert dollars.select(["kind", "amount", "reserved", "other_account"]).to_pylist()[-4:] == [
         {"kind": "transfer", "amount": -50, "reserved": None, "other_account": 0},
@@ -79,7 +77,7 @@ def test_frames_are_exact_and_mark_what_is_busted(exchange, reader):
         {"kind": "withdrawal_reserved", "amount": 0, "reserved": 5, "other_account": None},
     ]
     assert data.trades(reader, "COIN/USD")["busted"].to_pylist() == [False, True]
-    with ExchangeReader(exchange.address, account=2) as seller:
+    with ExchangeReader(venue.address, account=2) as seller:
         assert data.executions(seller).select(["fee", "fee_asset", "liquidity", "busted"]).to_pylist() == [
             {"fee": Decimal("-0.10"), "fee_asset": "USD", "liquidity": "maker", "busted": False},
             {"fee": Decimal("-0.05"), "fee_asset": "USD", "liquidity": "maker", "busted": True},
@@ -89,9 +87,9 @@ def test_frames_are_exact_and_mark_what_is_busted(exchange, reader):
         assert order.exec_type == "F" and [*seller.past_orders(cl_ord_id=order.cl_ord_id).reports] == [order]
 
 
-def test_the_commands_print_tables_csv_and_json(exchange):
+def test_the_commands_print_tables_csv_and_json(venue):
     def lines(command):
-        done = exchange.call(command)
+        done = run_here(*command.split(), "--addresses", venue.address)
         assert (done.code, done.err.strip()) == (0, "")  # with the lowest versions, audit leaves an empty line
         return done.out.splitlines()
 
@@ -107,9 +105,9 @@ def test_the_commands_print_tables_csv_and_json(exchange):
     assert f"970.00 USD, {RICH} COIN" in lines("audit")[-2]
 
 
-def test_the_archive_has_the_rows_of_the_frames(exchange, reader):
+def test_the_archive_has_the_rows_of_the_frames(venue, reader, tmp_path):
     for what in ("", "--account 1") * 2:
-        assert exchange.call(f"archive {what} --dir archive --once").code == 0
-    every = pq.read_table(exchange.directory / "archive/all/movements").drop_columns("log_index")
+        assert run_here("archive", *what.split(), "--dir", tmp_path, "--once", "--addresses", venue.address).code == 0
+    every = pq.read_table(tmp_path / "all/movements").drop_columns("log_index")
     assert every.equals(data.movements(reader, all_accounts=True))
-    assert pq.read_table(exchange.directory / "archive/movements/1").equals(data.movements(reader))
+    assert pq.read_table(tmp_path / "movements/1").equals(data.movements(reader))

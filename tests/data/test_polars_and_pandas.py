@@ -13,6 +13,8 @@ from matchengine.replication.storage.files import OsFileSystem
 from matchengine.v1 import exchange_pb2 as pb
 from missing import require_notebook_packages
 
+pytestmark = pytest.mark.ci
+
 TIME_NS = 1_790_380_700_123_456_789
 FEED = Path("trades/ACME")
 DAY_NS = 86_400 * 10**9

@@ -11,34 +11,28 @@ def entry(index, size=0):
     return LogEntries(index - 1, index, [JournalBatch(index=index, reports=bytes(size))], {})
 
 
-def portions_of(*elements):
+async def portions_of(*elements):
     async def stream():
         for each in elements:
             yield each
 
-    async def take():
-        found.extend([each async for each in portions(stream())])
-
-    # Not as the task's result: asyncio.run makes a text of that, which takes long for megabytes.
-    found = []
-    asyncio.run(take())
-    return found
+    return [each async for each in portions(stream())]
 
 
-def test_a_gap_is_never_joined_with_entries():
-    found = portions_of(entry(1), entry(2), LogEntries(2, 7, [], {}, 99), entry(8))
+async def test_a_gap_is_never_joined_with_entries():
+    found = await portions_of(entry(1), entry(2), LogEntries(2, 7, [], {}, 99), entry(8))
     assert [(each.after, each.index) for each in found if each.complete_since] == [(2, 7)]
     assert [batch.index for each in found for batch in each.batches] == [1, 2, 8]
     assert [each.after for each in found[1:]] == [each.index for each in found[:-1]]
 
 
-def test_a_portion_is_bounded():
-    found = portions_of(*(entry(index, 3 * 2**20) for index in range(1, 11)))
+async def test_a_portion_is_bounded():
+    found = await portions_of(*(entry(index, 3 * 2**20) for index in range(1, 11)))
     assert max(len(each.batches) for each in found) <= 3
     assert sum(len(each.batches) for each in found) == 10
 
 
-def test_entries_do_not_wait_for_further_ones_and_the_stream_is_closed():
+async def test_entries_do_not_wait_for_further_ones_and_the_stream_is_closed():
     closed = []
 
     async def stream():
@@ -48,10 +42,7 @@ def test_entries_do_not_wait_for_further_ones_and_the_stream_is_closed():
         finally:
             closed.append(True)
 
-    async def take():
-        journal = portions(stream())
-        first = await anext(journal)
-        await journal.aclose()
-        return first.index, [*closed]
-
-    assert asyncio.run(take()) == (1, [True])
+    journal = portions(stream())
+    first = await anext(journal)
+    await journal.aclose()
+    assert (first.index, [*closed]) == (1, [True])

@@ -1,6 +1,5 @@
 """``matchengine export kafka`` with a real node and a real broker."""
 
-import asyncio
 import json
 import os
 import re
@@ -30,7 +29,7 @@ from matchengine.sync import ExchangeClient, ExchangeReader
 from matchengine.tools.chaos.broker import OwnBroker
 from money_story import RICH, tell_story
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 KINDS = "trades", "executions", "movements"
 SECRET = "s3cret"
@@ -192,8 +191,8 @@ async def records_of(address):
     return found
 
 
-def test_the_records_have_exact_values_in_the_fields_of_the_manual(market):
-    records = asyncio.run(records_of(market.address))
+async def test_the_records_have_exact_values_in_the_fields_of_the_manual(market):
+    records = await records_of(market.address)
     assert fields(records["trades"]["COIN/USD"], "kind trade_id price quantity taker") == [
         ("trade", "1", "100.00", "2", "buy"),
         ("trade", "2", "100.00", "1", "buy"),
@@ -214,8 +213,6 @@ def test_the_records_have_exact_values_in_the_fields_of_the_manual(market):
         assert {frozenset(event) for events in records[kind].values() for event in events} == {named}
 
 
-@pytest.mark.long
-@pytest.mark.exhaustive
 def test_the_manual_shows_a_consumer(market, broker):
     command, program, *_ = run_by(__file__, "docs/kafka.md")
     here = {"localhost:9092": broker.address}
@@ -224,7 +221,6 @@ def test_the_manual_shows_a_consumer(market, broker):
     assert shown == "trade COIN/USD 2 at 100.00\n"
 
 
-@pytest.mark.long
 def test_tls_sasl_and_the_rights_of_the_manual(market, broker, topics, tmp_path, monkeypatch):
     *_, block = run_by(__file__, "docs/kafka.md")
     file = tmp_path / "kafka.properties"
@@ -254,7 +250,6 @@ def test_tls_sasl_and_the_rights_of_the_manual(market, broker, topics, tmp_path,
     assert_equal_to_journal(market, topics)
 
 
-@pytest.mark.long
 def test_each_event_arrives_once_through_kills_and_with_two_exporters(exchange, broker, topics):
     tell_story(exchange.address)
     topics.stalled(exchange).kill()
@@ -288,8 +283,6 @@ def test_each_event_arrives_once_through_kills_and_with_two_exporters(exchange, 
     assert [*by_java.values()] == [*map(topics.read, KINDS)]
 
 
-@pytest.mark.long
-@pytest.mark.exhaustive
 def test_an_exporter_whose_transaction_has_timed_out_goes_on(exchange, topics):
     (exchange.directory / "small").write_text("transaction.timeout.ms=3000\nqueue.buffering.max.messages=100\n")
     exporter = topics.stalled(exchange, "--properties small")
@@ -299,8 +292,6 @@ def test_an_exporter_whose_transaction_has_timed_out_goes_on(exchange, topics):
     assert_equal_to_journal(exchange, topics)
 
 
-@pytest.mark.long
-@pytest.mark.exhaustive
 def test_a_gap_and_a_restored_cluster_wait_for_the_operator(exchange, topics):
     trade(exchange, 10)
     index = must(topics.export(exchange)).last["index"]
@@ -320,8 +311,6 @@ def test_a_gap_and_a_restored_cluster_wait_for_the_operator(exchange, topics):
     assert topics.breaks() == {f"break/1/{index}": "gap", f"break/1/{last}": "cluster"}
 
 
-@pytest.mark.long
-@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("kind", "settings", "said"),
     [
@@ -336,8 +325,6 @@ def test_an_unfit_topic_is_refused(market, topics, kind, settings, said):
     assert done.code == 3 and said in done.err, done.err
 
 
-@pytest.mark.long
-@pytest.mark.exhaustive
 def test_the_position_is_found_far_back_and_never_guessed(market, topics):
     def export_behind(*records):
         with Producer(topics.client) as producer:

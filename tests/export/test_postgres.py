@@ -22,7 +22,7 @@ from matchengine.venue.client.drop_copy import LogEntries
 from money_story import RICH, tell_story
 from postgres_server import GUARDED, postgres_server, query
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 SECRET = "s3cret"
 
@@ -122,7 +122,6 @@ def test_the_tables_have_exact_values(market, url):
     )
 
 
-@pytest.mark.long
 def test_the_manual_shows_a_report_and_names_the_columns(market, server, url):
     (block,) = run_by(__file__, "docs/data.md")
     command, report = block.changed({"postgresql://exporter@localhost/venue": shlex.quote(url)}).text.split("\n", 1)
@@ -134,22 +133,19 @@ def test_the_manual_shows_a_report_and_names_the_columns(market, server, url):
     assert {name for (name,) in names if f"`{name}`" not in page} == {"entry_time_ns", "expire_time_ns"}
 
 
-@pytest.mark.long
-def test_of_two_exporters_at_one_position_only_the_first_writes(url):
-    async def write():
-        async with (
-            await psycopg.AsyncConnection.connect(url, autocommit=True) as one,
-            await psycopg.AsyncConnection.connect(url, autocommit=True) as other,
-        ):
-            both = PostgresTables(one, 'an "odd" 100%'), PostgresTables(other, 'an "odd" 100%')
-            await asyncio.gather(*(each.open() for each in both))
-            entries = LogEntries(0, 5, [], {})
-            return await asyncio.gather(*(each.add(entries, "") for each in both), return_exceptions=True)
+async def test_of_two_exporters_at_one_position_only_the_first_writes(url):
+    async with (
+        await psycopg.AsyncConnection.connect(url, autocommit=True) as one,
+        await psycopg.AsyncConnection.connect(url, autocommit=True) as other,
+    ):
+        both = PostgresTables(one, 'an "odd" 100%'), PostgresTables(other, 'an "odd" 100%')
+        await asyncio.gather(*(each.open() for each in both))
+        entries = LogEntries(0, 5, [], {})
+        outcomes = await asyncio.gather(*(each.add(entries, "") for each in both), return_exceptions=True)
 
-    assert sorted(isinstance(each, PositionMovedError) for each in asyncio.run(write())) == [False, True]
+    assert sorted(isinstance(each, PositionMovedError) for each in outcomes) == [False, True]
 
 
-@pytest.mark.long
 def test_rows_that_the_database_refuses_leave_neither_rows_nor_a_position(market, url):
     must(export(market, url))
     query(url, "TRUNCATE matchengine.orders, matchengine.executions, matchengine.trades")
@@ -166,7 +162,6 @@ def test_rows_that_the_database_refuses_leave_neither_rows_nor_a_position(market
     assert done.code == 3 and "has schema version 4, but this matchengine writes version 3" in done.err
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("given", "code", "said"),
     [
@@ -184,7 +179,6 @@ def test_no_message_has_the_password(server, monkeypatch, given, code, said):
     assert (done.code, said in done.err, SECRET in done.out + done.err) == (code, True, False), done.err
 
 
-@pytest.mark.long
 def test_a_gap_stops_the_export_until_the_operator_accepts_that_one(exchange, server, url):
     trade(exchange, 10)
     index = must(export(exchange, url)).last["index"]
@@ -202,7 +196,6 @@ def test_a_gap_stops_the_export_until_the_operator_accepts_that_one(exchange, se
     assert (trades(late), query(late, "SELECT kind FROM matchengine.export_breaks")) == ([(1, 3, 30)], [("start",)])
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("level", ["", "--feature-level 3.6"])
 def test_a_restored_cluster_is_refused_until_the_operator_accepts_it(tmp_path, url, level):
     with Exchange(tmp_path) as exchange:
@@ -221,7 +214,6 @@ def test_a_restored_cluster_is_refused_until_the_operator_accepts_it(tmp_path, u
     assert query(url, "SELECT kind FROM matchengine.export_breaks") == [("cluster",)]
 
 
-@pytest.mark.long
 def test_a_cluster_that_gets_its_identity_by_an_upgrade_is_the_same(tmp_path, url):
     with Exchange(tmp_path) as exchange:
         trade(started(exchange, "--feature-level 3.6"), 10)
@@ -233,7 +225,6 @@ def test_a_cluster_that_gets_its_identity_by_an_upgrade_is_the_same(tmp_path, ur
     assert query(url, "SELECT length(cluster) FROM matchengine.export_position") == [(16,)]
 
 
-@pytest.mark.long
 def test_each_row_arrives_once_through_kills_and_with_two_exporters(exchange, server, url):
     def exporter():
         process = exchange.start(f"export postgres {url} --json --addresses {exchange.address}", stdout=subprocess.PIPE)
@@ -274,7 +265,6 @@ def test_each_row_arrives_once_through_kills_and_with_two_exporters(exchange, se
     assert "waiting for the database" in (exchange.directory / "log").read_text()
 
 
-@pytest.mark.long
 def test_tables_of_version_1_go_on_with_movements_and_busts(exchange, url):
     trade(exchange, 5)
     must(export(exchange, url))

@@ -63,7 +63,7 @@ async def log_on(client, *fields):
             try:
                 return await asyncio.to_thread(client.log_on, *fields)
             except (ConnectionRefusedError, AssertionError):
-                await asyncio.sleep(0)
+                await asyncio.sleep(0.005)
 
 
 #: ExecType, OrdStatus, ClOrdID, OrigClOrdID, OrderQty, CumQty and LeavesQty, as in the matrices.

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from matchengine.gateways.fix.acceptor import FixConnection
 from matchengine.gateways.fix.codec import Decoder
 from matchengine.gateways.fix.dictionary import WHOLE, Dictionary, Layout, RepeatingGroup, one_of
@@ -109,6 +111,7 @@ def comparable(fields):
     return {tag: value for tag, value in fields.items() if int(tag) not in VOLATILE}
 
 
+@pytest.mark.ci
 def test_all_scripts_pass(shared_data, record_property):
     scripts = sorted((shared_data / "fix44-acceptance").glob("*.def"))
     failed = {}

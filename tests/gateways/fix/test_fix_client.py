@@ -115,21 +115,17 @@ class Gateway:
         self.client.start(run())
 
 
-def test_a_client_that_reads_slowly_gets_all_reports_that_it_has_missed(monkeypatch):
+async def test_a_client_that_reads_slowly_gets_all_reports_that_it_has_missed(monkeypatch):
     monkeypatch.setattr(link_module, "_MOST_UNREAD", 20_000)
-
-    async def run():
-        async with asyncio.TaskGroup() as tasks:
-            link = FixLink(Gateway(Exchange(1_000), tasks))
-            reader = SlowReader(link)
-            link.connection_made(reader)
-            now = format_time(time.time_ns())
-            link.data_received(frame("A", pack([(49, "ALICE"), (56, "X"), (34, 1), (52, now), (98, 0), (108, 30)])))
-            await reader.run(1_000)
-            for task in asyncio.all_tasks() - {asyncio.current_task()}:
-                task.cancel()
-        return reader
-
-    reader = asyncio.run(run())
+    others = asyncio.all_tasks()
+    async with asyncio.TaskGroup() as tasks:
+        link = FixLink(Gateway(Exchange(1_000), tasks))
+        reader = SlowReader(link)
+        link.connection_made(reader)
+        now = format_time(time.time_ns())
+        link.data_received(frame("A", pack([(49, "ALICE"), (56, "X"), (34, 1), (52, now), (98, 0), (108, 30)])))
+        await reader.run(1_000)
+        for task in asyncio.all_tasks() - others:
+            task.cancel()
     assert not reader.is_aborted
     assert reader.read == [f"0-{number}-0" for number in range(1, 1_001)]

@@ -93,6 +93,7 @@ async def test_orders_end_soon_after_the_connection_if_the_client_wants_that(gat
         alice.disconnect()
         while await reader.open_orders():
             await exchange[0].cancel(99)  # the exchange has the time from its commands
+            await asyncio.sleep(0.1)
 
 
 async def test_orders_end_also_if_the_client_hangs_and_its_connection_stays(gateway, monkeypatch):
@@ -111,6 +112,7 @@ async def test_orders_end_also_if_the_client_hangs_and_its_connection_stays(gate
         alice.send("5")
         while await reader.open_orders():
             await exchange[0].cancel(99)  # the exchange has the time from its commands
+            await asyncio.sleep(0.1)
 
 
 async def test_a_connection_from_before_another_gateway_had_the_session_keeps_nobody_out(gateway):

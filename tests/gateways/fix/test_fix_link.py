@@ -88,18 +88,15 @@ def test_a_client_that_does_not_read_is_disconnected(connected, monkeypatch):
     assert transport.said == ["abort"]
 
 
-def test_market_data_waits_for_a_slow_client(connected):
+async def test_market_data_waits_for_a_slow_client(connected):
     link, _ = connected
 
-    async def run():
-        link.pause_writing()
-        waiting = asyncio.ensure_future(link.until_read())
-        await asyncio.sleep(0)
-        assert not waiting.done()
-        link.resume_writing()
-        await waiting
-
-    asyncio.run(run())
+    link.pause_writing()
+    waiting = asyncio.ensure_future(link.until_read())
+    await asyncio.sleep(0)
+    assert not waiting.done()
+    link.resume_writing()
+    await waiting
 
 
 def test_a_client_that_does_not_read_its_last_messages_is_disconnected(clock, connected):

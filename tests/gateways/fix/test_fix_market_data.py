@@ -110,7 +110,7 @@ def test_a_client_follows_a_limited_number_of_streams(watcher, most, how):
     assert watcher.request(1, symbols=["ACME"] * most, **how) == []
 
 
-def test_a_trade_right_after_the_snapshot_is_sent(watcher):
+async def test_a_trade_right_after_the_snapshot_is_sent(watcher):
     class Reader:
         """Somebody trades as soon as the book is sent, and a stream of trades takes until then to open."""
 
@@ -130,12 +130,9 @@ def test_a_trade_right_after_the_snapshot_is_sent(watcher):
             if after == 0:
                 yield pb.Trade(trade_id=1, price="101", quantity="1")
 
-    async def use():
-        async with asyncio.TaskGroup() as tasks:
-            watcher.market_data = MarketData(watcher.session, Reader(), tasks.create_task, AsyncMock(), Mock())
-            watcher.request(1, types="02")
-
-    asyncio.run(use())
+    async with asyncio.TaskGroup() as tasks:
+        watcher.market_data = MarketData(watcher.session, Reader(), tasks.create_task, AsyncMock(), Mock())
+        watcher.request(1, types="02")
     assert [(each.type, each.get(269)) for each in Decoder().feed(bytes(watcher.session.output))] == [
         ("W", "0"),
         ("X", "2"),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from types import SimpleNamespace
 
 import pytest
@@ -222,7 +221,7 @@ def test_a_gap_cannot_end_before_it_begins():
     assert line.session.unanswered == 4
 
 
-def test_a_message_that_comes_again_is_unanswered_also_behind_a_later_one():
+async def test_a_message_that_comes_again_is_unanswered_also_behind_a_later_one():
     numbers = {"next_in": 6, "next_out": 50, "answered": 5}
     line = Line(FixSession("EXCHANGE", "CLIENT", DICTIONARY, **numbers), logs_on=False)
     log = Log()
@@ -248,7 +247,7 @@ def test_a_message_that_comes_again_is_unanswered_also_behind_a_later_one():
     question = line.answers([112])[-1]
     line.say("0", 8, (112, question.split()[-1]))
     trader.tick(line.now)
-    asyncio.run(trader.store())
+    await trader.store()
     assert log.stored.answered == 5
 
 

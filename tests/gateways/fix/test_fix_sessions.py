@@ -55,7 +55,7 @@ class Venue:
         while not gateway.is_serving:
             if running.done():
                 running.result()
-            await asyncio.sleep(0)
+            await asyncio.sleep(0.005)
 
     async def log_on(self, *fields):
         await asyncio.to_thread(self.alice.log_on, *fields)

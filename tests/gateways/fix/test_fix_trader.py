@@ -37,13 +37,13 @@ def log():
 
 
 @pytest.fixture
-def trader(log):
+async def trader(log):
     """ALICE has logged on with number 5, and has been asked for number 4."""
     session = FixSession("X", "ALICE", DICTIONARY, next_in=5, next_out=70, answered=4)
     trader = FixTrader(
         session, None, SimpleNamespace(account=1, trader=""), None, log, log.stored, 3, lambda: None, SessionSettings(1)
     )
-    asyncio.run(trader.store(reserves=True))
+    await trader.store(reserves=True)
     say(trader, "A", 5, (98, 0), (108, 30))
     return trader
 
@@ -55,52 +55,52 @@ def say(trader, kind, number, *fields):
     return session.receive(message, START) if session.is_connected else session.log_on(message, START)
 
 
-def tell(trader, count):
+async def tell(trader, count):
     first, state = trader._feed.position + 1, {"ord_status": "0", "leaves_qty": "1", "exchange_time": START}
     told = [pb.Report(exec_type="D", sequence=sequence, **state) for sequence in range(first, first + count)]
-    asyncio.run(trader._feed._publish(told))
+    await trader._feed._publish(told)
 
 
-def test_numbers_are_reserved_before_they_are_used(trader, log):
+async def test_numbers_are_reserved_before_they_are_used(trader, log):
     assert trader.may_send()
     while trader.may_send():
         assert trader.session.next_out <= log.stored.next_out
         trader.session.send("0", [], START)
-    asyncio.run(trader.store())
+    await trader.store()
     assert trader.may_send()
     say(trader, "5", 6)
-    asyncio.run(trader.store())
+    await trader.store()
     assert log.stored.next_out == trader.session.next_out
 
 
-def test_reports_count_as_read_when_the_client_has_said_so(trader, log):
-    tell(trader, 2)
+async def test_reports_count_as_read_when_the_client_has_said_so(trader, log):
+    await tell(trader, 2)
     told = Decoder().feed(bytes(trader.session.output))[-2:]
     assert [(message.get(17), message.get(97)) for message in told] == [(f"0-3-{START}", "Y"), (f"0-4-{START}", "")]
     trader.tick(START)
     question = Decoder().feed(bytes(trader.session.output))[-1]
-    tell(trader, 1)
+    await tell(trader, 1)
     for answer, read in (("TEST", 2), (question.get(112), 4)):
         say(trader, "0", trader.session.next_in, (112, answer))
         trader.tick(START)
-        asyncio.run(trader.store())
+        await trader.store()
         assert (log.stored.reported, log.stored.answered) == (read, 4)
 
 
-def test_a_logout_does_not_say_what_the_client_has_read(trader, log):
+async def test_a_logout_does_not_say_what_the_client_has_read(trader, log):
     """It may have been sent at the same time as that of the gateway, before the client has read anything."""
-    tell(trader, 1)
+    await tell(trader, 1)
     trader.tick(START)
     trader.session.log_out("the gateway stops", START)
     say(trader, "5", trader.session.next_in)
     assert not trader.session.is_connected
     trader.tick(START)
-    asyncio.run(trader.store())
+    await trader.store()
     assert log.stored.reported == 2
 
 
-def test_a_question_is_asked_anew_on_a_new_connection(trader):
-    tell(trader, 1)
+async def test_a_question_is_asked_anew_on_a_new_connection(trader):
+    await tell(trader, 1)
     for _ in range(2):
         trader.session.output.clear()
         trader.logged_on(None)
@@ -109,14 +109,14 @@ def test_a_question_is_asked_anew_on_a_new_connection(trader):
         assert [message.type for message in Decoder().feed(bytes(trader.session.output))] == ["1"]
 
 
-def test_a_session_that_another_gateway_has_claimed_is_lost(trader, log):
+async def test_a_session_that_another_gateway_has_claimed_is_lost(trader, log):
     log.stored = pb.GatewaySession(name="X/ALICE", epoch=4)
     with pytest.raises(SessionLostError):
-        asyncio.run(trader.store())
+        await trader.store()
     assert log.stored.next_in == 0
 
 
-def test_the_timer_of_the_orders_does_not_wait_for_answers(trader, log):
+async def test_the_timer_of_the_orders_does_not_wait_for_answers(trader, log):
     """A node may take a long time to tell what a rejection has to wait for."""
     sent = []
 
@@ -127,17 +127,14 @@ def test_the_timer_of_the_orders_does_not_wait_for_answers(trader, log):
     async def last_report():
         await asyncio.Event().wait()
 
-    async def run():
-        tasks = [asyncio.create_task(each) for each in (trader.trade(), trader.renew())]
-        for _ in range(20):
-            await asyncio.sleep(0)
-        for task in tasks:
-            task.cancel()
-
     trader._exchange = SimpleNamespace(send=send)
     vars(trader._reader).update(last_report=last_report)
     # An order that the session knows is cancelled without a look at it.
     trader._feed.orders.update(pb.Report(order_id=1, text_id="a", symbol="ACME", side=1, leaves_qty="1"))
     trader.receive(say(trader, "F", 6, (41, "a"), (11, "b"), (55, "ACME"), (54, 1), (60, format_time(START))))
-    asyncio.run(run())
+    tasks = [asyncio.create_task(each) for each in (trader.trade(), trader.renew())]
+    for _ in range(20):
+        await asyncio.sleep(0)
+    for task in tasks:
+        task.cancel()
     assert [command.session.next_in for command in sent] == [7, 7]

@@ -1,4 +1,4 @@
-"""A gateway as a process of its own, and a cluster behind it."""
+"""Callers of a web gateway, which is that of a venue in this process, or a process that can be killed."""
 
 from __future__ import annotations
 
@@ -16,16 +16,24 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 import pytest
+from websockets.asyncio.client import connect
 
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import free_addresses
-from matchengine.gateways.web.keys import issue_key
-from matchengine.gateways.web.signatures import sign
-from matchengine.venue.client.exchange import SELL, ExchangeClient
+from matchengine.gateways.web.gateway import Settings
+from matchengine.gateways.web.keys import KeyFile, issue_key
+from matchengine.gateways.web.server import listen, serving
+from matchengine.gateways.web.signatures import payloads_of, sign
+from matchengine.testing import Venue
+from matchengine.tools.up import past
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
+from matchengine.venue.exchange_machine import RecordedExchange
 
 SOURCES = Path(__file__).resolve().parents[3] / "src"
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(SOURCES)}
 INSTRUMENTS = (("ACME", "0.01", "1"), ("BTCUSD", "0.5", "0.0001"))
+KEYS = "web-keys.json"
+LIMIT = {"type": "LIMIT", "timeInForce": "GTC"}
 
 
 def require_package(name):
@@ -44,41 +52,14 @@ def signed_request(method, path, key, **values):
     return lambda base: urllib.request.Request(base + rest, headers={"X-MBX-APIKEY": key.key}, method=method)
 
 
-class RunningGateway:
-    """``matchengine web`` on a free port, from :meth:`start` to :meth:`stop`."""
+class WebCaller:
+    """Calls the gateway at ``address``, whose key file is in ``directory``."""
 
-    def __init__(self, directory, addresses, options=()):
-        self.directory = directory
-        self.address = free_addresses(1)[0]
-        self.base = f"http://{self.address}"
-        self._addresses = addresses
-        self._options = options
-        self._process = None
-
-    def start(self):
-        options = [
-            "--addresses",
-            ",".join(self._addresses),
-            "--listen",
-            self.address,
-            "--keys",
-            self.directory / "keys",
-            *self._options,
-        ]
-        command = [sys.executable, "-m", "matchengine.cli.main", "web", *map(str, options)]
-        with (self.directory / "web.log").open("ab") as log:
-            self._process = subprocess.Popen(command, env=ENVIRONMENT, stderr=log)
-
-    def stop(self):
-        self._process.terminate()
-        return self._process.wait(60)
-
-    def kill(self):
-        self._process.kill()
-        self._process.wait()
+    def __init__(self, directory, address):
+        self.directory, self.address, self.base = directory, address, f"http://{address}"
 
     def key(self, account):
-        return issue_key(self.directory / "keys", account)
+        return issue_key(self.directory / KEYS, account)
 
     def get(self, path):
         """The answer to a request without a signature; None if the gateway is not there."""
@@ -98,13 +79,88 @@ class RunningGateway:
         except OSError:
             return None
 
+
+class Trader(WebCaller):
+    """Account 7 at a gateway before the ``node`` at that address."""
+
+    def __init__(self, directory, address, node):
+        super().__init__(directory, address)
+        self.node, self.own_key = node, self.key(7)
+
+    async def ask(self, path, method="GET", **values):
+        values = {"symbol": "ACME", **values}
+        if "Order" in path or path.startswith(("order", "myTrades")):
+            return await asyncio.to_thread(self.signed, method, f"/api/v3/{path}", self.own_key, **values)
+        return await asyncio.to_thread(self.get, f"/api/v3/{path}?{urlencode(values)}")
+
+    @contextlib.asynccontextmanager
+    async def events(self):
+        values = {"apiKey": self.own_key.key, "timestamp": time.time_ns() // 1_000_000}
+        values["signature"] = sign(self.own_key.secret, payloads_of(values)[0])
+        async with connect(f"ws://{self.address}/ws-api/v3") as socket:
+            await socket.send(json.dumps({"method": "userDataStream.subscribe.signature", "params": values}))
+            assert json.loads(await socket.recv())["status"] == 200
+            yield socket
+
+
+@contextlib.asynccontextmanager
+async def acme_trader(rules="maker_fee = 1000, taker_fee = 2000"):
+    """A trader at a new venue with ACME, by default with fees of 0.1 % for makers and 0.2 % for takers."""
+    async with Venue(f"instruments.ACME = {{ {rules} }}") as venue, asyncio.timeout(120):
+        yield Trader(venue.directory, venue.url.removeprefix("http://"), venue.address)
+
+
+@contextlib.asynccontextmanager
+async def another_gateway(directory, node):
+    """A trader at one more gateway in this process."""
+    trader = Trader(directory, *free_addresses(1), node)
+    async with serving(Settings([node], KeyFile(directory / KEYS)), listen(trader.address)):
+        yield trader
+
+
+def shorten_journal(monkeypatch, max_bytes):
+    """Let the nodes of venues remember only so much."""
+    monkeypatch.setattr(past, "RecordedExchange", lambda seed, retention: RecordedExchange(seed, max_bytes))
+
+
+async def trade(address, *prices, symbol="ACME"):
+    """Account 7 sells 10 at each price, as the maker."""
+    async with ExchangeClient(address, account=7) as maker, ExchangeClient(address, account=8) as taker:
+        for price in prices:
+            await maker.new_order(symbol, SELL, "10", str(price), cl_ord_id=f"at-{price}")
+            await taker.new_order(symbol, BUY, "10", str(price), cl_ord_id=1)
+
+
+class RunningGateway(WebCaller):
+    """``matchengine web`` on a free port, from :meth:`start` to :meth:`stop`."""
+
+    def __init__(self, directory, addresses, options=()):
+        super().__init__(directory, *free_addresses(1))
+        self._addresses = addresses
+        self._options = options
+        self._process = None
+
+    def start(self):
+        options = ["--addresses", ",".join(self._addresses), "--listen", self.address, "--keys", self.directory / KEYS]
+        command = [sys.executable, "-m", "matchengine.cli.main", "web", *map(str, options), *self._options]
+        with (self.directory / "web.log").open("ab") as log:
+            self._process = subprocess.Popen(command, env=ENVIRONMENT, stderr=log)
+
+    def stop(self):
+        self._process.terminate()
+        return self._process.wait(60)
+
+    def kill(self):
+        self._process.kill()
+        self._process.wait()
+
     async def answers(self):
         return await asyncio.to_thread(self.get, "/api/v3/ping") is not None
 
 
 @contextlib.asynccontextmanager
 async def running_market(directory, nodes=3, options=()):
-    """Some nodes with two instruments, and a gateway."""
+    """Processes that can be killed: some nodes with two instruments, and a gateway."""
     cluster = LocalCluster(nodes, directory)
     gateway = RunningGateway(directory, cluster.addresses, options)
     gateway.start()

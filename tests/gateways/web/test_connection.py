@@ -57,22 +57,19 @@ class Listener(WebConnection):
         self.has_left = True
 
 
-def test_a_client_that_leaves_much_unread_is_dropped(monkeypatch):
+async def test_a_client_that_leaves_much_unread_is_dropped(monkeypatch):
     monkeypatch.setattr(connection, "_MOST_BYTES", 15)
 
-    async def use():
-        socket, backlog = Socket(room=2), Backlog()
-        listener = Listener(socket, backlog)
-        serving = asyncio.create_task(listener.serve())
-        listener.push(["12345"] * 3)
-        await socket.is_full.wait()
-        listener.push(["12345"] * 3)
-        assert len(listener._waiting) == 3, "what was sent does not count"
-        listener.push(["1"])
-        await asyncio.wait_for(serving, 10)
-        assert (len(socket.sent), listener.has_left, backlog._total) == (2, True, 0)
-
-    asyncio.run(use())
+    socket, backlog = Socket(room=2), Backlog()
+    listener = Listener(socket, backlog)
+    serving = asyncio.create_task(listener.serve())
+    listener.push(["12345"] * 3)
+    await socket.is_full.wait()
+    listener.push(["12345"] * 3)
+    assert len(listener._waiting) == 3, "what was sent does not count"
+    listener.push(["1"])
+    await asyncio.wait_for(serving, 10)
+    assert (len(socket.sent), listener.has_left, backlog._total) == (2, True, 0)
 
 
 def test_if_too_much_waits_for_all_clients_the_slowest_is_dropped(monkeypatch):
@@ -91,59 +88,47 @@ def test_if_too_much_waits_for_all_clients_the_slowest_is_dropped(monkeypatch):
     assert dropped_after((slow, 1)) == [slow, slower]
 
 
-def test_a_connection_closes_behind_what_waits():
-    async def use():
-        socket, texts = Socket(room=999), [*map(str, range(100))]
-        listener = Listener(socket, Backlog())
-        listener.push(texts)
-        listener.close("a gap")
-        listener.push(["late"])
-        await asyncio.wait_for(listener.serve(), 10)
-        assert (socket.sent, socket.closed) == (texts, (1013, "a gap"))
-
-    asyncio.run(use())
+async def test_a_connection_closes_behind_what_waits():
+    socket, texts = Socket(room=999), [*map(str, range(100))]
+    listener = Listener(socket, Backlog())
+    listener.push(texts)
+    listener.close("a gap")
+    listener.push(["late"])
+    await asyncio.wait_for(listener.serve(), 10)
+    assert (socket.sent, socket.closed) == (texts, (1013, "a gap"))
 
 
-def test_a_long_queue_does_not_hold_up_other_clients():
-    async def use():
-        backlog, long, short = Backlog(), Socket(room=9999), Socket(room=0)
-        listeners = [Listener(socket, backlog) for socket in (long, short)]
-        serving = [asyncio.create_task(listener.serve()) for listener in listeners]
-        for listener in listeners:
-            listener.push(["x"] * 1000)
-        await short.is_full.wait()
-        assert 0 < len(long.sent) < 1000
-        for task in serving:
-            task.cancel()
-
-    asyncio.run(use())
+async def test_a_long_queue_does_not_hold_up_other_clients():
+    backlog, long, short = Backlog(), Socket(room=9999), Socket(room=0)
+    listeners = [Listener(socket, backlog) for socket in (long, short)]
+    serving = [asyncio.create_task(listener.serve()) for listener in listeners]
+    for listener in listeners:
+        listener.push(["x"] * 1000)
+    await short.is_full.wait()
+    assert 0 < len(long.sent) < 1000
+    for task in serving:
+        task.cancel()
 
 
-def test_a_client_that_has_gone_is_forgotten():
-    async def use():
-        socket = Socket(room=2)
-        listener = Listener(socket, Backlog())
-        socket.gone.set()
-        await asyncio.wait_for(listener.serve(), 10)
-        assert (socket.closed, listener.has_left) == (None, True)
-
-    asyncio.run(use())
+async def test_a_client_that_has_gone_is_forgotten():
+    socket = Socket(room=2)
+    listener = Listener(socket, Backlog())
+    socket.gone.set()
+    await asyncio.wait_for(listener.serve(), 10)
+    assert (socket.closed, listener.has_left) == (None, True)
 
 
-def test_there_is_room_for_so_many_connections():
-    async def use():
-        room, sockets = Room(2), [Socket(room=1) for _ in range(4)]
-        serving = [asyncio.create_task(room.serve(Listener(socket, Backlog()))) for socket in sockets[:3]]
-        await asyncio.wait_for(serving[2], 10)
-        assert [socket.closed for socket in sockets[:3]] == [None, None, (1013, "too many connections")]
-        sockets[0].gone.set()
-        await asyncio.wait_for(serving[0], 10)
-        sockets[3].gone.set()
-        await asyncio.wait_for(room.serve(Listener(sockets[3], Backlog())), 10)
-        assert sockets[3].closed is None
-        serving[1].cancel()
-
-    asyncio.run(use())
+async def test_there_is_room_for_so_many_connections():
+    room, sockets = Room(2), [Socket(room=1) for _ in range(4)]
+    serving = [asyncio.create_task(room.serve(Listener(socket, Backlog()))) for socket in sockets[:3]]
+    await asyncio.wait_for(serving[2], 10)
+    assert [socket.closed for socket in sockets[:3]] == [None, None, (1013, "too many connections")]
+    sockets[0].gone.set()
+    await asyncio.wait_for(serving[0], 10)
+    sockets[3].gone.set()
+    await asyncio.wait_for(room.serve(Listener(sockets[3], Backlog())), 10)
+    assert sockets[3].closed is None
+    serving[1].cancel()
 
 
 class AccountEvents(SharedFeed):
@@ -184,47 +169,38 @@ async def finish(client):
 
 
 @pytest.mark.parametrize(("has_left", "streams"), [(False, ["events"]), (True, [])])
-def test_a_client_that_leaves_while_it_subscribes_is_not_told(tmp_path, has_left, streams):
-    async def use():
-        feed = AccountEvents()
-        client, _ = await subscribing(tmp_path, feed)
-        if has_left:
-            client.leave()
-        feed.caught_up.set()
-        await finish(client)
-        assert feed.streams == streams
-
-    asyncio.run(use())
+async def test_a_client_that_leaves_while_it_subscribes_is_not_told(tmp_path, has_left, streams):
+    feed = AccountEvents()
+    client, _ = await subscribing(tmp_path, feed)
+    if has_left:
+        client.leave()
+    feed.caught_up.set()
+    await finish(client)
+    assert feed.streams == streams
 
 
-def test_a_client_subscribes_to_an_account_once(tmp_path):
-    async def use():
-        feed = AccountEvents()
-        client, request = await subscribing(tmp_path, feed)
-        await client.received(request)
-        feed.caught_up.set()
-        answers = await finish(client)
-        assert [answer.get("error", {}).get("code") for answer in answers] == [None, -2035]
-        feed.publish("events", dict, e="x")
-        assert len(answers_to(client)) == 1
-
-    asyncio.run(use())
+async def test_a_client_subscribes_to_an_account_once(tmp_path):
+    feed = AccountEvents()
+    client, request = await subscribing(tmp_path, feed)
+    await client.received(request)
+    feed.caught_up.set()
+    answers = await finish(client)
+    assert [answer.get("error", {}).get("code") for answer in answers] == [None, -2035]
+    feed.publish("events", dict, e="x")
+    assert len(answers_to(client)) == 1
 
 
 @pytest.mark.parametrize("field", ["key", "secret"])
-def test_the_stream_of_a_revoked_key_ends_before_its_next_event(tmp_path, field):
-    async def use():
-        feed, path = AccountEvents(), tmp_path / "keys"
-        client, _ = await subscribing(tmp_path, feed)
-        feed.caught_up.set()
-        await finish(client)
-        feed.publish("events", dict, e="before")
-        path.write_text(json.dumps([{**key, field: "another"} for key in json.loads(path.read_text())]))
-        feed.publish("events", dict, e="after")
-        assert [answer["event"]["e"] for answer in answers_to(client)] == ["before", "eventStreamTerminated"]
-        assert feed.streams == []
-
-    asyncio.run(use())
+async def test_the_stream_of_a_revoked_key_ends_before_its_next_event(tmp_path, field):
+    feed, path = AccountEvents(), tmp_path / "keys"
+    client, _ = await subscribing(tmp_path, feed)
+    feed.caught_up.set()
+    await finish(client)
+    feed.publish("events", dict, e="before")
+    path.write_text(json.dumps([{**key, field: "another"} for key in json.loads(path.read_text())]))
+    feed.publish("events", dict, e="after")
+    assert [answer["event"]["e"] for answer in answers_to(client)] == ["before", "eventStreamTerminated"]
+    assert feed.streams == []
 
 
 @pytest.mark.parametrize("text", ["", "[]", "1", "{", '{"a":'])

@@ -1,51 +1,36 @@
 """Operators, their actions in the journal, positions and the ranking, by the routes and on the command line."""
 
-import asyncio
 import json
-import threading
 import urllib.request
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from running_gateway import RunningGateway
-from test_web_history import _without_pauses  # noqa: F401 - a fixture
+from running_gateway import KEYS, WebCaller, shorten_journal
 
 from command_line import run_here
 from matchengine import BUY, SELL
-from matchengine.cluster.processes import free_addresses
 from matchengine.exchange.codec import Definition, pack_batch, pack_definition, pack_setting
 from matchengine.exchange.layout import KIND_RULES
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, Phase, Rule
-from matchengine.gateways.web.gateway import Settings
-from matchengine.gateways.web.keys import KeyFile, issue_key, read_keys
-from matchengine.gateways.web.limits import WebLimits
+from matchengine.gateways.web.keys import read_keys
 from matchengine.gateways.web.operator_methods import OPERATOR_OPERATIONS
-from matchengine.gateways.web.server import listen, serving
 from matchengine.gateways.web.signatures import ApiKey
-from matchengine.replication.config import NodeConfig
-from matchengine.replication.host.raft_node import RaftNode
-from matchengine.replication.sessions import SessionMachine
-from matchengine.service import exchange_services, serve
 from matchengine.sync import ExchangeClient
+from matchengine.testing import Venue
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import actions
-from matchengine.venue.exchange_machine import RecordedExchange
-
-pytestmark = pytest.mark.integration
 
 ACME = {"symbol": "ACME", "base": "ACME", "quote": "USD", "tick": "0.01", "lot": "1"}
 FEES = {"makerFee": 1000, "takerFee": 2000, "feeAccount": 99}
 
 
-class Desk(RunningGateway):
+class Desk(WebCaller):
     """The operator teacher at a gateway that ranks the accounts 1 to 5, and a client of the node for all else."""
 
-    def __init__(self, directory, node):
-        super().__init__(directory, [node])
-        self.node, self.teacher, self.client = node, issue_key(directory / "keys", operator="teacher"), None
+    def __init__(self, venue, client):
+        super().__init__(venue.directory, venue.url.removeprefix("http://"))
+        self.node, self.teacher, self.client = venue.address, venue.keys["teacher"], client
 
     def do(self, path, **values):
         return self.signed("POST", f"/operator/{path}", self.teacher, **values)
@@ -72,38 +57,13 @@ class Desk(RunningGateway):
         assert self.order(buyer, symbol, BUY, quantity, price).last_qty
 
 
-@contextmanager
-def node_and_gateway(desk, **exchange):
-    """On a thread, because commands need the main one."""
-    started, stopped = threading.Event(), threading.Event()
-
-    async def run():
-        config = NodeConfig("a", desk.node, desk.directory / "a", bootstrap=True)
-        node = RaftNode(config, SessionMachine(RecordedExchange(**exchange)), [serve(exchange_services)])
-        limits = WebLimits(max_client_weight=0)
-        settings = Settings([desk.node], KeyFile(desk.directory / "keys"), limits=limits, ranking=range(1, 6))
-        await node.start()
-        try:
-            async with serving(settings, listen(desk.address)):
-                started.set()
-                await asyncio.to_thread(stopped.wait)
-        finally:
-            await node.stop()
-
-    with ThreadPoolExecutor() as threads, ExitStack() as stack:
-        running = threads.submit(asyncio.run, run())
-        running.add_done_callback(lambda _: started.set())
-        stack.callback(running.result)
-        stack.callback(stopped.set)
-        started.wait()
-        yield
-
-
 @pytest.fixture
-def desk(tmp_path):
-    desk = Desk(tmp_path, *free_addresses(1))
-    with node_and_gateway(desk), ExchangeClient(desk.node, name="script") as desk.client:
-        yield desk
+def desk():
+    with (
+        Venue('venue.ranking = "1-5"\n[operators.teacher]') as venue,
+        ExchangeClient(venue.address, name="script") as client,
+    ):
+        yield Desk(venue, client)
 
 
 def profits(ranking):
@@ -123,7 +83,7 @@ def test_each_action_takes_effect_once_and_the_journal_has_who_did_it(desk):
     made, again = desk.do("key", **asked), desk.do("key", **asked)
     assert again == made | {"text": f"done before: {made['text']}"}
     alice = ApiKey(made["apiKey"], made["secret"], 1, "alice")
-    assert read_keys(desk.directory / "keys") == [desk.teacher, alice]
+    assert read_keys(desk.directory / KEYS) == [desk.teacher, alice]
     assert desk.signed("GET", "/whoami", alice) == {"role": "trader", "account": 1, "name": "alice"}
     assert desk.signed("GET", "/whoami", desk.teacher) == {"role": "operator", "name": "teacher"}
     assert {desk.signed(each.method, each.path, alice)["code"] for each in OPERATOR_OPERATIONS} == {-2015}
@@ -169,7 +129,6 @@ def test_each_action_takes_effect_once_and_the_journal_has_who_did_it(desk):
     assert [each | {"time": each["time"] // 10**6} for each in printed] == told
 
 
-@pytest.mark.long
 def test_a_mistake_is_named_and_leaves_nothing_behind(desk):
     desk.list_acme()
     other = ACME | {"symbol": "OTHER"}
@@ -197,7 +156,6 @@ def test_a_mistake_is_named_and_leaves_nothing_behind(desk):
     assert (fees["makerCommission"], fees["takerCommission"]) == ("0", "0")
 
 
-@pytest.mark.long
 def test_actions_are_found_by_time_and_in_bounded_searches(desk, monkeypatch):
     monkeypatch.setattr(actions, "_STEP_ENTRIES", 2)
     monkeypatch.setattr(actions, "_ENOUGH_BYTES", 1)
@@ -223,14 +181,13 @@ def test_actions_are_found_by_time_and_in_bounded_searches(desk, monkeypatch):
     assert [line.partition("script  ")[2] for line in lines[1:]] == deposits[2:4]
 
 
-@pytest.mark.long
-def test_a_list_of_actions_ends_where_the_journal_does_and_says_so(tmp_path):
-    desk = Desk(tmp_path, *free_addresses(1))
-    with node_and_gateway(desk, history_bytes=4096), ExchangeClient(desk.node) as client:
-        client.add_asset("USD", 2)
-        for account in range(1, 41):
-            client.deposit(account, "USD", "1")
-        found, printed = desk.read("actions"), desk.command("actions", "--from", "1h ago")
+def test_a_list_of_actions_ends_where_the_journal_does_and_says_so(request, monkeypatch):
+    shorten_journal(monkeypatch, 4096)
+    desk = request.getfixturevalue("desk")
+    desk.client.add_asset("USD", 2)
+    for account in range(1, 41):
+        desk.client.deposit(account, "USD", "1")
+    found, printed = desk.read("actions"), desk.command("actions", "--from", "1h ago")
     last = "deposit 1.00 USD in account 40"
     assert (found["more"], found["actions"][-1]["what"], len(found["actions"]) < 40) == (False, last, True)
     assert (printed.code, last in printed.out, "older actions: no longer kept" in printed.err) == (1, True, True)
@@ -271,7 +228,6 @@ rank,account,name,profit,asset
     ]
 
 
-@pytest.mark.long
 def test_other_quote_assets_count_at_their_last_prices_and_fees_in_the_base_asset_too(desk):
     client = desk.client
     for asset, decimals in ("USD", 2), ("BTC", 8), ("ETH", 8):

@@ -10,8 +10,6 @@ from tests.docs.page_blocks import run_by
 
 from matchengine.venue.client.exchange import SELL, ExchangeClient
 
-pytestmark = pytest.mark.integration
-
 DAYS = {"ccxt_day.py": 7, "binance_day.py": 8}
 TIMEOUT_S = 240
 
@@ -42,8 +40,11 @@ async def buy_as_the_page_shows(cluster, gateway):
     assert printed.count(b"'price': '60000.00', 'qty': '0.01000'") == 1, printed
 
 
-async def trade(directory):
-    async with running_market(directory) as (cluster, gateway), asyncio.timeout(TIMEOUT_S):
+@pytest.mark.ci
+async def test_ccxt_and_python_binance_trade_for_a_day(tmp_path):
+    require_package("ccxt")
+    require_package("binance")
+    async with running_market(tmp_path) as (cluster, gateway), asyncio.timeout(TIMEOUT_S):
         async with ExchangeClient(cluster.addresses, account=10) as seller:
             await list_funded_market(seller)
             await seller.add_instrument("BTCUSDT", "0.01", "0.00001")
@@ -59,13 +60,6 @@ async def trade(directory):
         await cluster.caught_up(victim)
         assert len({status.state_hash for status in await cluster.state_hashes()}) == 1
         assert gateway.stop() == 0
-        log = (directory / "web.log").read_text()
+        log = (tmp_path / "web.log").read_text()
         assert "Traceback" not in log
         assert "signature" not in log
-
-
-@pytest.mark.long
-def test_ccxt_and_python_binance_trade_for_a_day(tmp_path):
-    require_package("ccxt")
-    require_package("binance")
-    asyncio.run(trade(tmp_path))

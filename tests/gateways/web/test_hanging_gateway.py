@@ -32,66 +32,57 @@ class EndlessTrades(services.FeedsServicer, services.MarketDataServicer):
         return pb.DepthResponse()
 
 
-def test_a_node_soon_sends_nothing_to_a_gateway_that_does_not_read():
-    async def use():
-        node, server = EndlessTrades(), grpc.aio.server()
-        services.add_FeedsServicer_to_server(node, server)
-        services.add_MarketDataServicer_to_server(node, server)
-        gateway = WebGateway(Settings([f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"], None))
-        await server.start()
-        try:
-            async with aclosing(gateway.reader.trade_batches("ACME")) as batches:
-                # By itself gRPC widens the window of a reader that is quick.
-                for _ in range(100):
-                    await anext(batches)
-                # The node can send a response in each round trip.
-                for _ in range(50):
-                    await gateway.reader.depth("ACME")
-                assert node.sent_bytes - 100 * RESPONSE.ByteSize() <= 2 * GATEWAY_UNREAD_BYTES
-        finally:
-            await gateway.close()
-            await server.stop(None)
-
-    asyncio.run(use())
+async def test_a_node_soon_sends_nothing_to_a_gateway_that_does_not_read():
+    node, server = EndlessTrades(), grpc.aio.server()
+    services.add_FeedsServicer_to_server(node, server)
+    services.add_MarketDataServicer_to_server(node, server)
+    gateway = WebGateway(Settings([f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"], None))
+    await server.start()
+    try:
+        async with aclosing(gateway.reader.trade_batches("ACME")) as batches:
+            # By itself gRPC widens the window of a reader that is quick.
+            for _ in range(100):
+                await anext(batches)
+            # The node can send a response in each round trip.
+            for _ in range(50):
+                await gateway.reader.depth("ACME")
+            assert node.sent_bytes - 100 * RESPONSE.ByteSize() <= 2 * GATEWAY_UNREAD_BYTES
+    finally:
+        await gateway.close()
+        await server.stop(None)
 
 
-def test_all_pages_share_each_look_at_the_nodes_and_none_is_taken_without_them(monkeypatch):
+async def test_all_pages_share_each_look_at_the_nodes_and_none_is_taken_without_them(monkeypatch):
     looks = itertools.count()
 
     async def probe_cluster(*_arguments, **_options):
         next(looks)
         return ClusterStatus()
 
-    async def use():
-        watch = cluster_watch.ClusterWatch(["a:1"], "", ClusterIdentity())
-        for _ in range(2):
-            first, second = asyncio.Queue(), asyncio.Queue()
-            for page in (first, second):
-                watch.subscribe(page.put_nowait)
-            assert await first.get() is await second.get()
-            for page in (first, second):
-                watch.unsubscribe(page.put_nowait)
-            await asyncio.wait_for(watch._watching, 30)
-        assert next(looks) == 2
-
     monkeypatch.setattr(cluster_watch, "probe_cluster", probe_cluster)
     monkeypatch.setattr(cluster_watch, "_PAUSE_S", 0)
-    asyncio.run(use())
+    watch = cluster_watch.ClusterWatch(["a:1"], "", ClusterIdentity())
+    for _ in range(2):
+        first, second = asyncio.Queue(), asyncio.Queue()
+        for page in (first, second):
+            watch.subscribe(page.put_nowait)
+        assert await first.get() is await second.get()
+        for page in (first, second):
+            watch.unsubscribe(page.put_nowait)
+        await asyncio.wait_for(watch._watching, 30)
+    assert next(looks) == 2
 
 
-def test_the_nodes_of_a_busy_cluster_are_asked_for_their_hashes_only_once(monkeypatch):
+async def test_the_nodes_of_a_busy_cluster_are_asked_for_their_hashes_only_once(monkeypatch):
     indexes, timeouts_s = iter([10, 20, 1000, 2000, 2001, 2002]), []
 
     async def probe_cluster(_admin, _addresses, timeout_s, **_options):
         timeouts_s.append(timeout_s)
         return SimpleNamespace(leader=SimpleNamespace(id="a", term=1, applied_index=next(indexes)))
 
-    async def use():
-        watch = cluster_watch.ClusterWatch(["a:1"], "", ClusterIdentity())
-        watch._totals_of = lambda _leader: asyncio.sleep(0)
-        for _ in range(6):
-            await watch._ask(with_hashes=True)
-
     monkeypatch.setattr(cluster_watch, "probe_cluster", probe_cluster)
-    asyncio.run(use())
+    watch = cluster_watch.ClusterWatch(["a:1"], "", ClusterIdentity())
+    watch._totals_of = lambda _leader: asyncio.sleep(0)
+    for _ in range(6):
+        await watch._ask(with_hashes=True)
     assert timeouts_s == [1, 1, 1, 0, 0, 1]

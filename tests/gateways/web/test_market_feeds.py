@@ -41,7 +41,7 @@ def nodes(monkeypatch):
     return KeptTrades()
 
 
-def test_a_feed_begins_now_and_trades_that_come_again_are_told_once(nodes):
+async def test_a_feed_begins_now_and_trades_that_come_again_are_told_once(nodes):
     nodes.trade(START_MS)
     attempts = []
 
@@ -55,20 +55,17 @@ def test_a_feed_begins_now_and_trades_that_come_again_are_told_once(nodes):
             raise NoLeaderError("no node answers")
         yield pb.TradesResponse(trades=[nodes.trade(START_MS)], sequence=5)
 
-    async def use():
-        nodes.trade_batches, feed = trade_batches, feed_of(nodes)
-        events = followed(feed, "trade")
-        with pytest.raises(NoLeaderError):
-            await feed.follow()
+    nodes.trade_batches, feed = trade_batches, feed_of(nodes)
+    events = followed(feed, "trade")
+    with pytest.raises(NoLeaderError):
         await feed.follow()
-        assert ([event["t"] for event in events], attempts) == ([2, 3, 4], [1, 1])
-        assert [row["id"] for row in followed(feed, "lastTrades")[0]["trades"]] == [1, 2, 3, 4]
-
-    asyncio.run(use())
+    await feed.follow()
+    assert ([event["t"] for event in events], attempts) == ([2, 3, 4], [1, 1])
+    assert [row["id"] for row in followed(feed, "lastTrades")[0]["trades"]] == [1, 2, 3, 4]
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_candles_and_tickers_count_each_trade_once_however_query_and_feed_overlap(nodes, seed):
+async def test_candles_and_tickers_count_each_trade_once_however_query_and_feed_overlap(nodes, seed):
     chance, sent = random.Random(seed), []
 
     def send(count):
@@ -84,81 +81,68 @@ def test_candles_and_tickers_count_each_trade_once_however_query_and_feed_overla
         send(len(nodes.trades))
         return pb.DepthResponse()
 
-    async def use():
-        nonlocal now_ms
-        candles, days = followed(feed, "kline_1h"), followed(feed, "ticker")
-        for _ in range(5):
-            now_ms += chance.choice((1000, 61_000))
-            go_on()
-            await feed._tell_sums(now_ms)
-            volume = str(sum(int(trade.quantity) for trade in nodes.trades))
-            assert (candles[-1]["k"]["v"], days[-1]["v"], days[-1]["n"]) == (volume, volume, len(nodes.trades))
-
     feed, now_ms = feed_of(nodes), START_MS
     nodes.trade(START_MS)
     feed.advance(0)
     nodes.around_queries, nodes.depth = go_on, depth
-    asyncio.run(use())
+    candles, days = followed(feed, "kline_1h"), followed(feed, "ticker")
+    for _ in range(5):
+        now_ms += chance.choice((1000, 61_000))
+        go_on()
+        await feed._tell_sums(now_ms)
+        volume = str(sum(int(trade.quantity) for trade in nodes.trades))
+        assert (candles[-1]["k"]["v"], days[-1]["v"], days[-1]["n"]) == (volume, volume, len(nodes.trades))
 
 
-def test_a_complete_candle_has_the_trades_that_come_late(nodes):
-    async def use():
-        feed = feed_of(nodes)
-        events = followed(feed, "kline_1m")
-        feed._add([nodes.trade(START_MS)])
-        feed.advance(1)
-        await feed._tell_sums(START_MS)
-        late = nodes.trade(START_MS + 59_999, "130")
-        telling = asyncio.create_task(feed._tell_sums(START_MS + 60_001))
-        await turns()
-        feed._add([late])
-        feed.advance(2)
-        await telling
-        assert [(event["k"]["c"], event["k"]["x"]) for event in events] == [
-            ("100", False),
-            ("130", True),
-            ("130", False),
-        ]
-
-    asyncio.run(use())
+async def test_a_complete_candle_has_the_trades_that_come_late(nodes):
+    feed = feed_of(nodes)
+    events = followed(feed, "kline_1m")
+    feed._add([nodes.trade(START_MS)])
+    feed.advance(1)
+    await feed._tell_sums(START_MS)
+    late = nodes.trade(START_MS + 59_999, "130")
+    telling = asyncio.create_task(feed._tell_sums(START_MS + 60_001))
+    await turns()
+    feed._add([late])
+    feed.advance(2)
+    await telling
+    assert [(event["k"]["c"], event["k"]["x"]) for event in events] == [
+        ("100", False),
+        ("130", True),
+        ("130", False),
+    ]
 
 
-def test_tickers_have_the_best_prices_and_lose_the_trades_of_yesterday(nodes):
-    async def use():
-        feed = feed_of(nodes)
-        whole, short = followed(feed, "ticker"), followed(feed, "miniTicker")
-        nodes.trade(START_MS, "90"), nodes.trade(START_MS + 60_000, "100", "2")
-        for now_ms in (START_MS + 86_400_000, START_MS + 86_400_001):
-            await feed._tell_sums(now_ms)
-        assert [(event["b"], event["o"], event["Q"], event["v"]) for event in whole] == [
-            ("99", "90", "2", "7"),
-            ("99", "100", "2", "2"),
-        ]
-        assert short[1]["c"] == "100"
-
-    asyncio.run(use())
+async def test_tickers_have_the_best_prices_and_lose_the_trades_of_yesterday(nodes):
+    feed = feed_of(nodes)
+    whole, short = followed(feed, "ticker"), followed(feed, "miniTicker")
+    nodes.trade(START_MS, "90"), nodes.trade(START_MS + 60_000, "100", "2")
+    for now_ms in (START_MS + 86_400_000, START_MS + 86_400_001):
+        await feed._tell_sums(now_ms)
+    assert [(event["b"], event["o"], event["Q"], event["v"]) for event in whole] == [
+        ("99", "90", "2", "7"),
+        ("99", "100", "2", "2"),
+    ]
+    assert short[1]["c"] == "100"
 
 
-def test_each_candle_is_told_as_complete_without_further_queries(nodes):
-    async def use():
-        feed = feed_of(nodes)
-        events = followed(feed, "kline_1s")
-        feed._add([nodes.trade(START_MS)])
-        feed.advance(1)
-        # Ticks come a little later than every second.
-        for number in range(1, 1000):
-            await feed._tell_sums(START_MS + number * 1002)
-        complete = [event["k"]["t"] for event in events if event["k"]["x"]]
-        assert (complete, nodes.sums) == ([START_MS + second * 1000 for second in range(1000)], 1)
-
-    asyncio.run(use())
+async def test_each_candle_is_told_as_complete_without_further_queries(nodes):
+    feed = feed_of(nodes)
+    events = followed(feed, "kline_1s")
+    feed._add([nodes.trade(START_MS)])
+    feed.advance(1)
+    # Ticks come a little later than every second.
+    for number in range(1, 1000):
+        await feed._tell_sums(START_MS + number * 1002)
+    complete = [event["k"]["t"] for event in events if event["k"]["x"]]
+    assert (complete, nodes.sums) == ([START_MS + second * 1000 for second in range(1000)], 1)
 
 
 def level(price, quantity="1"):
     return pb.Level(price=str(price), quantity=quantity, price_ticks=price, orders=1)
 
 
-def test_the_best_prices_are_those_of_a_whole_book(monkeypatch):
+async def test_the_best_prices_are_those_of_a_whole_book(monkeypatch):
     monkeypatch.setattr(market_feeds, "_PAUSE_S", 0)
 
     class Nodes:
@@ -177,22 +161,19 @@ def test_the_best_prices_are_those_of_a_whole_book(monkeypatch):
             yield pb.BookResponse(sequence=2, bids=[level(98), level(99, "7")], asks=[level(101)])
             await asyncio.Event().wait()
 
-    async def use():
-        nodes = Nodes()
-        feed = BookFeed(SimpleNamespace(follow=lambda symbol: LiveBook(nodes, symbol)), "ACME")
-        events = followed(feed, "bookTicker")
-        feed.start()
-        for _ in range(3):
-            await turns()
-            nodes.next.set()
+    nodes = Nodes()
+    feed = BookFeed(SimpleNamespace(follow=lambda symbol: LiveBook(nodes, symbol)), "ACME")
+    events = followed(feed, "bookTicker")
+    feed.start()
+    for _ in range(3):
         await turns()
-        await feed.stop()
-        assert [(event["b"], event["B"], event["a"]) for event in events] == [("99", "1", "101"), ("99", "7", "101")]
+        nodes.next.set()
+    await turns()
+    await feed.stop()
+    assert [(event["b"], event["B"], event["a"]) for event in events] == [("99", "1", "101"), ("99", "7", "101")]
 
-    asyncio.run(use())
 
-
-def test_levels_that_a_whole_book_lacks_are_told_as_empty():
+async def test_levels_that_a_whole_book_lacks_are_told_as_empty():
     class Nodes:
         """Send a busy book as a whole each time."""
 
@@ -200,16 +181,13 @@ def test_levels_that_a_whole_book_lacks_are_told_as_empty():
             yield pb.BookResponse(whole=True, sequence=1, bids=[level(99), level(98)], asks=[level(101)])
             yield pb.BookResponse(whole=True, sequence=2, bids=[level(98, "7")], asks=[level(102)])
 
-    async def use():
-        async with aclosing(aiter(LiveBook(Nodes(), "ACME"))) as books:
-            await anext(books)
-            changes = (await anext(books)).changes
-        assert [*map(pairs, changes)] == [[("99", "0"), ("98", "7")], [("101", "0"), ("102", "1")]]
-
-    asyncio.run(use())
+    async with aclosing(aiter(LiveBook(Nodes(), "ACME"))) as books:
+        await anext(books)
+        changes = (await anext(books)).changes
+    assert [*map(pairs, changes)] == [[("99", "0"), ("98", "7")], [("101", "0"), ("102", "1")]]
 
 
-def test_the_best_levels_are_told_before_they_change():
+async def test_the_best_levels_are_told_before_they_change():
     class Nodes:
         """The book of a market in which nothing happens."""
 
@@ -217,20 +195,15 @@ def test_the_best_levels_are_told_before_they_change():
             yield pb.BookResponse(whole=True, sequence=3, bids=[level(98), level(99)], asks=[level(101)])
             await asyncio.Event().wait()
 
-    async def use():
-        feed = BookFeed(SimpleNamespace(follow=lambda symbol: LiveBook(Nodes(), symbol)), "ACME")
-        following = asyncio.create_task(feed.follow())
-        await turns()
-        assert followed(feed, "depth5") == [
-            {"lastUpdateId": 3, "bids": [["99", "1"], ["98", "1"]], "asks": [["101", "1"]]}
-        ]
-        assert followed(feed, "depth") == []
-        following.cancel()
-
-    asyncio.run(use())
+    feed = BookFeed(SimpleNamespace(follow=lambda symbol: LiveBook(Nodes(), symbol)), "ACME")
+    following = asyncio.create_task(feed.follow())
+    await turns()
+    assert followed(feed, "depth5") == [{"lastUpdateId": 3, "bids": [["99", "1"], ["98", "1"]], "asks": [["101", "1"]]}]
+    assert followed(feed, "depth") == []
+    following.cancel()
 
 
-def test_a_feed_has_not_caught_up_with_an_untouched_book_before_it_has_read_it():
+async def test_a_feed_has_not_caught_up_with_an_untouched_book_before_it_has_read_it():
     """Otherwise a level could come, be in a client's snapshot, and go, without an event."""
 
     class Nodes:
@@ -238,45 +211,36 @@ def test_a_feed_has_not_caught_up_with_an_untouched_book_before_it_has_read_it()
             yield pb.BookResponse(whole=True, sequence=0)
             await asyncio.Event().wait()
 
-    async def use():
-        reader = SimpleNamespace(follow=lambda symbol: LiveBook(Nodes(), symbol), depth=KeptTrades().depth)
-        feed = BookFeed(reader, "ACME")
-        catching_up = asyncio.create_task(feed.catch_up())
-        await turns()
-        assert not catching_up.done()
-        feed.start()
-        await catching_up
-        await feed.stop()
-
-    asyncio.run(use())
+    reader = SimpleNamespace(follow=lambda symbol: LiveBook(Nodes(), symbol), depth=KeptTrades().depth)
+    feed = BookFeed(reader, "ACME")
+    catching_up = asyncio.create_task(feed.catch_up())
+    await turns()
+    assert not catching_up.done()
+    feed.start()
+    await catching_up
+    await feed.stop()
 
 
-def test_the_last_trades_are_told_at_once_and_then_once_for_all_that_came_meanwhile(monkeypatch, nodes):
+async def test_the_last_trades_are_told_at_once_and_then_once_for_all_that_came_meanwhile(monkeypatch, nodes):
     monkeypatch.setattr(market_feeds, "_PAUSE_S", 0)
 
-    async def use():
-        feed = feed_of(nodes)
-        events = followed(feed, "lastTrades")
-        telling = asyncio.create_task(feed._tell_last())
-        for count in (19, 81):
-            feed._add([nodes.trade(START_MS) for _ in range(count)])
-        await turns()
-        feed._add([])
-        await turns()
-        telling.cancel()
-        assert [[row["id"] for row in event["trades"]] for event in events] == [[], list(range(71, 101))]
-
-    asyncio.run(use())
+    feed = feed_of(nodes)
+    events = followed(feed, "lastTrades")
+    telling = asyncio.create_task(feed._tell_last())
+    for count in (19, 81):
+        feed._add([nodes.trade(START_MS) for _ in range(count)])
+    await turns()
+    feed._add([])
+    await turns()
+    telling.cancel()
+    assert [[row["id"] for row in event["trades"]] for event in events] == [[], list(range(71, 101))]
 
 
-def test_trades_that_come_together_count_for_their_own_seconds(nodes):
-    async def use():
-        feed = feed_of(nodes)
-        events = followed(feed, "kline_1s")
-        feed.advance(6)
-        await feed._tell_sums(START_MS)
-        feed._add([nodes.trade(START_MS + ms) for ms in (0, 999, 1000, 3000, 3001, 3999)])
-        await feed._tell_sums(START_MS + 3999)
-        assert [event["k"]["n"] for event in events] == [2, 1, 0, 3]
-
-    asyncio.run(use())
+async def test_trades_that_come_together_count_for_their_own_seconds(nodes):
+    feed = feed_of(nodes)
+    events = followed(feed, "kline_1s")
+    feed.advance(6)
+    await feed._tell_sums(START_MS)
+    feed._add([nodes.trade(START_MS + ms) for ms in (0, 999, 1000, 3000, 3001, 3999)])
+    await feed._tell_sums(START_MS + 3999)
+    assert [event["k"]["n"] for event in events] == [2, 1, 0, 3]

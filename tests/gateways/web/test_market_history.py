@@ -90,23 +90,20 @@ def test_a_quiet_market_has_its_last_price(market):
     assert market.ask(average_price)["price"] == "91"
 
 
-def test_pollers_share_their_sums_and_still_see_each_trade(market):
+async def test_pollers_share_their_sums_and_still_see_each_trade(market):
     async def poll():
         asking = [market.answer(each, interval="1h") for each in (day, candles) for _ in range(20)]
         *_, ticker = (answers := await asyncio.gather(*asking))[:20]
         return ticker["count"], sum(row[8] for row in answers[-1]), market.sums
 
-    async def use():
-        assert [await poll(), await poll()] == [(3, 3, 4)] * 2
-        market.trade(market.now_ms)
-        assert await poll() == (4, 4, 5), "only the last second is added up again"
-
     for market.now_ms in (START_MS, START_MS + HOUR, START_MS + HOUR + 5 * MINUTE):
         market.trade(market.now_ms)
-    asyncio.run(use())
+    assert [await poll(), await poll()] == [(3, 3, 4)] * 2
+    market.trade(market.now_ms)
+    assert await poll() == (4, 4, 5), "only the last second is added up again"
 
 
-def test_clients_with_times_of_their_own_take_turns_and_little_memory(market, monkeypatch):
+async def test_clients_with_times_of_their_own_take_turns_and_little_memory(market, monkeypatch):
     monkeypatch.setattr(market_history, "_MOST_CANDLES", 30)
     running, counts, read = [], [], market.candles
 
@@ -117,16 +114,13 @@ def test_clients_with_times_of_their_own_take_turns_and_little_memory(market, mo
         running.pop()
         return page
 
-    async def use():
-        starts = [START_MS + number * MINUTE for number in range(20)]
-        await asyncio.gather(*(market.answer(candles, interval="1m", startTime=each, limit=3) for each in starts))
-        await market.answer(candles, interval="1m")
-        assert (max(counts), len(market.history._lists._answers)) == (4, 2)
-
     for market.now_ms in range(START_MS, START_MS + 30 * MINUTE, MINUTE):
         market.trade(market.now_ms)
     market.candles = counted
-    asyncio.run(use())
+    starts = [START_MS + number * MINUTE for number in range(20)]
+    await asyncio.gather(*(market.answer(candles, interval="1m", startTime=each, limit=3) for each in starts))
+    await market.answer(candles, interval="1m")
+    assert (max(counts), len(market.history._lists._answers)) == (4, 2)
 
 
 def test_a_failure_is_not_shared_with_later_requests(market):

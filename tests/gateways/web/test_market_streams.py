@@ -57,76 +57,58 @@ async def ask(client, method, *names):
     await client.received(json.dumps({"id": 1, "method": method, "params": names}))
 
 
-def test_two_names_of_a_stream_end_one_by_one():
-    async def use():
-        gateway = gateway_of("ACME")
-        client = streams_of(gateway)
-        await ask(client, "SUBSCRIBE", "acme@depth", "acme@depth@100ms")
-        await ask(client, "UNSUBSCRIBE", "acme@depth")
-        answers_to(client)
-        gateway.books["ACME"].publish("depth", dict, u=1)
-        assert answers_to(client) == [{"u": 1}]
-
-    asyncio.run(use())
+async def test_two_names_of_a_stream_end_one_by_one():
+    gateway = gateway_of("ACME")
+    client = streams_of(gateway)
+    await ask(client, "SUBSCRIBE", "acme@depth", "acme@depth@100ms")
+    await ask(client, "UNSUBSCRIBE", "acme@depth")
+    answers_to(client)
+    gateway.books["ACME"].publish("depth", dict, u=1)
+    assert answers_to(client) == [{"u": 1}]
 
 
-def test_a_wrong_name_keeps_no_other_stream_away():
-    async def use():
-        client = streams_of(gateway_of("ACME"), "gone@trade", "acme@trade")
-        await client.enter()
-        assert (list(client._subscriptions), answers_to(client)[0]["error"]["code"]) == (["acme@trade"], -1121)
-
-    asyncio.run(use())
+async def test_a_wrong_name_keeps_no_other_stream_away():
+    client = streams_of(gateway_of("ACME"), "gone@trade", "acme@trade")
+    await client.enter()
+    assert (list(client._subscriptions), answers_to(client)[0]["error"]["code"]) == (["acme@trade"], -1121)
 
 
-def test_the_streams_of_an_address_miss_nothing_after_the_handshake():
-    async def use():
-        gateway = gateway_of("ACME")
-        client = streams_of(gateway, "acme@trade", "acme@depth")
+async def test_the_streams_of_an_address_miss_nothing_after_the_handshake():
+    gateway = gateway_of("ACME")
+    client = streams_of(gateway, "acme@trade", "acme@depth")
 
-        async def accept():
-            gateway.trades.get("ACME").publish("trade", dict, t=1)
-            gateway.books.get("ACME").publish("depth", dict, u=1)
-            client.close("enough")
+    async def accept():
+        gateway.trades.get("ACME").publish("trade", dict, t=1)
+        gateway.books.get("ACME").publish("depth", dict, u=1)
+        client.close("enough")
 
-        client._socket.accept = accept
-        await asyncio.wait_for(client.serve(), 10)
-        assert client._socket.sent == ['{"t":1}', '{"u":1}']
-
-    asyncio.run(use())
+    client._socket.accept = accept
+    await asyncio.wait_for(client.serve(), 10)
+    assert client._socket.sent == ['{"t":1}', '{"u":1}']
 
 
-def test_a_client_whose_streams_cannot_begin_has_to_connect_again(monkeypatch):
+async def test_a_client_whose_streams_cannot_begin_has_to_connect_again(monkeypatch):
     monkeypatch.setattr(Feed, "has_leader", False)
 
-    async def use():
-        client = streams_of(gateway_of("ACME"), "acme@trade")
-        await asyncio.wait_for(client.serve(), 10)
-        assert client._socket.closed == (1013, "the cluster does not answer")
-
-    asyncio.run(use())
+    client = streams_of(gateway_of("ACME"), "acme@trade")
+    await asyncio.wait_for(client.serve(), 10)
+    assert client._socket.closed == (1013, "the cluster does not answer")
 
 
-def test_symbols_may_differ_in_the_case_only():
-    async def use():
-        gateway = gateway_of("acme", "ACME", "BTCUSD")
-        found = [(await gateway.market_of_stream(name)).symbol for name in ("acme", "ACME", "btcusd")]
-        assert found == ["acme", "ACME", "BTCUSD"]
-
-    asyncio.run(use())
+async def test_symbols_may_differ_in_the_case_only():
+    gateway = gateway_of("acme", "ACME", "BTCUSD")
+    found = [(await gateway.market_of_stream(name)).symbol for name in ("acme", "ACME", "btcusd")]
+    assert found == ["acme", "ACME", "BTCUSD"]
 
 
-def test_an_event_is_encoded_once_for_all_clients():
-    async def use():
-        gateway = gateway_of("ACME")
-        clients = [streams_of(gateway, is_combined=is_combined) for is_combined in (True, True, False)]
-        for client in clients:
-            await ask(client, "SUBSCRIBE", "acme@trade")
-            answers_to(client)
-        gateway.trades["ACME"].publish_all("trade", [1, 2])
-        gateway.trades["ACME"].publish("trade", int, 3)
-        assert clients[0]._waiting[0] is clients[1]._waiting[0]
-        assert answers_to(clients[0]) == [{"stream": "acme@trade", "data": number} for number in (1, 2, 3)]
-        assert answers_to(clients[2]) == [1, 2, 3]
-
-    asyncio.run(use())
+async def test_an_event_is_encoded_once_for_all_clients():
+    gateway = gateway_of("ACME")
+    clients = [streams_of(gateway, is_combined=is_combined) for is_combined in (True, True, False)]
+    for client in clients:
+        await ask(client, "SUBSCRIBE", "acme@trade")
+        answers_to(client)
+    gateway.trades["ACME"].publish_all("trade", [1, 2])
+    gateway.trades["ACME"].publish("trade", int, 3)
+    assert clients[0]._waiting[0] is clients[1]._waiting[0]
+    assert answers_to(clients[0]) == [{"stream": "acme@trade", "data": number} for number in (1, 2, 3)]
+    assert answers_to(clients[2]) == [1, 2, 3]

@@ -15,7 +15,7 @@ from running_gateway import ENVIRONMENT
 from matchengine.cluster.processes import free_addresses
 
 
-@pytest.mark.integration
+@pytest.mark.ci
 def test_the_market_is_open_to_a_funded_visitor_until_it_is_interrupted(tmp_path):
     (address,) = free_addresses(1)
     command = [sys.executable, "-m", "matchengine.cli.main", "demo", "--web", address, "--work-dir", str(tmp_path)]

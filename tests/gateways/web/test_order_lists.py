@@ -1,16 +1,12 @@
 """OCO lists and their stop orders, in answers, queries and events."""
 
-import asyncio
 import json
 
-import pytest
+from running_gateway import trade
 from test_order_parameters import ACME, OCO, SALE, ask, code_of
-from test_web_history import _without_pauses, trade  # noqa: F401 - a fixture
 from test_web_money import funded
 
 from matchengine.venue.client.exchange import BUY, SELL
-
-pytestmark = pytest.mark.integration
 
 NAMES = {"listClientOrderId": "list", "aboveClientOrderId": "profit", "belowClientOrderId": "loss"}
 
@@ -23,18 +19,14 @@ def told(events):
     return [" ".join(str(event[name]) for name in ("lC" if event["e"] == "listStatus" else "xXcC")) for event in events]
 
 
-@pytest.mark.long
-def test_a_list_is_known_from_its_placement_to_its_end(tmp_path):
-    async def use():
-        async with funded(tmp_path) as (trader, other, address):
-            await trade(address, 100)
-            await refuse(trader)
-            async with trader.events() as socket:
-                lists = [await end(trader, other, socket) for end in (cancel, take_profit, stop_loss)]
-            await query(trader, lists)
-            await cancel_all(trader)
-
-    asyncio.run(use())
+async def test_a_list_is_known_from_its_placement_to_its_end():
+    async with funded() as (trader, other, address):
+        await trade(address, 100)
+        await refuse(trader)
+        async with trader.events() as socket:
+            lists = [await end(trader, other, socket) for end in (cancel, take_profit, stop_loss)]
+        await query(trader, lists)
+        await cancel_all(trader)
 
 
 async def refuse(trader):

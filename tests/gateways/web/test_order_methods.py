@@ -56,48 +56,48 @@ def report(kind, leaves, cum, **more):
     return pb.Report(exec_type=kind, ord_status=status, leaves_qty=leaves, cum_qty=cum, **{**OPEN, **more})
 
 
-def use(method, gateway, deadline_s=inf, **values):
-    return asyncio.run(method(gateway, Call(Parameters({"symbol": "ACME", **values}), 7, deadline_s)))
+async def use(method, gateway, deadline_s=inf, **values):
+    return await method(gateway, Call(Parameters({"symbol": "ACME", **values}), 7, deadline_s))
 
 
 @pytest.mark.parametrize(("method", "values"), [(cancel, {"orderId": "3"}), (cancel_all, {})])
-def test_a_cancellation_is_told_without_the_journal_and_nothing_is_guessed(method, values):
-    answer = use(method, Gateway(report("4", "0", "4")), **values)
+async def test_a_cancellation_is_told_without_the_journal_and_nothing_is_guessed(method, values):
+    answer = await use(method, Gateway(report("4", "0", "4")), **values)
     found = answer[0] if method is cancel_all else answer
     names = ("status", "executedQty", "origQty", "cummulativeQuoteQty", "transactTime")
     assert [found[name] for name in names] == ["CANCELED", "4", "-1", "-1", 8]
 
 
-def test_an_amendment_does_not_wait_for_a_journal_that_hangs():
+async def test_an_amendment_does_not_wait_for_a_journal_that_hangs():
     gateway = Gateway(report("5", "4", "4"))
     gateway.past_reports = lambda **_query: asyncio.Event().wait()
-    assert use(amend, gateway, 0, orderId="3", newQty="8")["amendedOrder"]["qty"] == "8"
+    assert (await use(amend, gateway, 0, orderId="3", newQty="8"))["amendedOrder"]["qty"] == "8"
 
 
-def test_a_new_order_needs_the_journal_only_for_a_commission_that_its_answer_lacks():
+async def test_a_new_order_needs_the_journal_only_for_a_commission_that_its_answer_lacks():
     resting = Gateway(report("0", "10", "0"))
-    assert (use(place, resting, **ORDER)["fills"], resting.steps) == ([], ["new_order"])
+    assert ((await use(place, resting, **ORDER))["fills"], resting.steps) == ([], ["new_order"])
     own, others = (report("F", "6", "4", last_px="4.50", last_qty="4", trade_id=1, order_id=each) for each in (3, 2))
-    found = use(place, Gateway(report("0", "10", "0"), own, others), **ORDER)
+    found = await use(place, Gateway(report("0", "10", "0"), own, others), **ORDER)
     assert (found["origQty"], found["cummulativeQuoteQty"], "fills" in found) == ("10", "18.00", False)
     own.fee, own.liquidity = "0.02", pb.LIQUIDITY_TAKER
     told = Gateway(report("0", "10", "0"), own, others)
-    assert (use(place, told, **ORDER)["fills"][0]["commission"], told.steps) == ("0.02", ["new_order"])
+    assert ((await use(place, told, **ORDER))["fills"][0]["commission"], told.steps) == ("0.02", ["new_order"])
 
 
-def test_the_leader_is_asked_for_what_a_command_has_just_done():
+async def test_the_leader_is_asked_for_what_a_command_has_just_done():
     gateway = Gateway(report("4", "0", "4"))
-    use(cancel_all, gateway)
+    await use(cancel_all, gateway)
     assert set(gateway.asked_first) == {"b:1"}
 
 
-def test_a_replacement_has_one_time_limit_for_both_commands_and_no_read_between_them():
+async def test_a_replacement_has_one_time_limit_for_both_commands_and_no_read_between_them():
     gateway = Gateway(report("4", "0", "4"))
-    use(cancel_and_place, gateway, 5.0, **ORDER, cancelReplaceMode="STOP_ON_FAILURE", cancelOrderId="3")
+    await use(cancel_and_place, gateway, 5.0, **ORDER, cancelReplaceMode="STOP_ON_FAILURE", cancelOrderId="3")
     assert (gateway.steps, gateway.deadlines) == (["cancel", "new_order", "journal"], [5.0, 5.0])
 
 
-def test_half_a_pair_that_has_traded_is_not_told_as_rejected():
+async def test_half_a_pair_that_has_traded_is_not_told_as_rejected():
     gateway = Gateway(report("4", "0", "4"))
 
     async def order(order_id=0, **_name):
@@ -111,11 +111,11 @@ def test_half_a_pair_that_has_traded_is_not_told_as_rejected():
     gateway.order, gateway.send = order, send
     parts = {"belowType": "LIMIT_MAKER", "belowPrice": "5", "aboveType": "STOP_LOSS", "aboveStopPrice": "6"}
     with pytest.raises(ApiError, match=r"TOO_MANY_ORDERS\. Order 3 has traded"):
-        use(order_list_methods.place, gateway, side="BUY", quantity="10", **parts)
+        await use(order_list_methods.place, gateway, side="BUY", quantity="10", **parts)
 
 
 @pytest.mark.parametrize(("limit", "count"), [("5", 5), ("50", 9)])
-def test_a_list_is_short_only_at_its_end_although_nodes_end_pages_early(limit, count):
+async def test_a_list_is_short_only_at_its_end_although_nodes_end_pages_early(limit, count):
     fills = [report("F", "0", "1", last_px="1", last_qty="1", trade_id=number) for number in range(1, 10)]
 
     async def past_reports(*, limit, after, **_query):
@@ -124,7 +124,7 @@ def test_a_list_is_short_only_at_its_end_although_nodes_end_pages_early(limit, c
 
     gateway = Gateway()
     gateway.past_reports = past_reports
-    assert [row["id"] for row in use(own_trades, gateway, fromId="0", limit=limit)] == list(range(1, count + 1))
+    assert [row["id"] for row in await use(own_trades, gateway, fromId="0", limit=limit)] == list(range(1, count + 1))
 
 
 @pytest.mark.parametrize(
@@ -136,6 +136,6 @@ def test_a_list_is_short_only_at_its_end_although_nodes_end_pages_early(limit, c
         ("D", "SELF_TRADE_PREVENTED", "NEW", "TRADE_PREVENTION"),
     ],
 )
-def test_orders_that_the_exchange_ends_are_expired(kind, reason, status, execution):
+async def test_orders_that_the_exchange_ends_are_expired(kind, reason, status, execution):
     order = report(kind, "2", "0", reason=reason)
     assert (queried(order)["status"], execution_report(order, None, "USD", 0)["x"]) == (status, execution)

@@ -3,12 +3,10 @@
 import asyncio
 
 import pytest
-from test_web_history import _without_pauses, trade  # noqa: F401 - a fixture
+from running_gateway import trade
 from test_web_money import funded
 
 from matchengine.venue.client.exchange import SELL
-
-pytestmark = pytest.mark.integration
 
 ACME = {"symbol": "ACME"}
 BID = ACME | {"side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": 5, "price": 90}
@@ -75,37 +73,31 @@ def code_of(answer):
     return answer.get("code") if isinstance(answer, dict) else None
 
 
-@pytest.mark.long
-def test_no_route_takes_nonsense_for_a_parameter_or_one_that_it_does_not_know(tmp_path):
-    async def use():
-        async with funded(tmp_path) as (trader, _, _):
-            await ask(trader, "POST order", **BID, newClientOrderId="open")
-            for route, (values, names) in ROUTES.items():
-                before = await ask(trader, "GET allOrders", **ACME)
-                for name in names.split():
-                    assert (code_of(await ask(trader, route, **values | {name: "no sense"})) or 0) < -1010, (
-                        route,
-                        name,
-                    )
-                assert code_of(await ask(trader, route, **values, unheardOf=1)) == -1104, route
-                assert await ask(trader, "GET allOrders", **ACME) == before, route
-                assert code_of(await ask(trader, route, **values)) is None, route
-
-    asyncio.run(use())
+@pytest.mark.ci
+async def test_no_route_takes_nonsense_for_a_parameter_or_one_that_it_does_not_know():
+    async with funded() as (trader, _, _):
+        await ask(trader, "POST order", **BID, newClientOrderId="open")
+        for route, (values, names) in ROUTES.items():
+            before = await ask(trader, "GET allOrders", **ACME)
+            for name in names.split():
+                assert (code_of(await ask(trader, route, **values | {name: "no sense"})) or 0) < -1010, (
+                    route,
+                    name,
+                )
+            assert code_of(await ask(trader, route, **values, unheardOf=1)) == -1104, route
+            assert await ask(trader, "GET allOrders", **ACME) == before, route
+            assert code_of(await ask(trader, route, **values)) is None, route
 
 
-def test_parameters_have_their_effects(tmp_path):
-    async def use():
-        async with funded(tmp_path) as (trader, other, address):
-            await trade(address, 100)
-            await try_out(trader, other)
-            await restrict(trader, other)
-            await rename(trader)
-            await refuse_stops(trader)
-            await change(trader, other)
-            await tell_rates(trader)
-
-    asyncio.run(use())
+async def test_parameters_have_their_effects():
+    async with funded() as (trader, other, address):
+        await trade(address, 100)
+        await try_out(trader, other)
+        await restrict(trader, other)
+        await rename(trader)
+        await refuse_stops(trader)
+        await change(trader, other)
+        await tell_rates(trader)
 
 
 async def try_out(trader, other):

@@ -36,38 +36,35 @@ class Client:
         await asyncio.Event().wait()
 
 
-def test_no_order_is_sent_after_its_caller_has_given_up(monkeypatch):
+async def test_no_order_is_sent_after_its_caller_has_given_up(monkeypatch):
     monkeypatch.setattr(order_session, "GatewayClient", Client)
     monkeypatch.setattr(order_session, "TIMEOUT_S", 0)
 
-    async def use():
-        session = OrderSession(["a:1"], "", ClusterIdentity())
-        batch = KeyedBatch([pb.Command()], pb.IdempotencyKey())
+    session = OrderSession(["a:1"], "", ClusterIdentity())
+    batch = KeyedBatch([pb.Command()], pb.IdempotencyKey())
 
-        async def codes():
-            sending = (session.send(batch, inf) for _ in range(3))
-            async with asyncio.timeout(10):
-                return [error.code for error in await asyncio.gather(*sending, return_exceptions=True)]
+    async def codes():
+        sending = (session.send(batch, inf) for _ in range(3))
+        async with asyncio.timeout(10):
+            return [error.code for error in await asyncio.gather(*sending, return_exceptions=True)]
 
-        assert (await codes(), Client.sent) == ([-1001] * 3, 0), "also those that waited for the first one"
-        Client.has_leader.set()
-        assert (await codes(), Client.sent) == ([-1007] * 3, 3)
-        with pytest.raises(ApiError, match="unable to process"):
-            await session.send(batch, asyncio.get_running_loop().time() - 1)
-        assert Client.sent == 3, "its caller has given up while something else was awaited"
-
-    asyncio.run(use())
+    assert (await codes(), Client.sent) == ([-1001] * 3, 0), "also those that waited for the first one"
+    Client.has_leader.set()
+    assert (await codes(), Client.sent) == ([-1007] * 3, 3)
+    with pytest.raises(ApiError, match="unable to process"):
+        await session.send(batch, asyncio.get_running_loop().time() - 1)
+    assert Client.sent == 3, "its caller has given up while something else was awaited"
 
 
 @pytest.mark.parametrize(
     ("reports", "code"),
     [([pb.Report(exec_type="9", reason="ACCOUNT_NOT_GRANTED")], -2015), ([pb.Report(exec_type="r")], -2011)],
 )
-def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
+async def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
     async def send(_batch, _deadline_s):
         return pb.SubmitResponse(reports=reports)
 
     gateway = SimpleNamespace(orders=SimpleNamespace(send=send))
     with pytest.raises(ApiError) as caught:
-        asyncio.run(cancel_all(gateway, Call(Parameters({"symbol": "ACME"}), 7)))
+        await cancel_all(gateway, Call(Parameters({"symbol": "ACME"}), 7))
     assert caught.value.code == code

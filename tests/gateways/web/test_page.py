@@ -9,12 +9,10 @@ from pathlib import Path
 
 import pytest
 from page_browser import DESK, PHONE, Relay, chromium, has, log_in, open_browser
-from running_gateway import require_package, running_market
+from running_gateway import KEYS, require_package, running_market
 
 from matchengine.gateways.web.keys import issue_key, remove_key
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
-
-pytestmark = pytest.mark.integration
 
 #: Markup, and the separator in the names of streams.
 SYMBOL = "<i>A@B"
@@ -210,15 +208,19 @@ async def buy_once_while_the_gateway_is_killed(trader, relay, gateway):
     await trader.locator("#connection").wait_for(state="hidden")
 
 
-async def use(directory, path):
+@pytest.mark.ci
+@pytest.mark.timeout(600)
+async def test_a_trader_and_an_operator_use_the_page_on_a_desk_and_on_a_phone(tmp_path):
+    require_package("playwright")
+    path = chromium()
     async with (
-        running_market(directory, 1, ["--ranking", "6-8", "--ranking-asset", "USDT"]) as (cluster, gateway),
+        running_market(tmp_path, 1, ["--ranking", "6-8", "--ranking-asset", "USDT"]) as (cluster, gateway),
         ExchangeClient(cluster.addresses, account=8) as seller,
         await asyncio.start_server((relay := Relay(gateway)).serve, "127.0.0.1", 0) as server,
         open_browser(path) as (open_tab, errors),
     ):
         address = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/"
-        operator, teacher = await open_tab(address), issue_key(directory / "keys", operator="teacher")
+        operator, teacher = await open_tab(address), issue_key(tmp_path / KEYS, operator="teacher")
         await log_in(operator, teacher.key, teacher.secret)
         key, secret = await open_a_market(operator, relay)
         await seller.deposit(8, "BTC", "1")
@@ -235,7 +237,7 @@ async def use(directory, path):
         await halt_and_block(operator, trader)
         await see_the_ranking(operator)
         await bust(operator, trader)
-        remove_key(directory / "keys", teacher.key)
+        remove_key(tmp_path / KEYS, teacher.key)
         await has(operator, "#key-form", "Logged out")
         await operator.close()
 
@@ -248,10 +250,3 @@ async def use(directory, path):
         assert secret not in await trader.evaluate("JSON.stringify([sessionStorage, localStorage, document.cookie])")
         assert errors == []
         assert await trader.evaluate(RUNS_INLINE_SCRIPTS) is False
-
-
-@pytest.mark.long
-@pytest.mark.timeout(600)
-def test_a_trader_and_an_operator_use_the_page_on_a_desk_and_on_a_phone(tmp_path):
-    require_package("playwright")
-    asyncio.run(use(tmp_path, chromium()))

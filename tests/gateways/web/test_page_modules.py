@@ -6,6 +6,7 @@ import os
 import subprocess
 from pathlib import Path
 
+import pytest
 from running_gateway import SOURCES, require_package
 
 TESTS = Path(__file__).with_name("page") / "page.test.mjs"
@@ -22,6 +23,7 @@ def test_uplot_is_as_it_was_published():
     assert {path.name: hashlib.sha256(path.read_bytes()).hexdigest() for path in (PAGE / "uplot").iterdir()} == UPLOT
 
 
+@pytest.mark.ci
 def test_the_page_shows_and_sends_what_it_should():
     require_package("playwright")
     # The package has a Node.js of its own.

@@ -50,7 +50,7 @@ class Nodes:
         return pb.GrantsResponse()
 
 
-def test_a_market_that_cannot_be_marked_is_named_and_counts_for_nobody():
+async def test_a_market_that_cannot_be_marked_is_named_and_counts_for_nobody():
     nodes = Nodes(
         A={"last": "11"},
         B={"last": "15", "is_delisted": True, "was_delisted": True},
@@ -58,7 +58,7 @@ def test_a_market_that_cannot_be_marked_is_named_and_counts_for_nobody():
         D={"last": "99", "was_delisted": True},
         E={"last": "99", "fee_mode": pb.FEE_MODE_RECEIVED},
     )
-    ranking = asyncio.run(Contest(nodes, [1], "", "USD").ranking())
+    ranking = await Contest(nodes, [1], "", "USD").ranking()
     assert [row.profit for row in ranking.rows] == ["12"]
     assert ranking.left_out == [
         "C: it has no last price",
@@ -69,15 +69,15 @@ def test_a_market_that_cannot_be_marked_is_named_and_counts_for_nobody():
 
 @pytest.mark.parametrize("failure", [None, NoLeaderError("none")])
 @pytest.mark.parametrize(("shared_s", "readings"), [(3600, 1), (0, 20)])
-def test_viewers_share_a_ranking_for_a_time_and_also_a_failure(monkeypatch, failure, shared_s, readings):
+async def test_viewers_share_a_ranking_for_a_time_and_also_a_failure(monkeypatch, failure, shared_s, readings):
     monkeypatch.setattr(profit, "_SHARED_S", shared_s)
     monkeypatch.setattr(profit, "_SHARED_TIMES", 0)
     nodes = Nodes(A={"last": "11"})
     nodes.failure = failure
 
-    async def view():
-        contest = Contest(nodes, [1], "", "USD")
-        return await asyncio.gather(*(contest.shared_ranking() for _ in range(20)), return_exceptions=True)
-
-    assert [each if failure else each.rows[0].profit for each in asyncio.run(view())] == 20 * [failure or "2"]
+    contest = Contest(nodes, [1], "", "USD")
+    assert [
+        each if failure else each.rows[0].profit
+        for each in (await asyncio.gather(*(contest.shared_ranking() for _ in range(20)), return_exceptions=True))
+    ] == 20 * [failure or "2"]
     assert nodes.readings == readings

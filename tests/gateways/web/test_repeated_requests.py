@@ -4,22 +4,16 @@ import asyncio
 import json
 import shutil
 import time
-from contextlib import asynccontextmanager
 from functools import partial
 
 import pytest
-from running_gateway import RunningGateway, kill_leader, running_market, signed_request
+from running_gateway import RunningGateway, acme_trader, another_gateway, kill_leader, running_market, signed_request
 from websockets.asyncio.client import connect
 
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import ChildProcess, node_command
-from matchengine.gateways.web.gateway import Settings
-from matchengine.gateways.web.keys import KeyFile
-from matchengine.gateways.web.server import listen, serving
 from matchengine.gateways.web.signatures import payloads_of, sign
 from matchengine.venue.client.exchange import SELL, ExchangeClient
-
-pytestmark = pytest.mark.integration
 
 MARKET = {"symbol": "ACME", "side": "BUY", "type": "MARKET", "quantity": "3"}
 LIMIT = {**MARKET, "type": "LIMIT", "timeInForce": "GTC", "price": "90.00"}
@@ -50,29 +44,15 @@ async def offer(addresses):
         await seller.new_order("ACME", SELL, "1000", "100.00", cl_ord_id=1)
 
 
-@asynccontextmanager
-async def another_gateway(directory, addresses):
-    """In this process, which saves the start of one."""
-    other = RunningGateway(directory, addresses)
-    async with serving(Settings(addresses, KeyFile(directory / "keys")), listen(other.address)):
-        yield other
-
-
-def test_each_kind_of_request_takes_effect_once(tmp_path):
-    async def use():
-        async with (
-            running_market(tmp_path, nodes=1) as (cluster, gateway),
-            another_gateway(tmp_path, cluster.addresses) as other,
-        ):
-            await offer(cluster.addresses)
-            trader = Trader(gateway)
-            await buy(trader, other)
-            await buy_by_websocket(trader, other)
-            await change(trader, other)
-            await explain(trader)
-            await delist(trader, other, cluster)
-
-    asyncio.run(use())
+async def test_each_kind_of_request_takes_effect_once():
+    async with acme_trader(rules="") as gateway, another_gateway(gateway.directory, gateway.node) as other:
+        await offer(gateway.node)
+        trader = Trader(gateway)
+        await buy(trader, other)
+        await buy_by_websocket(trader, other)
+        await change(trader, other)
+        await explain(trader)
+        await delist(trader, other)
 
 
 async def buy(trader, other):
@@ -151,74 +131,68 @@ async def explain(trader):
         assert (answer["code"], answer["detail"]) == (code, detail)
 
 
-async def delist(trader, other, cluster):
+async def delist(trader, other):
     order = trader.sign("POST", "order", **MARKET, newClientOrderId="last")
     first = await order()
-    async with ExchangeClient(cluster.addresses) as operator:
+    async with ExchangeClient(other.node) as operator:
         await operator.set_rules("ACME", cancel_orders=True)
         assert not (await operator.delist_instrument("ACME")).reason
     await asyncio.to_thread(other.get, "/api/v3/exchangeInfo")
     assert await order(other) == first
 
 
-@pytest.mark.long
-def test_the_first_answer_outlives_gateway_leader_and_log(tmp_path):
-    async def use():
-        async with running_market(tmp_path) as (cluster, gateway):
-            await offer(cluster.addresses)
-            trader = Trader(gateway)
-            order = trader.sign("POST", "order", **MARKET, newClientOrderId="mine")
-            first = await order()
+@pytest.mark.ci
+async def test_the_first_answer_outlives_gateway_leader_and_log(tmp_path):
+    async with running_market(tmp_path) as (cluster, gateway):
+        await offer(cluster.addresses)
+        trader = Trader(gateway)
+        order = trader.sign("POST", "order", **MARKET, newClientOrderId="mine")
+        first = await order()
 
-            async def is_answered():
-                answer = await order()
-                assert answer is None or answer == first or answer["code"] in (-1001, -1007)
-                return answer == first
+        async def is_answered():
+            answer = await order()
+            assert answer is None or answer == first or answer["code"] in (-1001, -1007)
+            return answer == first
 
-            for node in cluster.nodes:
-                await cluster.caught_up(node)
-                await cluster.admin.snapshot(node.address)
-            gateway.kill()
-            gateway.start()
-            victim = await kill_leader(cluster)
-            victim.start()
-            await cluster.until("the new leader answers", is_answered)
-            for node in cluster.nodes:
-                node.kill()
-            for node in cluster.nodes:
-                node.start()
-            await cluster.until("the restored nodes answer", is_answered)
-            assert await trader.held() == "3"
-
-    asyncio.run(use())
-
-
-@pytest.mark.long
-def test_a_gateway_before_its_cluster_below_the_level_and_beside_another_cluster(tmp_path):
-    async def use():
-        cluster = LocalCluster(1, tmp_path)
-        (node,) = cluster.nodes
-        command = node_command(node.id, node.address, tmp_path / node.id, bootstrap=True)
-        cluster.nodes[0] = ChildProcess(node.id, [*command, "--feature-level", "3.6"], node.log)
-        cluster.nodes[0].address = node.address
-        gateway = RunningGateway(tmp_path, cluster.addresses)
+        for node in cluster.nodes:
+            await cluster.caught_up(node)
+            await cluster.admin.snapshot(node.address)
+        gateway.kill()
         gateway.start()
-        try:
-            await LocalCluster(0, tmp_path).until("the gateway answers without a node", gateway.answers)
-            await cluster.start()
-            async with ExchangeClient(cluster.addresses) as operator:
-                await operator.add_instrument("ACME", "0.01", "1")
-                await operator.set_rules("ACME", positions=True)
-            await offer(cluster.addresses)
-            trader = Trader(gateway)
-            await upgrade(trader, cluster)
-            await replace(trader, cluster, tmp_path / node.id)
-            assert gateway.stop() == 0
-        finally:
-            gateway.kill()
-            await cluster.stop()
+        victim = await kill_leader(cluster)
+        victim.start()
+        await cluster.until("the new leader answers", is_answered)
+        for node in cluster.nodes:
+            node.kill()
+        for node in cluster.nodes:
+            node.start()
+        await cluster.until("the restored nodes answer", is_answered)
+        assert await trader.held() == "3"
 
-    asyncio.run(use())
+
+@pytest.mark.ci
+async def test_a_gateway_before_its_cluster_below_the_level_and_beside_another_cluster(tmp_path):
+    cluster = LocalCluster(1, tmp_path)
+    (node,) = cluster.nodes
+    command = node_command(node.id, node.address, tmp_path / node.id, bootstrap=True)
+    cluster.nodes[0] = ChildProcess(node.id, [*command, "--feature-level", "3.6"], node.log)
+    cluster.nodes[0].address = node.address
+    gateway = RunningGateway(tmp_path, cluster.addresses)
+    gateway.start()
+    try:
+        await LocalCluster(0, tmp_path).until("the gateway answers without a node", gateway.answers)
+        await cluster.start()
+        async with ExchangeClient(cluster.addresses) as operator:
+            await operator.add_instrument("ACME", "0.01", "1")
+            await operator.set_rules("ACME", positions=True)
+        await offer(cluster.addresses)
+        trader = Trader(gateway)
+        await upgrade(trader, cluster)
+        await replace(trader, cluster, tmp_path / node.id)
+        assert gateway.stop() == 0
+    finally:
+        gateway.kill()
+        await cluster.stop()
 
 
 async def upgrade(trader, cluster):

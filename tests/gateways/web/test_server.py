@@ -58,38 +58,32 @@ def test_a_client_that_was_behind_gets_all_that_has_waited(tmp_path, monkeypatch
     runner(use())
 
 
-def test_a_client_that_hangs_is_dropped_and_nothing_waits_for_it(tmp_path, monkeypatch):
-    async def use():
-        (address,), left, answers = free_addresses(1), asyncio.Event(), []
+async def test_a_client_that_hangs_is_dropped_and_nothing_waits_for_it(tmp_path, monkeypatch):
+    (address,), left, answers = free_addresses(1), asyncio.Event(), []
 
-        async def flood(client, _text):
-            for number in range(300):
-                answers.append(number)
-                client.tell({"filling": "x" * 100_000})
-                await asyncio.sleep(0)
+    async def flood(client, _text):
+        for number in range(300):
+            answers.append(number)
+            client.tell({"filling": "x" * 100_000})
+            await asyncio.sleep(0)
 
-        monkeypatch.setattr(RequestConnection, "received", flood)
-        monkeypatch.setattr(RequestConnection, "leave", lambda _: left.set())
-        async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listen(address)) as gateway:
-            client = await connect(f"ws://{address}/ws-api/v3")
-            client.transport.pause_reading()
-            await client.send("")
-            await asyncio.wait_for(left.wait(), 15)  # sooner than a ping or the system would end it
-            assert (len(answers) < 300, gateway.backlog._total) == (True, 0)
-            client.transport.abort()
-
-    asyncio.run(use())
+    monkeypatch.setattr(RequestConnection, "received", flood)
+    monkeypatch.setattr(RequestConnection, "leave", lambda _: left.set())
+    async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listen(address)) as gateway:
+        client = await connect(f"ws://{address}/ws-api/v3")
+        client.transport.pause_reading()
+        await client.send("")
+        await asyncio.wait_for(left.wait(), 15)  # sooner than a ping or the system would end it
+        assert (len(answers) < 300, gateway.backlog._total) == (True, 0)
+        client.transport.abort()
 
 
-def test_a_client_has_to_finish_the_body_of_its_request(tmp_path, monkeypatch):
+async def test_a_client_has_to_finish_the_body_of_its_request(tmp_path, monkeypatch):
     monkeypatch.setattr(application, "_BODY_TIMEOUT_S", 0.01)
 
-    async def use():
-        listening = listen(free_addresses(1)[0])
-        async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listening):
-            reader, writer = await asyncio.open_connection(*listening.getsockname())
-            writer.write(b"POST /api/v3/order HTTP/1.1\r\nHost: here\r\nContent-Length: 2\r\n\r\n")
-            assert (await asyncio.wait_for(reader.read(), 20)).startswith(b"HTTP/1.1 408")
-            writer.close()
-
-    asyncio.run(use())
+    listening = listen(free_addresses(1)[0])
+    async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listening):
+        reader, writer = await asyncio.open_connection(*listening.getsockname())
+        writer.write(b"POST /api/v3/order HTTP/1.1\r\nHost: here\r\nContent-Length: 2\r\n\r\n")
+        assert (await asyncio.wait_for(reader.read(), 20)).startswith(b"HTTP/1.1 408")
+        writer.close()

@@ -33,31 +33,28 @@ class Counted(SharedFeed):
         await asyncio.Event().wait()
 
 
-def test_a_feed_goes_on_after_a_failure_and_tells_when_it_is_current(monkeypatch, caplog):
+async def test_a_feed_goes_on_after_a_failure_and_tells_when_it_is_current(monkeypatch, caplog):
     monkeypatch.setattr(feeds, "_PAUSE_S", 0)
 
-    async def use():
-        feed = Counted("a")
-        feed.start()
-        feed.now = 5
-        waiting = asyncio.create_task(feed.catch_up())
-        for _ in range(9):
-            await asyncio.sleep(0)
-        assert (waiting.done(), feed.attempts) == (False, 2)
-        feed.go.set()
-        await asyncio.wait_for(waiting, 10)
-        assert feed.sequence == 5
-        monkeypatch.setattr(feeds, "_TIMEOUT_S", 0)
-        feed.now = 6
-        with pytest.raises(ApiError, match="Timeout"):
-            await feed.catch_up()
-        await feed.stop()
-
-    asyncio.run(use())
+    feed = Counted("a")
+    feed.start()
+    feed.now = 5
+    waiting = asyncio.create_task(feed.catch_up())
+    for _ in range(9):
+        await asyncio.sleep(0)
+    assert (waiting.done(), feed.attempts) == (False, 2)
+    feed.go.set()
+    await asyncio.wait_for(waiting, 10)
+    assert feed.sequence == 5
+    monkeypatch.setattr(feeds, "_TIMEOUT_S", 0)
+    feed.now = 6
+    with pytest.raises(ApiError, match="Timeout"):
+        await feed.catch_up()
+    await feed.stop()
     assert "feed a is interrupted: no node answers" in caplog.text
 
 
-def test_a_feed_that_cannot_go_on_says_so_once(monkeypatch, caplog):
+async def test_a_feed_that_cannot_go_on_says_so_once(monkeypatch, caplog):
     monkeypatch.setattr(feeds, "_PAUSE_S", 0)
 
     class Delisted(Counted):
@@ -71,149 +68,125 @@ def test_a_feed_that_cannot_go_on_says_so_once(monkeypatch, caplog):
                 self.advance(1)
             raise RefusedError("it was delisted")
 
-    async def use():
-        feed = Delisted("a")
-        feed.start()
-        await asyncio.wait_for(feed.has_tried.wait(), 10)
-        await feed.stop()
-
-    asyncio.run(use())
+    feed = Delisted("a")
+    feed.start()
+    await asyncio.wait_for(feed.has_tried.wait(), 10)
+    await feed.stop()
     assert caplog.text.count("it was delisted") == 2, "again only after it had gone on"
 
 
-def test_an_event_is_made_once_and_only_for_subscribers():
-    async def use():
-        feed, made, told = Counted("a"), [], []
+async def test_an_event_is_made_once_and_only_for_subscribers():
+    feed, made, told = Counted("a"), [], []
 
-        def event(number):
-            made.append(number)
-            return {"n": number}
+    def event(number):
+        made.append(number)
+        return {"n": number}
 
-        feed.publish("x", event, 1)
-        subscribers = [lambda events, name=name: told.append((name, events.texts[0])) for name in "ab"]
-        for subscriber in subscribers:
-            feed.subscribe("x", subscriber)
-        feed.publish("x", event, 2)
-        feed.publish("y", event, 3)
-        feed.unsubscribe("x", subscribers[0])
-        feed.publish("x", event, 4)
-        feed.unsubscribe("x", subscribers[1])
-        assert (made, feed.streams) == ([2, 4], [])
-        assert sorted(told) == [("a", '{"n":2}'), ("b", '{"n":2}'), ("b", '{"n":4}')]
-
-    asyncio.run(use())
+    feed.publish("x", event, 1)
+    subscribers = [lambda events, name=name: told.append((name, events.texts[0])) for name in "ab"]
+    for subscriber in subscribers:
+        feed.subscribe("x", subscriber)
+    feed.publish("x", event, 2)
+    feed.publish("y", event, 3)
+    feed.unsubscribe("x", subscribers[0])
+    feed.publish("x", event, 4)
+    feed.unsubscribe("x", subscribers[1])
+    assert (made, feed.streams) == ([2, 4], [])
+    assert sorted(told) == [("a", '{"n":2}'), ("b", '{"n":2}'), ("b", '{"n":4}')]
 
 
-def test_there_is_room_for_so_many_feeds():
-    async def use():
-        books = SharedFeeds(Counted, most=2)
-        first, _ = books.get("a"), books.get("b")
-        with pytest.raises(ApiError, match="overloaded"):
-            books.get("c")
-        assert books.get("a") is first
-        await books.close("")
-
-    asyncio.run(use())
+async def test_there_is_room_for_so_many_feeds():
+    books = SharedFeeds(Counted, most=2)
+    first, _ = books.get("a"), books.get("b")
+    with pytest.raises(ApiError, match="overloaded"):
+        books.get("c")
+    assert books.get("a") is first
+    await books.close("")
 
 
 @pytest.mark.parametrize("has_read", [False, True])
-def test_subscribers_and_callers_hear_of_the_end_of_their_feed(has_read):
+async def test_subscribers_and_callers_hear_of_the_end_of_their_feed(has_read):
     class Behind(Counted):
         async def newest(self):
             return 5 if has_read else await self.go.wait()
 
-    async def use():
-        books, told = SharedFeeds(Behind, most=2), []
-        feed = books.get("a")
-        feed.subscribe("x", lambda events: told.append(events.gap))
-        waiting = asyncio.create_task(feed.catch_up())
-        for _ in range(9):
-            await asyncio.sleep(0)
-        await books.close("another cluster")
-        with pytest.raises(ApiError) as raised:
-            await waiting
-        assert (told, raised.value.detail) == (["another cluster"], "feed a has ended")
-        assert books.get("a") is not feed
-        await books.close("")
-
-    asyncio.run(use())
-
-
-def test_a_feed_ends_without_subscribers(monkeypatch):
-    monkeypatch.setattr(feeds, "_LINGER_S", 0)
-
-    async def use():
-        books = SharedFeeds(Counted, most=3)
-        unused, used = books.get("a"), books.get("b")
-        used.subscribe("x", print)
-        await asyncio.wait(unused._tasks, timeout=10)
-        assert books.get("b") is used
-        assert books.get("a") is not unused
-        used.unsubscribe("x", print)
-        assert not (await asyncio.wait(used._tasks, timeout=10))[1]
-        await books.close("")
-
-    asyncio.run(use())
-
-
-def test_a_feed_goes_on_while_a_caller_waits_for_it(monkeypatch):
-    monkeypatch.setattr(feeds, "_LINGER_S", 0)
-
-    async def use():
-        books = SharedFeeds(Counted, most=3)
-        awaited, unused = books.get("a"), books.get("b")
-        awaited.now = 5
-        waiting = asyncio.create_task(awaited.catch_up())
-        books._end_if_unused("b", unused)
-        await asyncio.wait(unused._tasks, timeout=10)
-        assert books.get("a") is awaited
-        awaited.advance(5)
+    books, told = SharedFeeds(Behind, most=2), []
+    feed = books.get("a")
+    feed.subscribe("x", lambda events: told.append(events.gap))
+    waiting = asyncio.create_task(feed.catch_up())
+    for _ in range(9):
+        await asyncio.sleep(0)
+    await books.close("another cluster")
+    with pytest.raises(ApiError) as raised:
         await waiting
-        await books.close("")
+    assert (told, raised.value.detail) == (["another cluster"], "feed a has ended")
+    assert books.get("a") is not feed
+    await books.close("")
 
-    asyncio.run(use())
+
+async def test_a_feed_ends_without_subscribers(monkeypatch):
+    monkeypatch.setattr(feeds, "_LINGER_S", 0)
+
+    books = SharedFeeds(Counted, most=3)
+    unused, used = books.get("a"), books.get("b")
+    used.subscribe("x", print)
+    await asyncio.wait(unused._tasks, timeout=10)
+    assert books.get("b") is used
+    assert books.get("a") is not unused
+    used.unsubscribe("x", print)
+    assert not (await asyncio.wait(used._tasks, timeout=10))[1]
+    await books.close("")
 
 
-def test_a_feed_stays_longer_if_it_was_slow_to_begin(monkeypatch):
+async def test_a_feed_goes_on_while_a_caller_waits_for_it(monkeypatch):
+    monkeypatch.setattr(feeds, "_LINGER_S", 0)
+
+    books = SharedFeeds(Counted, most=3)
+    awaited, unused = books.get("a"), books.get("b")
+    awaited.now = 5
+    waiting = asyncio.create_task(awaited.catch_up())
+    books._end_if_unused("b", unused)
+    await asyncio.wait(unused._tasks, timeout=10)
+    assert books.get("a") is awaited
+    awaited.advance(5)
+    await waiting
+    await books.close("")
+
+
+async def test_a_feed_stays_longer_if_it_was_slow_to_begin(monkeypatch):
     monkeypatch.setattr(feeds, "_LINGER_S", 0)
     monkeypatch.setattr(feeds, "_LINGER_FACTOR", 10**6)
     monkeypatch.setattr(feeds, "_TIMEOUT_S", 0.002)
 
-    async def use():
-        books = SharedFeeds(Counted, most=3)
-        slow, unused = books.get("a"), books.get("b")
-        slow.now = 5
-        with pytest.raises(ApiError, match="Timeout"):
-            await slow.catch_up()
-        books._end_if_unused("a", slow)
-        assert (books.get("a") is slow, books.get("b") is unused) == (True, False)
-        await books.close("")
-
-    asyncio.run(use())
+    books = SharedFeeds(Counted, most=3)
+    slow, unused = books.get("a"), books.get("b")
+    slow.now = 5
+    with pytest.raises(ApiError, match="Timeout"):
+        await slow.catch_up()
+    books._end_if_unused("a", slow)
+    assert (books.get("a") is slow, books.get("b") is unused) == (True, False)
+    await books.close("")
 
 
-def test_callers_share_a_read_only_if_it_begins_after_their_calls():
+async def test_callers_share_a_read_only_if_it_begins_after_their_calls():
     class Slow(Counted):
         async def newest(self):
             self.attempts += 1
             await self.go.wait()
             return 0
 
-    async def use():
-        feed, callers = Slow("a"), []
-        for reads in (1, 2):
-            callers += [asyncio.create_task(feed.catch_up()) for _ in range(50)]
-            for _ in range(5):
-                await asyncio.sleep(0)
-            assert feed.attempts == reads
-        callers.pop().cancel()
-        feed.go.set()
-        await asyncio.wait_for(asyncio.gather(*callers), 10)
-
-    asyncio.run(use())
+    feed, callers = Slow("a"), []
+    for reads in (1, 2):
+        callers += [asyncio.create_task(feed.catch_up()) for _ in range(50)]
+        for _ in range(5):
+            await asyncio.sleep(0)
+        assert feed.attempts == reads
+    callers.pop().cancel()
+    feed.go.set()
+    await asyncio.wait_for(asyncio.gather(*callers), 10)
 
 
-def test_a_feed_that_is_behind_leaves_a_node_that_hangs(monkeypatch):
+async def test_a_feed_that_is_behind_leaves_a_node_that_hangs(monkeypatch):
     monkeypatch.setattr(feeds, "_STALLED_S", 0)
 
     class Hanging(Counted):
@@ -223,12 +196,9 @@ def test_a_feed_that_is_behind_leaves_a_node_that_hangs(monkeypatch):
                 self.advance(self.now)
             await asyncio.Event().wait()
 
-    async def use():
-        feed = Hanging("a")
-        feed.now = 5
-        feed.start()
-        await asyncio.gather(*(feed.catch_up() for _ in range(3)))
-        assert feed.attempts == 2, "once for all who wait"
-        await feed.stop()
-
-    asyncio.run(use())
+    feed = Hanging("a")
+    feed.now = 5
+    feed.start()
+    await asyncio.gather(*(feed.catch_up() for _ in range(3)))
+    assert feed.attempts == 2, "once for all who wait"
+    await feed.stop()

@@ -10,19 +10,16 @@ from urllib.parse import urlencode
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from private_keys import pem_of, signed_by
-from test_web_history import LIMIT, _without_pauses, node_at, trade, trader_at  # noqa: F401 - a fixture
+from running_gateway import KEYS, LIMIT, acme_trader, trade
 from websockets.asyncio.client import connect
 from websockets.exceptions import InvalidStatus
 
-from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web import order_session
 from matchengine.gateways.web.keys import issue_key, remove_key
 from matchengine.gateways.web.limits import IntervalCounts
 from matchengine.gateways.web.signatures import payloads_of, sign
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient
-
-pytestmark = pytest.mark.integration
 
 ORDER = {**LIMIT, "symbol": "ACME", "side": "BUY", "quantity": "1", "price": "5"}
 PRIVATE = Ed25519PrivateKey.generate()
@@ -67,32 +64,28 @@ def request(address, method, path, key=None, headers=None, body=None, **values):
         return answer.status, answer.headers, json.load(answer)
 
 
-def test_a_client_of_binance_finds_what_it_needs_and_nothing_is_ignored(tmp_path, monkeypatch):
+async def test_a_client_of_binance_finds_what_it_needs_and_nothing_is_ignored(monkeypatch):
     monkeypatch.setattr(order_session, "IntervalCounts", lambda length_s: IntervalCounts(length_s, lambda: 0))
-
-    async def use():
-        (address,) = free_addresses(1)
-        async with node_at(address, tmp_path / "a"), trader_at(tmp_path, address) as trader:
-            await trade(address, 11)
-            async with ExchangeClient(address, account=7) as operator:
-                await operator.add_instrument("A@B", "0.01", "1")
-                await operator.set_rules("A@B", phase=pb.PHASE_HALTED)
-                await operator.set_limits(7, max_rate=50)
-            key = issue_key(tmp_path / "keys", 7, public_key=pem_of(PRIVATE))
-            teacher = issue_key(tmp_path / "keys", operator="teacher")
-            await asyncio.to_thread(ask_by_rest, trader.address, key, teacher)
-            await asyncio.to_thread(choose_markets, trader.address)
-            await refuse_addresses(trader.address)
-            base = f"ws://{trader.address}/ws-api/v3"
-            async with connect(base) as first, connect(f"{base}?returnRateLimits=false") as second:
-                await log_on(Session(first), Session(second), key, trader.own_key, teacher)
-                remove_key(tmp_path / "keys", key.key)
-                revoked = Session(second)
-                assert await revoked.ask("ping") == -2015
-                assert revoked.events == [(0, "eventStreamTerminated")]
-                assert (await revoked.ask("session.status"))["apiKey"] is None
-
-    asyncio.run(use())
+    async with acme_trader() as trader:
+        address, keys = trader.node, trader.directory / KEYS
+        await trade(address, 11)
+        async with ExchangeClient(address, account=7) as operator:
+            await operator.add_instrument("A@B", "0.01", "1")
+            await operator.set_rules("A@B", phase=pb.PHASE_HALTED)
+            await operator.set_limits(7, max_rate=50)
+        key = issue_key(keys, 7, public_key=pem_of(PRIVATE))
+        teacher = issue_key(keys, operator="teacher")
+        await asyncio.to_thread(ask_by_rest, trader.address, key, teacher)
+        await asyncio.to_thread(choose_markets, trader.address)
+        await refuse_addresses(trader.address)
+        base = f"ws://{trader.address}/ws-api/v3"
+        async with connect(base) as first, connect(f"{base}?returnRateLimits=false") as second:
+            await log_on(Session(first), Session(second), key, trader.own_key, teacher)
+            remove_key(keys, key.key)
+            revoked = Session(second)
+            assert await revoked.ask("ping") == -2015
+            assert revoked.events == [(0, "eventStreamTerminated")]
+            assert (await revoked.ask("session.status"))["apiKey"] is None
 
 
 def ask_by_rest(address, key, teacher):

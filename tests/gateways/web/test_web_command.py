@@ -7,7 +7,7 @@ import socket
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from private_keys import pem_of
-from running_gateway import RunningGateway
+from running_gateway import RunningGateway, WebCaller
 from websockets.asyncio.client import connect
 from websockets.exceptions import InvalidStatus
 
@@ -73,8 +73,8 @@ def test_only_the_named_key_is_revoked(tmp_path, capsys):
     assert "is not in this file" in capsys.readouterr().err
 
 
-@pytest.mark.integration
-def test_sigterm_ends_a_gateway_with_0_as_soon_as_its_port_is_open(tmp_path):
+@pytest.mark.ci
+async def test_sigterm_ends_a_gateway_with_0_as_soon_as_its_port_is_open(tmp_path):
     gateway = RunningGateway(tmp_path, free_addresses(1))
     host, port = gateway.address.split(":")
 
@@ -84,33 +84,30 @@ def test_sigterm_ends_a_gateway_with_0_as_soon_as_its_port_is_open(tmp_path):
 
     gateway.start()
     try:
-        asyncio.run(LocalCluster(0, tmp_path).until("the port is open", is_open))
+        await LocalCluster(0, tmp_path).until("the port is open", is_open)
         assert gateway.stop() == 0
     finally:
         gateway.kill()
 
 
-def test_a_request_that_waits_while_the_gateway_stops_gets_an_unknown_outcome(tmp_path, monkeypatch, caplog):
+async def test_a_request_that_waits_while_the_gateway_stops_gets_an_unknown_outcome(tmp_path, monkeypatch, caplog):
     monkeypatch.setattr(server, "_TIMEOUT_S", 0)
-    client = RunningGateway(tmp_path, [])
+    client = WebCaller(tmp_path, *free_addresses(1))
 
-    async def use():
-        is_waiting = asyncio.Semaphore(0)
+    is_waiting = asyncio.Semaphore(0)
 
-        async def hang():
-            is_waiting.release()
-            await asyncio.Event().wait()
+    async def hang():
+        is_waiting.release()
+        await asyncio.Event().wait()
 
-        settings = Settings(free_addresses(1), KeyFile(tmp_path / "keys"))
-        async with server.serving(settings, server.listen(client.address)) as gateway:
-            gateway.markets = hang
-            asking = asyncio.create_task(asyncio.to_thread(client.get, "/api/v3/exchangeInfo"))
-            stream = asyncio.ensure_future(connect(f"ws://{client.address}/ws/acme@trade"))
-            for _ in range(2):
-                await is_waiting.acquire()
-        with pytest.raises(InvalidStatus, match="500"):
-            await stream
-        return await asking
-
-    assert asyncio.run(use())["code"] == -1007
+    settings = Settings(free_addresses(1), KeyFile(tmp_path / "keys"))
+    async with server.serving(settings, server.listen(client.address)) as gateway:
+        gateway.markets = hang
+        asking = asyncio.create_task(asyncio.to_thread(client.get, "/api/v3/exchangeInfo"))
+        stream = asyncio.ensure_future(connect(f"ws://{client.address}/ws/acme@trade"))
+        for _ in range(2):
+            await is_waiting.acquire()
+    with pytest.raises(InvalidStatus, match="500"):
+        await stream
+    assert (await asking)["code"] == -1007
     assert not [record for record in caplog.records if record.exc_info]

@@ -40,60 +40,51 @@ def accepted(number):
     return ReportBatch(pb.ReportsResponse(reports=[report], sequence=number))
 
 
-def test_a_stream_of_trades_is_closed_at_a_gap(monkeypatch, caplog):
-    async def use():
-        gateway, (address,) = gateway_of("ACME"), free_addresses(1)
-        gateway.close = gateway.keep_to_cluster = turns
-        monkeypatch.setattr(server, "WebGateway", lambda _settings: gateway)
-        nodes = KeptTrades()
-        nodes.trade_batches = batches_of(traded(1), pb.TradesResponse(**GAP), traded(9))
-        feed = gateway.trades["ACME"] = feed_of(nodes)
-        feed.advance(0)
-        async with (
-            server.serving(gateway.settings, server.listen(address)),
-            connect(f"ws://{address}/ws/acme@trade/acme@ticker") as client,
-            asyncio.timeout(60),
-        ):
-            await feed.follow()
-            assert json.loads(await client.recv())["t"] == 1
-            with pytest.raises(ConnectionClosedError, match=f"1013 .* feed of trades of ACME: {NOT_KEPT}"):
-                await client.recv()
-        assert feed.streams == []
-
-    asyncio.run(use())
+async def test_a_stream_of_trades_is_closed_at_a_gap(monkeypatch, caplog):
+    gateway, (address,) = gateway_of("ACME"), free_addresses(1)
+    gateway.close = gateway.keep_to_cluster = turns
+    monkeypatch.setattr(server, "WebGateway", lambda _settings: gateway)
+    nodes = KeptTrades()
+    nodes.trade_batches = batches_of(traded(1), pb.TradesResponse(**GAP), traded(9))
+    feed = gateway.trades["ACME"] = feed_of(nodes)
+    feed.advance(0)
+    async with (
+        server.serving(gateway.settings, server.listen(address)),
+        connect(f"ws://{address}/ws/acme@trade/acme@ticker") as client,
+        asyncio.timeout(60),
+    ):
+        await feed.follow()
+        assert json.loads(await client.recv())["t"] == 1
+        with pytest.raises(ConnectionClosedError, match=f"1013 .* feed of trades of ACME: {NOT_KEPT}"):
+            await client.recv()
+    assert feed.streams == []
     assert f"ACME: {NOT_KEPT}" in caplog.text
     assert "Traceback" not in caplog.text
 
 
-def test_a_stream_of_candles_is_refused_if_the_present_one_is_not_kept_whole():
-    async def use():
-        gateway, nodes = gateway_of("ACME"), KeptTrades()
-        nodes.trade(0)
-        nodes.complete_since, gateway.history = 4_000_000_000 * 10**9, MarketHistory(nodes)
-        client = streams_of(gateway)
-        await ask(client, "SUBSCRIBE", "acme@kline_1d", "acme@trade")
-        assert (answers_to(client)[0]["error"]["code"], list(client._subscriptions)) == (-1127, ["acme@trade"])
-
-    asyncio.run(use())
+async def test_a_stream_of_candles_is_refused_if_the_present_one_is_not_kept_whole():
+    gateway, nodes = gateway_of("ACME"), KeptTrades()
+    nodes.trade(0)
+    nodes.complete_since, gateway.history = 4_000_000_000 * 10**9, MarketHistory(nodes)
+    client = streams_of(gateway)
+    await ask(client, "SUBSCRIBE", "acme@kline_1d", "acme@trade")
+    assert (answers_to(client)[0]["error"]["code"], list(client._subscriptions)) == (-1127, ["acme@trade"])
 
 
 @pytest.mark.parametrize("in_flight", [0, 1])
-def test_a_user_data_stream_is_closed_at_a_gap_after_the_answers_in_flight(tmp_path, in_flight):
-    async def use():
-        batches = batches_of(accepted(1), ReportBatch(pb.ReportsResponse(**GAP)), accepted(9))
-        reader = SimpleNamespace(account=7, report_batches=batches, last_report=lambda: asyncio.sleep(0, 0))
-        feed = AccountFeed(reader, "USD")
-        feed.advance(0)
-        client, _ = await subscribing(tmp_path, feed)
-        await finish(client)
-        for _ in range(in_flight):
-            await client.received('{"id": "before", "method": "ping"}')
-        await feed.follow()
-        await client.received('{"id": "after", "method": "ping"}')
-        await turns()
-        told = [each.get("id") or each["event"]["e"] for each in answers_to(client)]
-        assert told == ["executionReport", "eventStreamTerminated", *["before"] * in_flight]
-        await client.serve()
-        assert client._socket.closed == (1013, f"feed of account 7: {NOT_KEPT}")
-
-    asyncio.run(use())
+async def test_a_user_data_stream_is_closed_at_a_gap_after_the_answers_in_flight(tmp_path, in_flight):
+    batches = batches_of(accepted(1), ReportBatch(pb.ReportsResponse(**GAP)), accepted(9))
+    reader = SimpleNamespace(account=7, report_batches=batches, last_report=lambda: asyncio.sleep(0, 0))
+    feed = AccountFeed(reader, "USD")
+    feed.advance(0)
+    client, _ = await subscribing(tmp_path, feed)
+    await finish(client)
+    for _ in range(in_flight):
+        await client.received('{"id": "before", "method": "ping"}')
+    await feed.follow()
+    await client.received('{"id": "after", "method": "ping"}')
+    await turns()
+    told = [each.get("id") or each["event"]["e"] for each in answers_to(client)]
+    assert told == ["executionReport", "eventStreamTerminated", *["before"] * in_flight]
+    await client.serve()
+    assert client._socket.closed == (1013, f"feed of account 7: {NOT_KEPT}")

@@ -1,33 +1,31 @@
-"""The gateway as a process: what it refuses, what it tells, and what clients find after its death."""
+"""What a gateway refuses, what it tells, and what clients find at another one."""
 
 import asyncio
 import json
 import urllib.request
 
-import pytest
 from msgspec import structs
-from running_gateway import RunningGateway, running_market
+from running_gateway import acme_trader, another_gateway
 from websockets.asyncio.client import connect
 
+from matchengine.replication.client.admin import at_leader
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
-
-pytestmark = pytest.mark.integration
 
 LIMIT = {"symbol": "ACME", "type": "LIMIT", "timeInForce": "GTC", "quantity": "5"}
 
 
-def test_a_gateway_keeps_its_rules_and_nothing_else(tmp_path):
-    async def use():
-        async with running_market(tmp_path, nodes=1) as (cluster, gateway), asyncio.timeout(120):
-            await asyncio.to_thread(refuse, gateway)
-            await asyncio.to_thread(change, gateway)
-            await count_down(cluster, gateway)
-            await follow(gateway)
-            await trade(cluster)
-            await lose_the_session(cluster, gateway)
-            await die(cluster, gateway)
-
-    asyncio.run(use())
+async def test_a_gateway_keeps_its_rules_and_nothing_else():
+    async with acme_trader(rules="") as gateway:
+        await asyncio.to_thread(refuse, gateway)
+        await asyncio.to_thread(change, gateway)
+        await count_down(gateway)
+        await follow(gateway)
+        await trade(gateway.node)
+        await lose_the_session(gateway)
+        async with another_gateway(gateway.directory, gateway.node) as other:
+            (order,) = await other.ask("openOrders")
+            assert (order["price"], order["origQty"]) == ("92.00", "5")
+            assert (await other.ask("ticker/24hr"))["volume"] == "40"
 
 
 def refuse(gateway):
@@ -67,7 +65,7 @@ def change(gateway):
     assert [order["origQty"] for order in known] == ["3", "5"]
 
 
-async def count_down(cluster, gateway):
+async def count_down(gateway):
     """Orders that Binance does not have, and their end by the timer of the account."""
     key = gateway.key(10)
 
@@ -86,11 +84,8 @@ async def count_down(cluster, gateway):
     assert (day["timeInForce"], day["icebergQty"]) == ("DAY", "0")
     assert {name: iceberg[name] for name in until} == until
     post("countdownCancelAll", countdownTime=1)
-
-    async def are_cancelled():
-        return not gateway.signed("GET", "/api/v3/openOrders", key)
-
-    await cluster.until("the orders are cancelled", are_cancelled)
+    while gateway.signed("GET", "/api/v3/openOrders", key):  # noqa: ASYNC110
+        await asyncio.sleep(0.02)
 
 
 async def follow(gateway):
@@ -117,34 +112,18 @@ async def follow(gateway):
         assert (book["lastUpdateId"], book["bids"]) == (events["acme@depth"]["u"], [["92.00", "5"]])
 
 
-async def trade(cluster):
-    async with ExchangeClient(cluster.addresses, account=1) as client:
+async def trade(node):
+    async with ExchangeClient(node, account=1) as client:
         await client.new_order("ACME", SELL, "50", "95.00", cl_ord_id=1)
         for number in range(2, 22):
             await client.market_order("ACME", BUY, "2", cl_ord_id=number)
 
 
-async def lose_the_session(cluster, gateway):
+async def lose_the_session(gateway):
     """An operator closes the gateway's session, and the next order goes through another one."""
     key, order = gateway.key(7), {**LIMIT, "side": "BUY", "price": "1.00"}
-    (leader,) = cluster.addresses
-    assert await cluster.admin.close_sessions_of(leader, "web") == 1
+    assert await at_leader(gateway.node, "", lambda admin, leader: admin.close_sessions_of(leader, "web")) == 1
     answer = await asyncio.to_thread(gateway.signed, "POST", "/api/v3/order", key, **order)
     assert answer.get("status") == "NEW"
     target = {"symbol": "ACME", "orderId": answer["orderId"]}
     assert (await asyncio.to_thread(gateway.signed, "DELETE", "/api/v3/order", key, **target))["status"] == "CANCELED"
-
-
-async def die(cluster, gateway):
-    """Another gateway knows the same orders and fills."""
-    gateway.kill()
-    other = RunningGateway(gateway.directory, cluster.addresses)
-    other.start()
-    try:
-        await cluster.until("the other gateway answers", other.answers)
-        (order,) = other.signed("GET", "/api/v3/openOrders", gateway.key(7))
-        assert (order["price"], order["origQty"]) == ("92.00", "5")
-        assert other.get("/api/v3/ticker/24hr?symbol=ACME")["volume"] == "40"
-        assert other.stop() == 0
-    finally:
-        other.kill()

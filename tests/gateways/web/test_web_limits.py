@@ -64,7 +64,7 @@ def test_a_network_of_ipv6_is_one_client():
 
 
 @pytest.mark.parametrize(("requests", "most"), [(1, 8), (9, 32)])
-def test_many_markets_are_read_a_few_at_a_time_and_each_has_a_weight(requests, most):
+async def test_many_markets_are_read_a_few_at_a_time_and_each_has_a_weight(requests, most):
     reading, counts = [], []
 
     async def depth(symbol, _levels):
@@ -74,18 +74,15 @@ def test_many_markets_are_read_a_few_at_a_time_and_each_has_a_weight(requests, m
         reading.pop()
         return pb.DepthResponse()
 
-    async def use():
-        gateway = gateway_of(*(f"M{number}" for number in range(50)))
-        gateway.reader.depth = depth
-        gateway.limiter = RequestLimiter(WebLimits(max_client_weight=1), lambda: 0)
-        calls = [Call(Parameters({}), client=f"127.0.0.{number + 1}") for number in range(requests)]
-        await asyncio.gather(*(best_prices(gateway, call) for call in calls))
-        assert (len(counts), max(counts)) == (50 * requests, most)
-        client = streams_of(gateway)
-        await ask(client, "SUBSCRIBE", *(f"m{number}@trade" for number in range(11)))
-        assert answers_to(client)[0]["error"]["code"] == -1003
-
-    asyncio.run(use())
+    gateway = gateway_of(*(f"M{number}" for number in range(50)))
+    gateway.reader.depth = depth
+    gateway.limiter = RequestLimiter(WebLimits(max_client_weight=1), lambda: 0)
+    calls = [Call(Parameters({}), client=f"127.0.0.{number + 1}") for number in range(requests)]
+    await asyncio.gather(*(best_prices(gateway, call) for call in calls))
+    assert (len(counts), max(counts)) == (50 * requests, most)
+    client = streams_of(gateway)
+    await ask(client, "SUBSCRIBE", *(f"m{number}@trade" for number in range(11)))
+    assert answers_to(client)[0]["error"]["code"] == -1003
 
 
 def get(connection, path):
@@ -106,12 +103,9 @@ def ask_too_much(address):
         assert get(other, "ping") == (200, None, "1", b"{}")
 
 
-def test_an_address_beyond_its_limits_keeps_no_other_one_away(tmp_path):
-    async def use():
-        (address,) = free_addresses(1)
-        limits = WebLimits(max_client_weight=1, max_client_connections=1)
-        async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys"), limits=limits), listen(address)) as gateway:
-            gateway.limiter = RequestLimiter(limits, lambda: 77.5)
-            await asyncio.to_thread(ask_too_much, address)
-
-    asyncio.run(use())
+async def test_an_address_beyond_its_limits_keeps_no_other_one_away(tmp_path):
+    (address,) = free_addresses(1)
+    limits = WebLimits(max_client_weight=1, max_client_connections=1)
+    async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys"), limits=limits), listen(address)) as gateway:
+        gateway.limiter = RequestLimiter(limits, lambda: 77.5)
+        await asyncio.to_thread(ask_too_much, address)

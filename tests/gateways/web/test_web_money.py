@@ -4,28 +4,18 @@ import asyncio
 import json
 from contextlib import asynccontextmanager
 
-import pytest
-from running_gateway import list_funded_market
-from test_web_history import LIMIT, _without_pauses, node_at, trade, trader_at  # noqa: F401 - a fixture
+from running_gateway import LIMIT, acme_trader, list_funded_market, trade
 
-from matchengine.cluster.processes import free_addresses
 from matchengine.venue.client.exchange import SELL, ExchangeClient
-
-pytestmark = pytest.mark.integration
 
 ETH = {"symbol": "COIN", "side": "BUY"}
 
 
 @asynccontextmanager
-async def funded(directory):
-    (address,) = free_addresses(1)
-    async with (
-        node_at(address, directory / "a"),
-        trader_at(directory, address) as trader,
-        ExchangeClient(address, account=8) as other,
-    ):
+async def funded():
+    async with acme_trader() as trader, ExchangeClient(trader.node, account=8) as other:
         await list_funded_market(other)
-        yield trader, other, address
+        yield trader, other, trader.node
 
 
 async def owned(trader, **values):
@@ -45,96 +35,84 @@ async def hear(socket, count):
     ]
 
 
-def test_answers_and_events_follow_the_money(tmp_path):
-    async def use():
-        async with funded(tmp_path) as (trader, other, _), trader.events() as socket:
-            (listed,) = (await trader.ask("exchangeInfo", symbol="COIN"))["symbols"]
-            names = ("baseAsset", "quoteAsset", "baseAssetPrecision", "quoteAssetPrecision")
-            assert [listed[name] for name in names] == ["ETH", "EUR", 8, 4]
+async def test_answers_and_events_follow_the_money():
+    async with funded() as (trader, other, _), trader.events() as socket:
+        (listed,) = (await trader.ask("exchangeInfo", symbol="COIN"))["symbols"]
+        names = ("baseAsset", "quoteAsset", "baseAssetPrecision", "quoteAssetPrecision")
+        assert [listed[name] for name in names] == ["ETH", "EUR", 8, 4]
 
-            refused = await trader.ask("order", "POST", **ETH, **LIMIT, quantity=11, price=100)
-            assert (refused["code"], refused["detail"]) == (
-                -2010,
-                "needs 1100.0000 EUR, and 1000.0000 EUR is available",
-            )
+        refused = await trader.ask("order", "POST", **ETH, **LIMIT, quantity=11, price=100)
+        assert (refused["code"], refused["detail"]) == (
+            -2010,
+            "needs 1100.0000 EUR, and 1000.0000 EUR is available",
+        )
 
-            placed = await trader.ask("order", "POST", **ETH, **LIMIT, quantity=3, price=100)
-            fee = {"commission": "0.00200000", "commissionAsset": "ETH"}
-            assert placed["fills"] == [{"price": "100.00", "qty": "2.00", **fee, "tradeId": 1}]
-            assert (await trader.ask("myTrades", symbol="COIN"))[0].items() >= fee.items()
-            bought = {"EUR": ("700.0000", "100.0000"), "ETH": ("1.99800000", "0.00000000")}
-            assert await owned(trader) == bought
-            assert await hear(socket, 4) == [
-                "NEW NEW 3.00 0 None",
-                {"EUR": ("700.0000", "300.0000")},
-                "TRADE PARTIALLY_FILLED 3.00 0.00200000 ETH",
-                bought,
-            ]
+        placed = await trader.ask("order", "POST", **ETH, **LIMIT, quantity=3, price=100)
+        fee = {"commission": "0.00200000", "commissionAsset": "ETH"}
+        assert placed["fills"] == [{"price": "100.00", "qty": "2.00", **fee, "tradeId": 1}]
+        assert (await trader.ask("myTrades", symbol="COIN"))[0].items() >= fee.items()
+        bought = {"EUR": ("700.0000", "100.0000"), "ETH": ("1.99800000", "0.00000000")}
+        assert await owned(trader) == bought
+        assert await hear(socket, 4) == [
+            "NEW NEW 3.00 0 None",
+            {"EUR": ("700.0000", "300.0000")},
+            "TRADE PARTIALLY_FILLED 3.00 0.00200000 ETH",
+            bought,
+        ]
 
-            await other.bust(1)
-            await other.withdraw(7, "EUR", "900", source="bank", number=1)
-            assert await owned(trader, omitZeroBalances="true") == {"EUR": ("0.0000", "1000.0000")}
-            await other.post_withdrawal("bank", 1)
-            await other.deposit(7, "EUR", "5")
-            assert await hear(socket, 6) == [
-                {"EUR": ("900.0000", "100.0000"), "ETH": ("0.00000000", "0.00000000")},
-                {"EUR": ("0.0000", "1000.0000")},
-                "EUR -900.0000",
-                {"EUR": ("0.0000", "100.0000")},
-                "EUR 5.0000",
-                {"EUR": ("5.0000", "100.0000")},
-            ]
-            order = await trader.ask("order", symbol="COIN", orderId=placed["orderId"])
-            assert (order["status"], order["executedQty"]) == ("PARTIALLY_FILLED", "2.00")
-            assert [row["isBusted"] for row in await trader.ask("myTrades", symbol="COIN")] == [True]
-
-    asyncio.run(use())
+        await other.bust(1)
+        await other.withdraw(7, "EUR", "900", source="bank", number=1)
+        assert await owned(trader, omitZeroBalances="true") == {"EUR": ("0.0000", "1000.0000")}
+        await other.post_withdrawal("bank", 1)
+        await other.deposit(7, "EUR", "5")
+        assert await hear(socket, 6) == [
+            {"EUR": ("900.0000", "100.0000"), "ETH": ("0.00000000", "0.00000000")},
+            {"EUR": ("0.0000", "1000.0000")},
+            "EUR -900.0000",
+            {"EUR": ("0.0000", "100.0000")},
+            "EUR 5.0000",
+            {"EUR": ("5.0000", "100.0000")},
+        ]
+        order = await trader.ask("order", symbol="COIN", orderId=placed["orderId"])
+        assert (order["status"], order["executedQty"]) == ("PARTIALLY_FILLED", "2.00")
+        assert [row["isBusted"] for row in await trader.ask("myTrades", symbol="COIN")] == [True]
 
 
-def test_a_position_is_a_balance_only_under_a_name_that_no_asset_has(tmp_path):
-    async def use():
-        async with funded(tmp_path) as (trader, other, address):
-            await other.set_rules("COIN", positions=True)
-            await trader.ask("order", "POST", **ETH, type="MARKET", quantity=1)
-            await trade(address, 11)
-            assert {asset: free for asset, (free, _) in (await owned(trader)).items()} == {
-                "ACME": "-10", "USD": "109.89", "ETH": "0.99900000", "EUR": "900.0000",
-            }  # fmt: skip
-            await other.add_asset("USD", 2)
-            assert (await owned(trader))["USD"] == ("0", "0")
-
-    asyncio.run(use())
+async def test_a_position_is_a_balance_only_under_a_name_that_no_asset_has():
+    async with funded() as (trader, other, address):
+        await other.set_rules("COIN", positions=True)
+        await trader.ask("order", "POST", **ETH, type="MARKET", quantity=1)
+        await trade(address, 11)
+        assert {asset: free for asset, (free, _) in (await owned(trader)).items()} == {
+            "ACME": "-10", "USD": "109.89", "ETH": "0.99900000", "EUR": "900.0000",
+        }  # fmt: skip
+        await other.add_asset("USD", 2)
+        assert (await owned(trader))["USD"] == ("0", "0")
 
 
-def test_a_market_order_ends_with_its_amount_or_with_the_funds(tmp_path):
-    async def use():
-        async with funded(tmp_path) as (trader, other, _), trader.events() as socket:
-            await other.new_order("COIN", SELL, "5", "500", cl_ord_id=2)
-            names = ("status", "origQty", "executedQty", "cummulativeQuoteQty", "origQuoteOrderQty")
-            spent = await trader.ask("order", "POST", **ETH, type="MARKET", quoteOrderQty="204")
-            assert [spent[name] for name in names] == ["FILLED", "2.00", "2.00", "200.0000", "204"]
-            assert (await hear(socket, 4))[::2] == ["NEW NEW 2.00 0 None", "TRADE FILLED 2.00 0.00200000 ETH"]
-            await other.new_order("COIN", SELL, "1", "100", cl_ord_id=3)
-            cut = await trader.ask("order", "POST", **ETH, type="MARKET", quantity=5)
-            assert [cut[name] for name in names] == ["EXPIRED", "5.00", "2.40", "800.0000", "0"]
-
-    asyncio.run(use())
+async def test_a_market_order_ends_with_its_amount_or_with_the_funds():
+    async with funded() as (trader, other, _), trader.events() as socket:
+        await other.new_order("COIN", SELL, "5", "500", cl_ord_id=2)
+        names = ("status", "origQty", "executedQty", "cummulativeQuoteQty", "origQuoteOrderQty")
+        spent = await trader.ask("order", "POST", **ETH, type="MARKET", quoteOrderQty="204")
+        assert [spent[name] for name in names] == ["FILLED", "2.00", "2.00", "200.0000", "204"]
+        assert (await hear(socket, 4))[::2] == ["NEW NEW 2.00 0 None", "TRADE FILLED 2.00 0.00200000 ETH"]
+        await other.new_order("COIN", SELL, "1", "100", cl_ord_id=3)
+        cut = await trader.ask("order", "POST", **ETH, type="MARKET", quantity=5)
+        assert [cut[name] for name in names] == ["EXPIRED", "5.00", "2.40", "800.0000", "0"]
 
 
-def test_a_take_profit_order_keeps_its_type_and_its_price(tmp_path):
-    async def use():
-        async with funded(tmp_path) as (trader, _, address):
-            await trade(address, 100)
-            sale = {"side": "SELL", "quantity": 1, "newOrderRespType": "RESULT"}
-            for terms in (
-                {"type": "TAKE_PROFIT", "stopPrice": "110.00"},
-                {"type": "TAKE_PROFIT_LIMIT", "stopPrice": "110.00", "price": "109.00", "timeInForce": "GTC"},
-                {"type": "TAKE_PROFIT", "stopPrice": "120.00", "trailingDelta": 100},
-            ):
-                placed = await trader.ask("order", "POST", **sale, **terms)
-                found = await trader.ask("order", orderId=placed["orderId"])
-                assert placed.items() >= terms.items() <= found.items()
-            await trade(address, 90)
-            assert [order["isWorking"] for order in await trader.ask("openOrders")] == [False] * 3
-
-    asyncio.run(use())
+async def test_a_take_profit_order_keeps_its_type_and_its_price():
+    async with funded() as (trader, _, address):
+        await trade(address, 100)
+        sale = {"side": "SELL", "quantity": 1, "newOrderRespType": "RESULT"}
+        for terms in (
+            {"type": "TAKE_PROFIT", "stopPrice": "110.00"},
+            {"type": "TAKE_PROFIT_LIMIT", "stopPrice": "110.00", "price": "109.00", "timeInForce": "GTC"},
+            {"type": "TAKE_PROFIT", "stopPrice": "120.00", "trailingDelta": 100},
+        ):
+            placed = await trader.ask("order", "POST", **sale, **terms)
+            found = await trader.ask("order", orderId=placed["orderId"])
+            assert placed.items() >= terms.items() <= found.items()
+        await trade(address, 90)
+        assert [order["isWorking"] for order in await trader.ask("openOrders")] == [False] * 3

@@ -131,10 +131,10 @@ class ForgetfulClient:
         return pb.SubmitResponse(packed=answer)
 
 
-def test_the_makers_quote_again_when_an_answer_was_lost():
+async def test_the_makers_quote_again_when_an_answer_was_lost():
     engine, agents, told = exchange(), Agents(SETTINGS, 1, PRICE), []
-    asyncio.run(
-        market.trade(ForgetfulClient(engine), agents, 4, told.append, partial(market.fund, None, None, pb.Instrument()))
+    await market.trade(
+        ForgetfulClient(engine), agents, 4, told.append, partial(market.fund, None, None, pb.Instrument())
     )
     assert told == ["the traders wait: no answer"]
     assert agents.rejected == {}
@@ -165,13 +165,13 @@ class InterruptedClient:
         return pb.SubmitResponse(packed=answer)
 
 
-def test_traders_that_are_interrupted_leave_no_orders(monkeypatch):
+async def test_traders_that_are_interrupted_leave_no_orders(monkeypatch):
     engine = exchange()
     client = InterruptedClient(engine)
     for name in ("ExchangeClient", "ExchangeReader"):
         monkeypatch.setattr(market, name, lambda *_, **_options: client)
     with pytest.raises(asyncio.CancelledError):
-        asyncio.run(market.run_market("", "ACME", "100", SETTINGS, 60, print))
+        await market.run_market("", "ACME", "100", SETTINGS, 60, print)
     assert engine.depth(1, 10) == ([], [])
 
 

@@ -35,8 +35,7 @@ key = true
 """
 
 
-@pytest.mark.long
-@pytest.mark.integration
+@pytest.mark.ci
 def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
     require_package("ccxt")
 

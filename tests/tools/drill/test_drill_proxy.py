@@ -5,10 +5,9 @@ import json
 import time
 import urllib.error
 import urllib.request
-from contextlib import asynccontextmanager
 
 import pytest
-from test_web_history import LIMIT, Trader, _without_pauses, node_at, trade, trader_at  # noqa: F401 - a fixture
+from running_gateway import LIMIT, Trader, acme_trader, trade
 from websockets.asyncio.client import connect
 from websockets.exceptions import ConnectionClosedError, InvalidStatus
 
@@ -20,21 +19,9 @@ from matchengine.tools.drill.interference import Interference
 from matchengine.tools.drill.proxy import proxying
 from matchengine.tools.drill.schedule import DrillFault, DrillFaultKind
 
-pytestmark = pytest.mark.integration
-
 BID = {"symbol": "ACME", "side": "BUY", "quantity": 1, "price": 5, "recvWindow": 60_000, **LIMIT}
 LOSS = DrillFault(DrillFaultKind.LOST_ANSWER, 0)
 LOSS_WITH_ERROR = DrillFault(DrillFaultKind.LOST_ANSWER, 0, has_error=True)
-
-
-@asynccontextmanager
-async def behind_proxy(directory):
-    (address,) = free_addresses(1)
-    async with node_at(address, directory / "a"), trader_at(directory, address) as direct:
-        bot, interference = Trader(directory, [address]), Interference()
-        bot.own_key = direct.own_key
-        async with proxying(listen(bot.address), direct.address, interference):
-            yield bot, interference, address
 
 
 async def place(socket, bot):
@@ -93,11 +80,11 @@ async def limit(bot, interference):
     assert len(await bot.ask("openOrders")) == 6
 
 
-async def drop(bot, interference, address):
+async def drop(bot, interference):
     with pytest.raises(InvalidStatus):
         await connect(f"ws://{bot.address}/nowhere")
     async with connect(f"ws://{bot.address}/ws/acme@trade") as stream, connect(f"ws://{bot.address}/ws-api/v3") as api:
-        await trade(address, 11)
+        await trade(bot.node, 11)
         assert json.loads(await stream.recv())["p"] == "11.00"
         with interference.doing(DrillFault(DrillFaultKind.SLOW_ANSWERS, 0)):
             await place(api, bot)
@@ -111,15 +98,11 @@ async def drop(bot, interference, address):
     assert under_way.has_placed and under_way.order_ids and not interference.connections
 
 
-def test_faults_meet_both_ways_to_the_gateway(tmp_path, monkeypatch, caplog):
+async def test_faults_meet_both_ways_to_the_gateway(monkeypatch, caplog):
     monkeypatch.setattr(interference_module, "UNDER_WAY_S", 0)
-
-    async def use():
-        async with behind_proxy(tmp_path) as (bot, interference, address):
-            await lose_by_rest(bot, interference)
-            await lose_by_socket(bot, interference)
-            await limit(bot, interference)
-            await drop(bot, interference, address)
-
-    asyncio.run(use())
+    async with acme_trader() as direct:
+        bot, interference = Trader(direct.directory, *free_addresses(1), direct.node), Interference()
+        async with proxying(listen(bot.address), direct.address, interference):
+            for meet in lose_by_rest, lose_by_socket, limit, drop:
+                await meet(bot, interference)
     assert [record.message for record in caplog.records if record.levelname == "ERROR"] == []

@@ -8,7 +8,7 @@ from decimal import Decimal
 import pytest
 from tests.tools.replay.test_replay_lobster_files import write as write_lobster_day
 
-from matchengine.cluster.processes import NodeProcess, free_addresses
+from matchengine.cluster.processes import free_addresses
 from matchengine.errors import InputError
 from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.config import NodeConfig
@@ -71,11 +71,7 @@ class Founder:
             await node.stop()
 
 
-def test_a_past_has_candles_and_its_traders_go_on_after_a_halt(tmp_path):
-    asyncio.run(trade_past_and_present(tmp_path))
-
-
-async def trade_past_and_present(tmp_path):
+async def test_a_past_has_candles_and_its_traders_go_on_after_a_halt(tmp_path):
     founder = Founder(tmp_path)
 
     async def interrupted():
@@ -113,11 +109,7 @@ async def trade_past_and_present(tmp_path):
     assert [event for event in founder.events if event.event == "flow"] == []
 
 
-def test_a_recording_meets_the_orders_of_users_and_goes_on_where_it_was(tmp_path):
-    asyncio.run(play_a_recording(tmp_path))
-
-
-async def play_a_recording(tmp_path):
+async def test_a_recording_meets_the_orders_of_users_and_goes_on_where_it_was(tmp_path):
     founder, orders = Founder(tmp_path), tmp_path / "orders.csv"
     orders.write_text(
         "action,cl_ord_id,side,price,quantity,time_in_force\n"

@@ -56,8 +56,7 @@ def bitcoins_of_alice(ready):
         return next(Decimal(each.free) for each in reader.balances().balances if each.asset == "BTC")
 
 
-@pytest.mark.integration
-@pytest.mark.long
+@pytest.mark.ci
 def test_the_bot_of_the_readme_buys_and_the_venue_outlasts_every_kill(tmp_path):
     require_package("ccxt")
     example_on_free_ports(tmp_path)
@@ -99,8 +98,7 @@ def test_the_bot_of_the_readme_buys_and_the_venue_outlasts_every_kill(tmp_path):
         assert all(map(has_ended, again["pids"].values()))
 
 
-@pytest.mark.integration
-@pytest.mark.long
+@pytest.mark.ci
 def test_a_venue_runs_on_the_other_backend_and_stays_there(tmp_path, go_programs):
     example_on_free_ports(tmp_path)
     with started(tmp_path, "--engine=hashicorp") as (up, ready):
@@ -138,6 +136,7 @@ def test_the_nodes_of_a_founded_cluster_cannot_be_changed(tmp_path, settings):
     assert "which has 127.0.0.1:1; change them back, or remove that directory" in done.err
 
 
+@pytest.mark.ci
 def test_the_commands_of_the_readme_start_the_example_and_a_class(tmp_path, monkeypatch):
     def last_command(line):
         dry = [*shlex.split(line), "--dry-run", "--no-print-directory"]

@@ -7,11 +7,11 @@ from typing import get_type_hints
 
 import pytest
 from tests.docs.page_blocks import ROOT, run_by
-from tests.integration.conftest import start_node  # noqa: F401 - a fixture
 
 from command_line import run_here
 from matchengine.cli.fix import _sessions
 from matchengine.gateways.web.keys import read_keys
+from matchengine.testing import Venue
 from matchengine.tools.venue_file.model import UpSettings
 from matchengine.tools.venue_file.reading import EXAMPLES
 from matchengine.venue.client.arguments import ASSET_OPTIONS, LimitArguments, RuleArguments
@@ -65,10 +65,13 @@ def test_the_reference_has_every_key():
     assert [key for key in [*keys, *UpSettings.__struct_fields__] if f"`{key}`" not in page] == []
 
 
-@pytest.mark.long
-@pytest.mark.integration
-def test_it_shows_asks_and_then_has_nothing_to_do(start_node, monkeypatch):  # noqa: F811
-    node = start_node("nodeA", "--bootstrap").leads()
+@pytest.fixture
+def node():
+    with Venue("[venue]") as empty:
+        yield empty
+
+
+def test_it_shows_asks_and_then_has_nothing_to_do(node, monkeypatch):
     text = FILE.text
     Path("venue.toml").write_text(text)
 

@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 from decimal import Decimal
 
 import pytest
+from tests.venue.server.conftest import backend_in_memory, exchange_node, make_node, serving  # noqa: F401 - fixtures
 
 import memory_backend
 from matchengine import SELL, Entry, Levels, RefusedError
@@ -50,7 +51,7 @@ class Exchange:
 
 
 @pytest.fixture
-def exchange(serving, make_node, tmp_path, monkeypatch):
+def exchange(serving, make_node, tmp_path, monkeypatch):  # noqa: F811
     # Calendars need entries with the present time.
     monkeypatch.setattr(
         memory_backend, "Entry", lambda *at, **more: Entry(*at, **more | {"appended_at": time.time_ns()})
@@ -70,7 +71,6 @@ def exchange(serving, make_node, tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("name", EXAMPLES)
-@pytest.mark.long
 async def test_each_example_gives_funded_accounts_with_keys(exchange, name):
     venue = read_venue(EXAMPLES[name])
     async with exchange() as at:
@@ -84,7 +84,6 @@ async def test_each_example_gives_funded_accounts_with_keys(exchange, name):
         assert keys[-1].operator and keys == read_keys(at.keys) and len({key.secret for key in keys}) == len(keys)
 
 
-@pytest.mark.long
 async def test_every_rule_and_limit_reaches_the_exchange_in_its_unit_and_can_be_removed(exchange):
     prices = dict.fromkeys(("low_price", "high_price", "collar", "band", "static_band", "reference_price"), "5.00")
     sizes = dict.fromkeys(("min_quantity", "max_quantity", "min_share"), "2")
@@ -116,7 +115,6 @@ async def test_every_rule_and_limit_reaches_the_exchange_in_its_unit_and_can_be_
         assert "reference_price stays 5.00" in (await at.plan(text)).notes[0]
 
 
-@pytest.mark.long
 async def test_what_the_file_does_not_name_stays(exchange):
     day = '[calendars.DAY]\nphases = ["17:00 day-end"]\n'
     async with exchange() as at:
@@ -135,7 +133,6 @@ async def test_what_the_file_does_not_name_stays(exchange):
         assert await at.apply(ACME + 'calendar = ""') == ["calendar DAY -> none"]
 
 
-@pytest.mark.long
 async def test_fees_go_from_any_setting_to_any_other(exchange):
     async with exchange() as at:
         for mode, maker, taker, more in (
@@ -151,7 +148,6 @@ async def test_fees_go_from_any_setting_to_any_other(exchange):
             assert (rules.maker_fee - rules.maker_rebate, rules.taker_fee) == (maker, taker)
 
 
-@pytest.mark.long
 async def test_with_an_obstacle_nothing_is_changed(exchange, monkeypatch):
     async with exchange() as at:
         await at.apply(ACME + account())
@@ -182,7 +178,6 @@ async def test_a_cluster_of_the_last_release_takes_a_file_without_assets(exchang
         assert len(await at.apply("[instruments.ACME]\n[accounts.a]\nnumber = 1\nlimits.max_rate = 5")) == 4
 
 
-@pytest.mark.long
 async def test_a_refusal_names_its_change_and_says_how_far_the_run_has_come(exchange):
     async with exchange() as at:
         await at.apply(ACME + account())
@@ -226,7 +221,6 @@ async def test_runs_at_the_same_time_fund_once(exchange):
         assert (await at.usd(), len(read_keys(at.keys))) == ({1: 100}, 1)
 
 
-@pytest.mark.long
 async def test_the_next_run_does_what_an_interrupted_one_has_left(exchange):
     text = ACME + "taker_fee = 5\n" + account(more="key = true\nlimits.ACME.max_position = 9")
     async with exchange() as at:
