@@ -33,6 +33,7 @@ MODULES = (
     "matchengine.cluster.local",
     "matchengine.service",
     "matchengine.cli.serving",
+    "matchengine.testing",
     "matchengine.testing.simulator",
 )
 

@@ -6,6 +6,7 @@ The names in ``__all__`` are the library, and those of these modules:
 - :mod:`matchengine.data`: trades, books and candles as tables;
 - :mod:`matchengine.exchange.codec`: orders and reports in the packed layout;
 - :mod:`matchengine.cluster.local`: a cluster on this machine, for tests and notebooks;
+- :mod:`matchengine.testing`: a venue in the process of your tests;
 - :mod:`matchengine.testing.simulator`: a state machine of yours under faults;
 - :mod:`matchengine.service`, :mod:`matchengine.client`: for gRPC services of your own and their clients;
 - :mod:`matchengine.cli.serving`: for a program of yours that is one node.
