@@ -15,12 +15,13 @@ from told_events import difference, play
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType, Phase, Reason, Rule
+from tiers import ci
 
 SEEDS = range(96)
 
 
 @needs_kernel
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [*SEEDS[:12], *ci(SEEDS[12:])])
 def test_in_a_random_history(seed):
     compare(seed)
 
@@ -31,6 +32,7 @@ def test_where_texts_are_forgotten():
 
 
 @needs_kernel
+@pytest.mark.ci
 def test_with_thousands_of_orders_of_each_kind():
     engines, longest = [build(is_recorded=True) for build in BUILDS.values()], 0
     for index, event in enumerate(large_history()):
@@ -42,6 +44,7 @@ def test_with_thousands_of_orders_of_each_kind():
 
 
 @needs_kernel
+@pytest.mark.ci
 def test_the_histories_reach_every_report_about_an_order():
     chunks = (told.get("full reports", b"") for seed in SEEDS for *_, told in on_kernel(seed))
     seen = {(report.exec_type, report.reason) for chunk in chunks for report in unpack_full_reports(chunk)}
@@ -61,7 +64,7 @@ def test_the_histories_reach_every_report_about_an_order():
 
 
 @needs_kernel
-@pytest.mark.parametrize("part", range(4))
+@pytest.mark.parametrize("part", [0, *ci(range(1, 4))])
 def test_after_a_damaged_snapshot(part):
     accepted = 0
     for seed in range(240 * part, 240 * (part + 1)):

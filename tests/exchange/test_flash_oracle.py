@@ -35,6 +35,7 @@ def test_recorded_streams(shared_data, build, name):
     assert outcome.sha256 == HASHES[name]
 
 
+@pytest.mark.ci
 def test_edge_cases(shared_data, tmp_path):
     cases = json.loads((shared_data / "flash" / "edge_cases.json").read_text())["cases"]
     assert len(cases) == CASES

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 
 import msgspec
+import pytest
 from implementations import every_build, needs_kernel
 from random_histories import Batch, Restore, Rise, events
 
@@ -177,6 +178,7 @@ def test_full_reports_are_true(build):
 
 
 @needs_kernel
+@pytest.mark.ci
 def test_they_are_true_in_every_kind_of_event():
     seen = sum((run_flow(MatchingEngine, seed) for seed in range(3, 60)), Counter())
     fills = [(part.name, cost) for part in Liquidity if part for cost in ("booked", "free")]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import struct
 
+import pytest
 from exchange_tools import BUY, SELL, batch, listed, new, reports, rules_batch, terms
 from implementations import every_build
 
@@ -36,6 +37,7 @@ def _reasons(engine, *commands):
 
 
 @every_build
+@pytest.mark.ci
 def test_also_within_a_batch_and_for_a_cancellation(build):
     """Accounts that are known may go on, and a rejection does not count."""
     engine = _crowded(build, NEWEST_LEVEL, MAX_ACCOUNTS - 2)
@@ -47,6 +49,7 @@ def test_also_within_a_batch_and_for_a_cancellation(build):
 
 
 @every_build
+@pytest.mark.ci
 def test_accounts_that_level_1_has_let_in_beyond_the_limit_only_cancel(build):
     """They have no positions."""
     beyond = MAX_ACCOUNTS + 1

@@ -16,6 +16,7 @@ DIGESTS = {tuple(map(int, history)): released for *history, released in LINES}
 
 
 @pytest.mark.parametrize("history", HISTORIES, ids=str)
+@pytest.mark.ci
 def test_the_reference_book_tells_what_was_released(history):
     assert digest(ReferenceEngine, *history) == DIGESTS[history]
 

@@ -13,6 +13,7 @@ from trade_rules import TradeRules, executed
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import OrderFlag, Rule
+from tiers import ci
 
 
 def _trade(engine, seed):
@@ -27,7 +28,7 @@ def _trade(engine, seed):
         rules.check(packed, *executed(engine, packed, time))
 
 
-@pytest.mark.parametrize("seed", range(24))
+@pytest.mark.parametrize("seed", [*range(4), *ci(range(4, 24))])
 @every_build
 def test_the_rules_hold(build, seed):
     _trade(build(is_recorded=True), seed)

@@ -68,6 +68,7 @@ def test_changed_bytes_are_taken_or_refused(name):
             raise
 
 
+@pytest.mark.ci
 def test_a_fix_session_takes_or_refuses_two_million_changed_bytes():
     decoder, random, left = DECODERS["FIX stream"], Random(0), 2_000_000
     while left > 0:
@@ -77,6 +78,7 @@ def test_a_fix_session_takes_or_refuses_two_million_changed_bytes():
 
 
 @pytest.mark.parametrize("name", DECODERS)
+@pytest.mark.ci
 def test_any_bytes_are_taken_or_refused(name):
     decoder = DECODERS[name]
 
@@ -90,6 +92,7 @@ def test_any_bytes_are_taken_or_refused(name):
 
 
 @pytest.mark.parametrize("name", DECODERS)
+@pytest.mark.ci
 def test_no_length_field_gets_the_memory_that_it_asks_for(name):
     """Every field of four or eight bytes in turn is as large as it can be, and just below 4 GiB and 2 GiB."""
     decoder = DECODERS[name]

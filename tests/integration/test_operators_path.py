@@ -91,7 +91,9 @@ def wait_for_port(machine, port):
 def network(tmp_path, tmp_path_factory, namespaces):
     """With a repository that has the tags ``release`` and ``today``."""
     if not (NGINX.exists() and all(map(shutil.which, ("nft", "curl", "systemd-analyze")))):
-        skip_unless_required("MATCHENGINE_REQUIRE_PROXY", "it needs `make nginx`, nftables, curl and systemd")
+        skip_unless_required(
+            "MATCHENGINE_REQUIRE_PROXY", "it needs `tests/install.sh nginx`, nftables, curl and systemd"
+        )
     if find_server() is None:
         skip_unless_required("MATCHENGINE_REQUIRE_POSTGRES", "PostgreSQL is not installed: apt install postgresql")
     if Path(sys.base_prefix).is_relative_to(Path.home()):

@@ -95,7 +95,7 @@ def logon():
 
 
 def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
-    nginx = program("nginx", ROOT / "build/nginx/usr/sbin", "`make nginx` unpacks it")
+    nginx = program("nginx", ROOT / "build/nginx/usr/sbin", "`tests/install.sh nginx` unpacks it")
     authority = found_authority(tmp_path / "certs", 30)
     own = authority.issue(Identity(AccessRole.TRADER, "gateway"), (HERE,), 30)
     alice = authority.issue(Identity(AccessRole.TRADER, "ALICE"), (), 30)

@@ -28,7 +28,7 @@ SETTINGS = ("image=test", EVERYTHING, f"{EVERYTHING},tls=false,engine=hashicorp,
 @pytest.fixture(autouse=True)
 def _programs():
     if absent := [name for name in (*PROGRAMS, "go") if not shutil.which(name, path=PATH)]:
-        reason = f"not installed: {', '.join(absent)}; make kubernetes installs all but Go"
+        reason = f"not installed: {', '.join(absent)}; tests/install.sh kubernetes installs all but Go"
         skip_unless_required("MATCHENGINE_REQUIRE_KUBERNETES", reason)
 
 

@@ -36,6 +36,7 @@ from matchengine.venue.server.instrument_rules import pack_rules
 from matchengine.venue.server.market_data import add_levels
 from matchengine.venue.server.translation import add_answer, wire_order
 from matchengine.venue.typed_commands import pack_commands
+from tiers import ci
 
 SYMBOL = "ACME"
 NOTHING = BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, 0)
@@ -96,7 +97,7 @@ def _settings(instrument, setting):
     return pack_limits(setting.account, instrument, pb.AccountLimits(**as_keyword(setting)))
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, *ci([1, 2])])
 def test_every_call_of_traders_has_the_result_that_the_model_gives(seed, monkeypatch) -> None:
     exchange, model = Exchange(monkeypatch), BookModel()
     chance, book = Random(seed), model.initial()

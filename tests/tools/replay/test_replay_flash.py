@@ -106,6 +106,7 @@ def test_a_compressed_file_is_the_same(recording, tmp_path):
     assert load_flash(packed) == load_flash(path)
 
 
+@pytest.mark.ci
 def test_the_edge_cases(shared_data, tmp_path):
     cases = json.loads((shared_data / "flash" / "edge_cases.json").read_text())["cases"]
     assert len(cases) >= 34
@@ -124,6 +125,7 @@ SMALL = {
 
 
 @pytest.mark.parametrize("name", SMALL)
+@pytest.mark.ci
 def test_the_small_files_in_process(shared_data, capsys, name):
     path = shared_data / "flash" / f"{name}.bin.xz"
     arguments = ["replay", str(path), "--format", "flash", "--nodes", "0", "--expect-sha256", SMALL[name], "--json"]
