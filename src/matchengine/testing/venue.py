@@ -59,7 +59,7 @@ class Venue:
         self._opened: Future[EmbeddedVenue] = Future()
         #: Cancelled to end the venue.
         self._lease: Future[None] = Future()
-        self._failure: Exception | None = None
+        self._failure: BaseException | None = None
         self._clients = ExitStack()
 
     # --- addresses and keys ----------------------------------------------------------------
@@ -193,7 +193,7 @@ class Venue:
                 asyncio.run(self._serve(Path(expand_home(directory)).absolute()))
         except asyncio.CancelledError:
             self._opened.cancel()
-        except Exception as error:  # noqa: BLE001 - it is raised in the test's thread
+        except BaseException as error:  # noqa: BLE001 - it is raised in the test's thread
             if self._opened.done():
                 self._failure = error
             else:
