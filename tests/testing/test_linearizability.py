@@ -88,6 +88,7 @@ def histories(draw):
     return history
 
 
+@pytest.mark.ci
 @settings(max_examples=600)
 @given(histories())
 def test_every_small_history_is_judged_as_by_trying_all_orders(history) -> None:

@@ -184,7 +184,7 @@ KNOWN = (
     Planted("late replies of a member that was removed and added again", "raft-rejoin-bug survey", "real majorities",
             several(replaced(Leadership, "_progress", lambda self, peer, session: self.peers.get(peer)),
                     around(Progress, "rejected", never_below_match)),
-            (F.REJOIN,), habits=long_logs, seed=1),
+            (F.REJOIN,), habits=long_logs, seed=4),
     Planted("non-voters are counted in a read", "seen in hashicorp/raft v1.7.1", "confirmed reads",
             several(replaced(Leadership, "_begin_reads", begin_reads_everywhere),
                     replaced(Leadership, "_confirm_reads", confirm_with_non_voters),

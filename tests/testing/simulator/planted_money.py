@@ -43,7 +43,7 @@ MONEY = (
         {"max(needed, own_hold(assets, leg))": "needed + own_hold(assets, leg)"}),
     bug("an order that ends releases nothing", State.set_leaves, {"self.hold(order)": "leaves and self.hold(order)"}),
     bug("what has traded stays locked", State.set_leaves, {"self.hold(order)": "leaves or self.hold(order)"}),
-    bug("a new price leaves the hold as it was", CommandFlow._replace, {"state.hold(order)": "pass"}, seed=1),
+    bug("a new price leaves the hold as it was", CommandFlow._replace, {"state.hold(order)": "pass"}, seed=5),
     bug("a triggered stop keeps its hold", Triggers._trigger, {"state.hold(order)": "pass"}),
     # --- settlement ---
     bug("a market buy spends more than its account has", Matching._payable,
@@ -55,13 +55,13 @@ MONEY = (
         {"self.post(order.account, fee_asset, -fee)": "pass"}),
     bug("a rebate is paid out of nothing", Matching._execute, {"paid and paid.fee:": "paid and paid.fee > 0:"}),
     bug("a bust leaves the fee with the fee account", _opposites, {"if settled.fee:": "if False:"}),
-    bug("a trade is busted twice", Busts.execute, {"insort(self._ids, trade_id)": "pass"}),
+    bug("a trade is busted twice", Busts.execute, {"insort(self._ids, trade_id)": "pass"}, seed=2),
     # --- funding ---
     bug("the last number is paid again", Funding.execute,
         {"0 < request.number < expected": "0 < request.number < expected - 1",
          "request = replace(request, number=expected)": "expected = request.number"}),
     bug("a voided withdrawal releases half", Funding._move,
-        {"VOIDED:\n            book(account, amount)": "VOIDED:\n            book(account, amount // 2)"}),
+        {"VOIDED:\n            book(account, amount)": "VOIDED:\n            book(account, amount // 2)"}, seed=3),
     bug("a refusal does not use its number up", Funding.execute,
-        {"if not reason:": "self.next_numbers[request.source] -= bool(reason)\n    if not reason:"}, seed=2),
+        {"if not reason:": "self.next_numbers[request.source] -= bool(reason)\n    if not reason:"}),
 )  # fmt: skip

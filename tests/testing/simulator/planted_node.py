@@ -158,7 +158,7 @@ NODE = (
     Planted("why sessions ended is missing from the snapshot", "", "state-machine safety",
             edited(snapshot.snapshot_chunks, {
                 "list(table.endings.values()) if isinstance(table, BoundedTable) else []": "[]"}),
-            (F.SUCCESSION, F.KILL), seed=22,
+            (F.SUCCESSION, F.KILL),
             habits=like(steady_short, session_idle_us=SECOND // 3, think_us=200 * MS, library_levels=(1, 2))),
     Planted("no session ends because it is idle", "", "idle sessions end",
             replaced(SessionExpiry, "expire", nothing), (F.LOSS, F.KILL), steps=3000,
@@ -178,7 +178,7 @@ NODE = (
             habits=steady_short, seed=3),
     Planted("cancellations at a later time are not restored", "", "state-machine safety",
             around(ExchangeSnapshotReader, "timers", passed_over),
-            (F.SUCCESSION,), habits=steady_short, seed=1),
+            (F.SUCCESSION,), habits=steady_short, seed=3),
     # --- feeds ---
     Planted("a feed repeats what a subscriber knows", "", "feeds",
             edited(steps_after, {"first_sequence=sequence + 1": "first_sequence=sequence"}),
@@ -188,7 +188,7 @@ NODE = (
             (F.KILL,), habits=steady, seed=1),
     Planted("a feed goes on over a restored snapshot", "", "feeds",
             edited(Journal.stand_at, {"self._table, self._reached = Table(index, time), index": "return"}),
-            (F.SUCCESSION,), habits=steady_short, seed=1),
+            (F.SUCCESSION,), habits=steady_short, seed=3),
     # --- clients ---
     Planted("a client whose session expired goes on with the same commands", "thesis 6.3", "exactly once",
             around(SessionDriver, "end", go_on_in_a_new_session),

@@ -119,12 +119,14 @@ def test_a_journal_may_lose_what_is_behind_the_snapshot_of_its_start(monkeypatch
         rule.ticked(process)
 
 
+@pytest.mark.ci
 def test_a_client_that_knows_only_removed_servers_is_not_waited_for():
     """The only server that the clients were told of is removed after it has led for long; the other one goes on."""
     result = run(Plan(128647780114, 14062, keep=(11, 23)))
     assert result.failure is None
 
 
+@pytest.mark.ci
 def test_a_founder_does_not_return_with_an_empty_disk_under_its_old_id():
     """It would receive the log in which it is alone, and elect itself; docs/limits.md says so."""
     keep = (3, 4, 5, 6, 7, 9, 11, 12, 13, 14, 18, 19, 23, 25, *range(28, 32), *range(34, 44))

@@ -10,6 +10,7 @@ import sys
 import tomllib
 from functools import cache
 from hashlib import sha256
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -17,7 +18,7 @@ import pytest
 from matchengine.replication.replica.replica import Replica
 from matchengine.testing.simulator.report import command
 from matchengine.testing.simulator.simulation import Plan, run
-from tiers import ci
+from tiers import ci, nightly
 
 ROOT = Path(__file__).resolve().parents[3]
 #: Of this checkout, also where another one is installed.
@@ -29,8 +30,7 @@ ONCE_FAILED = {
 }
 
 
-@pytest.mark.parametrize("seed", [0, *ci(range(1, 4))])
-@pytest.mark.parametrize("nodes", [0, 3, 5])
+@pytest.mark.parametrize(("nodes", "seed"), [(0, 0), (3, 0), *ci([(5, 0)]), *nightly(product([0, 3, 5], [1, 2, 3]))])
 def test_every_rule_holds(seed: int, nodes: int) -> None:
     """A few runs that are the same every time; ``make nightly`` has many more."""
     plan = Plan(seed=1000 * nodes + seed, steps=8000, nodes=nodes)

@@ -11,6 +11,7 @@ from matchengine.testing.simulator.host import End
 from matchengine.testing.simulator.timeline import SECOND
 from matchengine.testing.simulator.workloads import ExchangeWorkload
 from matchengine.testing.simulator.world import World
+from tiers import ci
 
 
 def test_one_good_address_is_enough(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -44,7 +45,7 @@ def test_answers_in_slices_survive_leaders_that_die_among_them(monkeypatch: pyte
     assert world.counts["answers continued"] >= 5
 
 
-@pytest.mark.parametrize("levels", [(), (1,), (2,), (1, 2)])
+@pytest.mark.parametrize("levels", [(1, 2), *ci([((),), ((1,),), ((2,),)])])
 def test_commands_of_many_sessions_share_entries_at_level_2_only(
     levels: tuple[int, ...], monkeypatch: pytest.MonkeyPatch
 ) -> None:

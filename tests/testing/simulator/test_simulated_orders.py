@@ -50,6 +50,7 @@ def test_random_orders_do_everything() -> None:
     assert told[ExecType.TRADE, Reason.NONE] > 500
 
 
+@pytest.mark.ci
 def test_subscribers_follow_changing_instruments_from_node_to_node() -> None:
     counts: Counter[str] = Counter()
     for seed in range(1, 4):

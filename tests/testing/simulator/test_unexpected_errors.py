@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from itertools import count
-from types import SimpleNamespace
+import json
 
 import pytest
 
+from matchengine.cli.simulate import simulate
 from matchengine.replication.replica.replica import Replica
 from matchengine.testing.simulator import Plan, campaign
 
 
+@pytest.mark.ci
 def test_an_error_that_nobody_expects_is_a_failure_with_its_seed(monkeypatch: pytest.MonkeyPatch) -> None:
     """It does not end the campaign, which would lose the seed."""
     original, calls = Replica.receive, [0]
@@ -21,13 +22,19 @@ def test_an_error_that_nobody_expects_is_a_failure_with_its_seed(monkeypatch: py
             raise KeyError("a mistake in the product")
         original(self, *args)
 
-    ticks = count()
-    monkeypatch.setattr(campaign, "time", SimpleNamespace(monotonic=lambda: next(ticks), process_time=lambda: 0.0))
     monkeypatch.setattr(Replica, "receive", receive)
-    found = campaign.campaign(Plan(seed=1, steps=1000), 6, 1)
-    assert found.seeds > 1
+    found = campaign.campaign(Plan(seed=1, steps=1000), 1, 1, seeds=3)
+    assert found.seeds == 3
     (failed,) = found.failures
     assert failed.plan.seed == 1
     assert failed.failure is not None
     assert failed.failure.text.startswith("KeyError('a mistake in the product') in receive, test_unexpected_errors.py:")
     assert isinstance(failed.failure.__cause__, KeyError)
+    calls[0] = 0
+    assert simulate(seed=1, seeds=2, steps=1000, json=True) == 1
+
+
+@pytest.mark.ci
+def test_workers_run_as_many_seeds_as_are_asked_for(capsys: pytest.CaptureFixture[str]) -> None:
+    assert simulate(seed=1, seeds=5, steps=300, seconds=1e-9, workers=2, json=True) == 0
+    assert json.loads(capsys.readouterr().out)["seeds"] == 5

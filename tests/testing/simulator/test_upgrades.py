@@ -15,6 +15,7 @@ from matchengine.testing.simulator import Fault, Plan, run
 from matchengine.testing.simulator.version_1 import VERSION
 
 
+@pytest.mark.ci
 def test_nodes_start_on_files_of_the_first_version(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: Counter[str] = Counter()
     cut, complete = Segment.cut, DataDir.complete

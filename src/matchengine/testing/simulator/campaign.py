@@ -7,11 +7,11 @@ import multiprocessing
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import FIRST_COMPLETED, ProcessPoolExecutor, wait
 from importlib import import_module
 from importlib.util import find_spec
-from itertools import islice
+from itertools import islice, takewhile
 from math import inf
 from pathlib import Path
 from types import TracebackType
@@ -69,10 +69,12 @@ def campaign(
     plans = (msgspec.structs.replace(plan, seed=seed) for seed in range(plan.seed, plan.seed + (seeds or 2**40)))
     covered_until = time.monotonic() + seconds * _COVERED / workers
     with BranchCoverage("matchengine.replication.raft") as coverage:
-        for each in _until(covered_until, plans) if coverage.works else ():
+        for each in plans if coverage.works else ():
             note(*_timed(each))
+            if time.monotonic() >= covered_until:
+                break
     found.coverage = coverage.text
-    rest = _until(deadline, plans)
+    rest = takewhile(lambda _plan: time.monotonic() < deadline, plans)
     if workers == 1:
         for each in rest:
             note(*_timed(each))
@@ -85,11 +87,6 @@ def campaign(
             for future in done:
                 note(*future.result())
     return found
-
-
-def _until(deadline: float, plans: Iterator[Plan]) -> Iterator[Plan]:
-    while time.monotonic() < deadline and (plan := next(plans, None)) is not None:
-        yield plan
 
 
 def _timed(plan: Plan) -> tuple[Result, float]:

@@ -9,6 +9,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 import lz4.block
+import msgspec
 
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.types import Entry, Index
@@ -136,4 +137,5 @@ def _cut(data: bytes, sizes: Iterable[int]) -> list[bytes]:
 
 def digest(machine: SessionMachine) -> int:
     """The full state, including the sessions, as a number."""
-    return zlib.crc32(b"".join(machine.snapshot()))
+    # What a snapshot leaves out, it leaves out of both sides of a comparison, and few answers tell why a session ended.
+    return zlib.crc32(msgspec.msgpack.encode(machine.endings()), zlib.crc32(b"".join(machine.snapshot())))
