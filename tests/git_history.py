@@ -1,4 +1,4 @@
-"""Directories as they were in an older commit."""
+"""The releases, from the git history."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ from pathlib import Path
 from missing import skip_unless_required
 
 ROOT = Path(__file__).resolve().parents[1]
+#: Their commits by version, the oldest first.
+RELEASES = {"0.1.0": "2d6f9aa", "0.2.0": "7f92ef4c", "0.3.0": "263a4f69"}
 
 
 def program_at(commit, tmp_path_factory, name="src"):

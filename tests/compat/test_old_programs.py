@@ -6,24 +6,16 @@ import sys
 
 import pytest
 from exchange_under_test import ENVIRONMENT, TIMEOUT_S, Exchange
-from release_pins import PINS
 
-from git_history import program_at
+from git_history import RELEASES, program_at
 from matchengine.cluster.processes import free_addresses
 
-pytestmark = pytest.mark.integration
-FIRST = "2d6f9aa"
+pytestmark = pytest.mark.ci
 
 
-@pytest.fixture(
-    scope="module",
-    params=[
-        pytest.param(file.stem, marks=() if file.stem == FIRST else pytest.mark.long)
-        for file in sorted(PINS.glob("*.tsv"))
-    ],
-)
+@pytest.fixture(scope="module", params=RELEASES)
 def examples(request, tmp_path_factory):
-    return program_at(request.param, tmp_path_factory, "examples")
+    return program_at(RELEASES[request.param], tmp_path_factory, "examples")
 
 
 def run(program, *words):
@@ -41,7 +33,6 @@ def test_the_counter(examples):
     assert re.findall(r"\d+", run(examples / "counter_on_free_ports.py").stdout)[-3:] == ["1", "3", "6"]
 
 
-@pytest.mark.long
 def test_the_simulated_counter(examples):
     assert run(examples / "simulated_counter.py").stdout.count("every rule held") == 5
 

@@ -1,6 +1,5 @@
 """Old spellings do what they did, warn at the line that uses them, and are in no document but the changelog."""
 
-import asyncio
 import contextlib
 import importlib
 import pickle
@@ -11,13 +10,15 @@ import sys
 from pathlib import Path
 
 import pytest
-from exchange_under_test import COMMAND, ENVIRONMENT, TIMEOUT_S, Exchange, lines_of
+from exchange_under_test import COMMAND, ENVIRONMENT
 from library_nodes import Cluster
 
 import matchengine
-from matchengine import BUY, ExchangeClient, MachineError, NotLeaderError, Role, compat
+from command_line import run_here
+from matchengine import BUY, MachineError, NotLeaderError, Role, compat
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.ready import SoftState
+from matchengine.testing import Venue
 from matchengine.testing.simulator import ExchangeWorkload, Plan, run
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -130,62 +131,52 @@ class Recorder:
 
 
 @pytest.fixture
-def play(tmp_path):
-    """Runs ``scenario(cluster, leader)``; the node b is not a member."""
-
-    async def playing(scenario):
-        cluster = Cluster(tmp_path, "ab")
-        async with asyncio.timeout(TIMEOUT_S):
-            try:
-                await cluster.start("a", machine=Recorder, bootstrap=True)
-                await scenario(cluster, await cluster.leader())
-            finally:
-                await cluster.stop()
-
-    return lambda scenario: asyncio.run(playing(scenario))
+async def cluster(tmp_path):
+    """The node b is not a member."""
+    nodes = Cluster(tmp_path, "ab")
+    await nodes.start("a", machine=Recorder, bootstrap=True)
+    yield nodes
+    await nodes.stop()
 
 
-@pytest.mark.integration
-def test_a_node_executes_proposals_in_their_order(play):
-    async def scenario(cluster, node):
-        with deprecated("Node.propose"):
-            futures = [node.propose(b"x"), node.propose(b"y", b"more"), node.propose(b"z")]
-        with deprecated("Node.barrier"):
-            index = await node.barrier()
-        x, y, z = (future.result() for future in futures)
-        assert (x.result, y.result, z.result) == (b"X", b"Y", b"Z")
-        assert node.machine.seen == [(x.index, b"x", b""), (y.index, b"y", b"more"), (z.index, b"z", b"")]
-        with deprecated("Node.confirm_read_index"):
-            assert await node.confirm_read_index() >= index > z.index
-        with deprecated("Node.wait_applied"):
-            assert await node.wait_applied(index) >= index
-        with deprecated("Node.machine_is_readable"):
-            assert node.machine_is_readable is True
-        with deprecated("use node.read_index()"):
-            from matchengine.service.reads import reach_read_index
-        assert await reach_read_index(node) >= index
+async def test_a_node_executes_proposals_in_their_order(cluster):
+    node = await cluster.leader()
+    with deprecated("Node.propose"):
+        futures = [node.propose(b"x"), node.propose(b"y", b"more"), node.propose(b"z")]
+    with deprecated("Node.barrier"):
+        index = await node.barrier()
+    x, y, z = (future.result() for future in futures)
+    assert (x.result, y.result, z.result) == (b"X", b"Y", b"Z")
+    assert node.machine.seen == [(x.index, b"x", b""), (y.index, b"y", b"more"), (z.index, b"z", b"")]
+    with deprecated("Node.confirm_read_index"):
+        assert await node.confirm_read_index() >= index > z.index
+    with deprecated("Node.wait_applied"):
+        assert await node.wait_applied(index) >= index
+    with deprecated("Node.machine_is_readable"):
+        assert node.machine_is_readable is True
+    with deprecated("use node.read_index()"):
+        from matchengine.service.reads import reach_read_index
+    assert await reach_read_index(node) >= index
 
-        (other,) = await cluster.start("b", machine=Recorder, bootstrap=False)
-        with deprecated("Node.change_membership"):
-            await node.change_membership(ChangeMembership(ChangeKind.ADD_NONVOTER, "b", other.config.address))
-        assert [server.id for server in (await node.status()).configuration.servers] == ["a", "b"]
-        with deprecated("Node.propose"), pytest.raises(NotLeaderError):
-            await other.propose(b"x")
-        with deprecated("Node.shutdown"):
-            await other.shutdown(0)
-        await other.wait_stopped()
+    (other,) = await cluster.start("b", machine=Recorder, bootstrap=False)
+    with deprecated("Node.change_membership"):
+        await node.change_membership(ChangeMembership(ChangeKind.ADD_NONVOTER, "b", other.config.address))
+    assert [server.id for server in (await node.status()).configuration.servers] == ["a", "b"]
+    with deprecated("Node.propose"), pytest.raises(NotLeaderError):
+        await other.propose(b"x")
+    with deprecated("Node.shutdown"):
+        await other.shutdown(0)
+    await other.wait_stopped()
 
-        told = []
-        node.on_leadership(told.append)
-        with deprecated("Node.soft_state_changed"):
-            node.soft_state_changed(SoftState(Role.FOLLOWER, 9, "", ""))
-        assert told == [False]
-        with deprecated("Node.stopped"):
-            node.stopped(MachineError("on purpose"))
-        with pytest.raises(MachineError, match="on purpose"):
-            await node.wait_stopped()
-
-    play(scenario)
+    told = []
+    node.on_leadership(told.append)
+    with deprecated("Node.soft_state_changed"):
+        node.soft_state_changed(SoftState(Role.FOLLOWER, 9, "", ""))
+    assert told == [False]
+    with deprecated("Node.stopped"):
+        node.stopped(MachineError("on purpose"))
+    with pytest.raises(MachineError, match="on purpose"):
+        await node.wait_stopped()
 
 
 # --- arguments, flags and keys -----------------------------------------------------------------
@@ -203,36 +194,30 @@ def test_a_workload_needs_no_parameter_known():
 
 
 @pytest.fixture(scope="module")
-def exchange(tmp_path_factory):
-    with Exchange(tmp_path_factory.mktemp("exchange")) as exchange:
-        exchange.start_node("--id a --data-dir a --bootstrap")
-        assert exchange.call("instrument add ACME --tick 1 --lot 1").code == 0
-        yield exchange
+def venue():
+    with Venue("instruments.ACME = {}") as running:
+        yield running
 
 
-@pytest.mark.integration
-def test_the_argument_ioc(exchange):
-    async def send():
-        async with ExchangeClient(exchange.address) as client:
-            with deprecated("use time_in_force=IOC"):
-                return [await client.new_order("ACME", BUY, "1", "1", cl_ord_id=7, ioc=ioc) for ioc in (True, False)]
-
-    assert [reports[-1].reason for reports in asyncio.run(send())] == ["IOC_REMAINDER", ""]
+async def test_the_argument_ioc(venue):
+    async with venue.async_client(1) as client:
+        with deprecated("use time_in_force=IOC"):
+            sent = [await client.new_order("ACME", BUY, "1", "1", cl_ord_id=7, ioc=ioc) for ioc in (True, False)]
+    assert [reports[-1].reason for reports in sent] == ["IOC_REMAINDER", ""]
 
 
-@pytest.mark.integration
-def test_the_flag_ioc_warns_a_person_too(exchange):
-    words = f"submit ACME buy 1 1 --ioc --json --addresses {exchange.address}".split()
+@pytest.mark.ci
+def test_the_flag_ioc_warns_a_person_too(venue):
+    words = f"submit ACME buy 1 1 --ioc --json --addresses {venue.address}".split()
     done = subprocess.run([*COMMAND, *words], env=ENVIRONMENT, capture_output=True, text=True, check=True)
     assert "IOC_REMAINDER" in done.stdout
     assert done.stderr.endswith("DeprecationWarning: --ioc is deprecated; use --tif ioc\n")
-    assert exchange.call("submit ACME buy 1 1 --ioc --tif fok").code == 2
-    assert "--ioc" not in exchange.run("submit --help").out
+    assert run_here(*words, "--tif", "fok").code == 2
+    assert "--ioc" not in run_here("submit", "--help").out
 
 
-@pytest.mark.integration
-def test_the_status_has_its_old_keys(exchange):
-    (node,) = lines_of(exchange.call("cluster status --json"))
+def test_the_status_has_its_old_keys(venue):
+    node = run_here("cluster", "status", "--json", "--addresses", venue.address).last
     assert all(node[key] == node[f"{key}_index"] for key in ("last", "commit", "applied", "snapshot"))
     assert node["applied"] > 0
     assert node["last_contact"] == "0 ms"

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import os
-import signal
-import sys
+from contextlib import asynccontextmanager, contextmanager
+
+from running_nodes import started
 
 from fix_client import FixClient
 from matchengine.cluster.local import LocalCluster
-from matchengine.cluster.processes import ChildProcess, free_addresses
+from matchengine.cluster.processes import PROGRAM, ChildProcess, free_addresses
 from matchengine.venue.client.exchange import ExchangeClient
 
 
@@ -19,7 +19,7 @@ class FixGateway(ChildProcess):
     def __init__(self, cluster, directory, name="gateway", options=()):
         (self.address,) = free_addresses(1)
         self.clients = []
-        command = [sys.executable, "-m", "matchengine.cli.main", "fix", "--session", "ALICE=1", "--session", "BOB=2"]
+        command = [*PROGRAM, "fix", "--session", "ALICE=1", "--session", "BOB=2"]
         command += ["--listen", self.address, "--until-eof", *options]
         command += ["--addresses", ",".join(cluster.addresses)]
         super().__init__(name, command, directory / f"{name}.log")
@@ -42,31 +42,33 @@ class FixGateway(ChildProcess):
 
     def stop(self):
         """End the process as an operator would."""
-        os.kill(self.pid, signal.SIGTERM)
+        self.terminate()
         assert self._process.wait(60) == 0, self.last_words()
 
 
-def run(tmp_path, nodes, scenario, gateways=1):
-    """Run ``scenario(cluster, gateway, ...)`` with so many gateways."""
+@contextmanager
+def fix_gateways(cluster, directory, count=1):
+    """So many gateways, which are started."""
+    running = [FixGateway(cluster, directory, f"gateway{number}") for number in range(count)]
+    try:
+        for gateway in running:
+            gateway.start()
+        yield running
+    finally:
+        for gateway in running:
+            for client in gateway.clients:
+                client.disconnect()
+            gateway.kill()
 
-    async def whole():
-        cluster = LocalCluster(nodes, tmp_path)
-        running = [FixGateway(cluster, tmp_path, f"gateway{number}") for number in range(gateways)]
-        try:
-            await cluster.start()
-            async with ExchangeClient(cluster.addresses) as client:
-                await client.add_instrument("ACME", "0.01", "1")
-            for gateway in running:
-                gateway.start()
-            await scenario(cluster, *running)
-        finally:
-            for gateway in running:
-                for client in gateway.clients:
-                    client.disconnect()
-                gateway.kill()
-            await cluster.stop()
 
-    asyncio.run(whole())
+@asynccontextmanager
+async def fix_venue(directory, nodes, gateways=1):
+    """A cluster that lists ACME, and its gateways."""
+    async with started(LocalCluster(nodes, directory)) as cluster:
+        async with ExchangeClient(cluster.addresses) as client:
+            await client.add_instrument("ACME", "0.01", "1")
+        with fix_gateways(cluster, directory, gateways) as running:
+            yield cluster, *running
 
 
 async def history_of(reader, *, all_reports=False):
@@ -75,8 +77,3 @@ async def history_of(reader, *, all_reports=False):
     while pages[-1].more:
         pages.append(await reader.executions(first=pages[-1].next, all_reports=all_reports))
     return [report for page in pages for report in page.reports]
-
-
-async def leader_of(cluster):
-    async with ExchangeClient(cluster.addresses) as client:
-        return cluster.node_at(client.session.leader)

@@ -8,14 +8,14 @@ import subprocess
 
 import pytest
 from tests.docs.page_blocks import run_by
-from tests.integration.conftest import COMMAND, ENVIRONMENT
+from tests.integration.conftest import COMMAND, ENVIRONMENT, until
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import WrongClusterError
 from matchengine.gateways.fix.reports import exec_id
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture
@@ -40,7 +40,6 @@ def shell(tmp_path):
     return run
 
 
-@pytest.mark.long
 def test_the_scripts_of_the_page_back_up_and_restore(tmp_path, start_node, matchengine, shell):
     node = start_node("nodeA", "--bootstrap").leads()
     assert matchengine("instrument", "add", "ACME", "--addresses", node.address).code == 0
@@ -60,63 +59,43 @@ async def exec_ids(place, first):
     return {exec_id(report) for report in reports}
 
 
-def test_a_new_cluster_goes_on_from_a_backup(tmp_path, start_node, matchengine_process):
+async def test_a_new_cluster_goes_on_from_a_backup(tmp_path, start_node, matchengine_process):
     old = [start_node("nodeA", "--bootstrap").leads(), start_node("nodeB")]
     backup, place = tmp_path / "x.backup", old[0].address
     # Without a vote, nodeB stays the follower on a busy machine, too.
     assert matchengine_process("raftadmin", place, "add_nonvoter", "nodeB", old[1].address, "0").code == 0
 
-    def back_up_from_the_follower():
-        """The leader makes the backup if the follower is slow to answer, so that may take several attempts."""
-        for _ in range(5):
-            backup.unlink(missing_ok=True)
-            saved = matchengine_process("backup", backup, "--addresses", place)
-            assert saved.code == 0, saved.err
-            if "from nodeB" in saved.out:
-                return
-        pytest.fail(f"no backup came from the follower: {saved.out}")
+    def is_backed_up_from_the_follower():
+        """The leader makes the backup as long as the follower is slow to answer."""
+        backup.unlink(missing_ok=True)
+        saved = matchengine_process("backup", backup, "--addresses", place)
+        assert saved.code == 0, saved.err
+        return "from nodeB" in saved.out
 
-    async def trade_and_lose_the_cluster():
-        async with ExchangeClient([place]) as client:
-            await client.add_instrument("ACME", "0.01", "1")
-            await client.new_order("ACME", BUY, "5", "1.00", cl_ord_id=1)
-            await client.new_order("ACME", SELL, "2", "1.00", cl_ord_id=2)
-            await asyncio.to_thread(back_up_from_the_follower)
-            await client.new_order("ACME", BUY, "7", "1.00", cl_ord_id=3)
-            lost = await exec_ids(place, 5)
-            assert len(lost) == 1
-            for node in old:
-                await asyncio.to_thread(node.stop)
-            made = await asyncio.to_thread(
-                matchengine_process,
-                "restore",
-                backup,
-                "--id",
-                "nodeC",
-                "--address",
-                place,
-                "--data-dir",
-                tmp_path / "nodeC",
-            )
-            assert "sessions closed: 1" in made.out, made.err
-            await asyncio.to_thread(start_node("nodeC", address=place).leads)
-            with pytest.raises(WrongClusterError):
-                await client.new_order("ACME", BUY, "1", "1.00", cl_ord_id=4)
+    async with ExchangeClient([place]) as client:
+        await client.add_instrument("ACME", "0.01", "1")
+        await client.new_order("ACME", BUY, "5", "1.00", cl_ord_id=1)
+        await client.new_order("ACME", SELL, "2", "1.00", cl_ord_id=2)
+        await asyncio.to_thread(until, is_backed_up_from_the_follower, "a backup comes from the follower")
+        await client.new_order("ACME", BUY, "7", "1.00", cl_ord_id=3)
+        lost = await exec_ids(place, 5)
+        assert len(lost) == 1
+        for node in old:
+            await asyncio.to_thread(node.stop)
+        new = ("--id", "nodeC", "--address", place, "--data-dir", tmp_path / "nodeC")
+        made = await asyncio.to_thread(matchengine_process, "restore", backup, *new)
+        assert "sessions closed: 1" in made.out, made.err
+        await asyncio.to_thread(start_node("nodeC", address=place).leads)
+        with pytest.raises(WrongClusterError):
+            await client.new_order("ACME", BUY, "1", "1.00", cl_ord_id=4)
 
-        return lost
-
-    lost = asyncio.run(trade_and_lose_the_cluster())
-
-    async def go_on():
-        async with ExchangeClient([place]) as client, ExchangeReader([place]) as reader:
-            assert [level.quantity for level in (await reader.depth("ACME")).bids] == ["3"]
-            accepted, trade, _ = await client.new_order("ACME", SELL, "1", "1.00", cl_ord_id=2)
-            assert (accepted.order_id, trade.trade_id) == (3, 2)
-            positions = [int(each.split("-")[1]) for each in await exec_ids(place, 5)]
-            assert sorted(positions) == [5, 6, 7]
-            assert lost.isdisjoint(await exec_ids(place, 5))
-
-    asyncio.run(go_on())
+    async with ExchangeClient([place]) as client, ExchangeReader([place]) as reader:
+        assert [level.quantity for level in (await reader.depth("ACME")).bids] == ["3"]
+        accepted, trade, _ = await client.new_order("ACME", SELL, "1", "1.00", cl_ord_id=2)
+        assert (accepted.order_id, trade.trade_id) == (3, 2)
+        positions = [int(each.split("-")[1]) for each in await exec_ids(place, 5)]
+        assert sorted(positions) == [5, 6, 7]
+        assert lost.isdisjoint(await exec_ids(place, 5))
     more = start_node("nodeD")
     assert matchengine_process("member", "add", "nodeD", more.address, "--addresses", place).code == 0
     assert matchengine_process("cluster", "status", "--addresses", place).code == 0

@@ -1,24 +1,22 @@
-"""FIX clients trade through ``matchengine fix``, while gateway and leader are killed."""
+"""FIX clients trade through ``matchengine fix``; test_killed_leader.py kills the gateway and the leader."""
 
 from __future__ import annotations
 
 import asyncio
-import shutil
 import socket
 import time
-from collections import Counter
 
 import pytest
-from fix_gateway import FixGateway, leader_of, run
+from fix_gateway import fix_gateways, fix_venue
+from running_nodes import started, until
 from tests.docs.page_blocks import run_by
-from tests.integration.conftest import COMMAND
+from tests.integration.conftest import run_process
 
 from matchengine.cluster.local import LocalCluster
-from matchengine.cluster.processes import ChildProcess
 from matchengine.gateways.fix.times import format_time
-from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.exchange import ExchangeClient
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 SYMBOL = (55, "ACME")
 NOW = (60, format_time(time.time_ns()))
@@ -30,8 +28,8 @@ def text(message):
     return " ".join([message.type, *(f"{tag}={message.get(tag)}" for tag in shown[message.type] if message.get(tag))])
 
 
-def test_what_fix_can_say_the_exchange_does(tmp_path):
-    async def scenario(_cluster, gateway):
+async def test_what_fix_can_say_the_exchange_does(tmp_path):
+    async with fix_venue(tmp_path, 1) as (_, gateway):
         alice, bob = await gateway.client("ALICE"), await gateway.client("BOB")
         await asyncio.to_thread(trade, alice, bob)
         await asyncio.to_thread(use_every_kind_of_order, alice)
@@ -40,50 +38,28 @@ def test_what_fix_can_say_the_exchange_does(tmp_path):
         await asyncio.to_thread(send_much_at_once, alice)
         await asyncio.to_thread(knock_without_a_name, gateway.address)
 
-    run(tmp_path, 1, scenario)
 
-
-@pytest.mark.long
-def test_a_gateway_waits_for_its_cluster_and_goes_on_with_a_restored_one(tmp_path, matchengine_process):
-    async def scenario():
-        cluster = LocalCluster(1, tmp_path)
-        gateway = FixGateway(cluster, tmp_path)
-        backup = tmp_path / "night.backup"
-        try:
-            gateway.start()
-            while "waiting for the cluster at" not in gateway.last_words():
-                assert gateway.running, gateway.last_words()
-                await asyncio.sleep(0.05)
-            await cluster.start()
+async def test_a_gateway_waits_for_its_cluster_and_goes_on_with_a_restored_one(tmp_path, start_node):
+    cluster, backup = LocalCluster(1, tmp_path), tmp_path / "night.backup"
+    (node,) = cluster.nodes
+    with fix_gateways(cluster, tmp_path) as (gateway,):
+        until(lambda: "waiting for the cluster at" in gateway.last_words(), "the gateway waits")
+        async with started(cluster):
             async with ExchangeClient(cluster.addresses) as client:
                 await client.add_instrument("ACME", "0.01", "1")
             alice = await gateway.client("ALICE")
-            await cluster.admin.close_sessions_of(cluster.addresses[0], "fix")
+            await cluster.admin.close_sessions_of(node.address, "fix")
             alice.order("a", 1, 1, "1")
             assert "has lost the exchange" in (await asyncio.to_thread(alice.next)).get(58)
             await gateway.back(alice)
             assert [*map(text, await asyncio.to_thread(alice.expect, 1))] == ["8 150=0 39=0 11=a 151=1 14=0 6=0"]
-            (node,) = cluster.nodes
-            assert matchengine_process("backup", backup, "--addresses", node.address).code == 0
+            assert run_process("backup", backup, "--addresses", node.address).code == 0
             alice.order("lost", 1, 1, "1")
             await asyncio.to_thread(alice.expect, 1)
-            node.kill()
-            shutil.rmtree(tmp_path / node.id)
-            place = ("--id", "new", "--address", node.address, "--data-dir", tmp_path / "new")
-            assert matchengine_process("restore", backup, *place).code == 0
-            restored = ChildProcess("new", [*COMMAND, "node", *map(str, place)], tmp_path / "new.log")
-            restored.start()
-            try:
-                await find_the_restore(gateway, alice)
-            finally:
-                restored.kill()
-        finally:
-            for client in gateway.clients:
-                client.disconnect()
-            gateway.kill()
-            await cluster.stop()
-
-    asyncio.run(scenario())
+        place = ("--id", "new", "--address", node.address, "--data-dir", tmp_path / "new")
+        assert run_process("restore", backup, *place).code == 0
+        start_node("new", address=node.address)
+        await find_the_restore(gateway, alice)
 
 
 async def find_the_restore(gateway, alice):
@@ -227,41 +203,8 @@ def knock_without_a_name(address):
             stranger.close()
 
 
-def test_every_order_once_whatever_is_killed(tmp_path):
-    """Orders that trade at once and are gone: the exchange would execute them again."""
-    names = [f"a{number}" for number in range(200)]
-
-    async def scenario(cluster, first, second):
-        alice, bob = await first.client("ALICE"), await first.client("BOB")
-        bob.order("offer", 2, 1_000, "99.95")
-        await asyncio.to_thread(bob.expect, 1)
-        for name in names:
-            alice.order(name, 1, 1, "99.95")
-            if name == "a50":
-                (await leader_of(cluster)).kill()
-                await asyncio.to_thread(alice.expect, 102)
-            if name == "a150":
-                await asyncio.to_thread(alice.expect, 2)
-                first.kill()
-        alice.order("bad", 1, 1, "99.955")
-        await second.back(alice)
-        while alice.reported("8") != ["bad"]:
-            await asyncio.to_thread(alice.expect, 1)
-        assert Counter(alice.reported("0")) == Counter(alice.reported("F")) == Counter(names)
-
-        await second.back(bob)
-        while len(bob.reported("F")) < len(names):
-            await asyncio.to_thread(bob.expect, 1)
-        fills = {message.get(17): int(message.get(14)) for message in bob.messages if message.get(150) == "F"}
-        assert [*fills.values()] == list(range(1, len(names) + 1))
-        async with ExchangeReader(cluster.addresses, account=2) as reader:
-            assert (await reader.order(cl_ord_id="offer")).cum_qty == str(len(names))
-
-    run(tmp_path, 3, scenario, gateways=2)
-
-
-def test_a_client_has_one_connection_at_a_time(tmp_path):
-    async def scenario(_cluster, first, second):
+async def test_a_client_has_one_connection_at_a_time(tmp_path):
+    async with fix_venue(tmp_path, 1, gateways=2) as (_, first, second):
         alice = await first.client("ALICE")
         alice.order("a", 1, 1, "99")
         await asyncio.to_thread(alice.expect, 1)
@@ -274,5 +217,3 @@ def test_a_client_has_one_connection_at_a_time(tmp_path):
         while "c" not in there.reported("0"):
             await asyncio.to_thread(there.expect, 1)
         assert there.reported("0") in (["a", "c"], ["c"])
-
-    run(tmp_path, 1, scenario, gateways=2)

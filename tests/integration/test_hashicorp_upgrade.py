@@ -1,43 +1,35 @@
-"""Nodes of the release 7f92ef4c on HashiCorp Raft, whose timeouts were five times as long, are upgraded one by one."""
-
-import asyncio
+"""Nodes of a release on HashiCorp Raft are upgraded one by one.  Before 0.3.0, timeouts were five times as long."""
 
 import pytest
-from fleet import Fleet
-from tests.integration.conftest import MACHINE_LEVEL_6, SOURCES
+from running_nodes import cluster_of, started, upgrade
 
-from git_history import program_at
+from git_history import RELEASES, program_at
 from go_programs import build
+from matchengine.cluster.local import ClusterEngine
 from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
 
-pytestmark = [pytest.mark.integration, pytest.mark.exhaustive]
+pytestmark = pytest.mark.ci
 
 ORDERS = 50
 
 
-def test_old_and_new_nodes_lead_each_other(tmp_path, tmp_path_factory, monkeypatch, go_programs):
-    old, module = (program_at(MACHINE_LEVEL_6, tmp_path_factory, name) for name in ("src", "engines/hashicorp"))
-    build(old.parent / "build" / "engine", "./cmd/matchengine-hashicorp", module=module)
-    monkeypatch.setenv("MATCHENGINE_NODE_ENGINE", "hashicorp")
-
-    async def scenario():
-        cluster, sent = Fleet(3, tmp_path, old), 0
-        try:
-            await cluster.start()
-            async with ExchangeClient(cluster.addresses, timeout_s=120) as client:
-                await client.add_instrument("ACME", "1", "1")
-                for node in cluster.nodes:
-                    await cluster.move(node, SOURCES)
-                    assert (node.data_dir / "raft").exists()
-                    for leader in cluster.nodes:
-                        await cluster.let_lead(leader)
-                        for _ in range(ORDERS):
-                            sent += 1
-                            await client.new_order("ACME", BUY, "1", "1", cl_ord_id=sent)
-            async with ExchangeReader(cluster.addresses) as reader:
-                assert [int(bid.quantity) for bid in (await reader.depth("ACME")).bids] == [sent]
-            assert len({status.state_hash for status in await cluster.state_hashes()}) == 1
-        finally:
-            await cluster.stop()
-
-    asyncio.run(scenario())
+@pytest.mark.parametrize("release", RELEASES)
+async def test_old_and_new_nodes_lead_each_other(tmp_path, tmp_path_factory, go_programs, release):
+    old = program_at(RELEASES[release], tmp_path_factory, ".")
+    build(old / "build" / "engine", "./cmd/matchengine-hashicorp", module=old / "engines" / "hashicorp")
+    cluster, sent = cluster_of(old / "src", 3, tmp_path, ClusterEngine.HASHICORP), 0
+    async with started(cluster), ExchangeClient(cluster.addresses, timeout_s=120) as client:
+        await client.add_instrument("ACME", "1", "1")
+        for node in cluster.nodes:
+            await upgrade(cluster, node)
+            assert (node.data_dir / "raft").exists()
+            for leader in cluster.nodes:
+                await cluster.let_lead(leader)
+                for _ in range(ORDERS):
+                    sent += 1
+                    await client.new_order("ACME", BUY, "1", "1", cl_ord_id=sent)
+        await cluster.admin.upgrade((await cluster.leader()).address)
+        await client.add_asset("USD", 2)  # it needs level 4.7
+        async with ExchangeReader(cluster.addresses) as reader:
+            assert [int(bid.quantity) for bid in (await reader.depth("ACME")).bids] == [sent]
+        assert len({status.state_hash for status in await cluster.state_hashes()}) == 1

@@ -23,7 +23,7 @@ from matchengine.replication.host.run_node import allow_files
 from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 #: Fewer than a node with the connections of this test would need.
 FILES = 256
@@ -34,67 +34,55 @@ MOST_MIB = 500
 APART = ("descriptors at their limit of 256", "messages of 64 MiB", "a clock a day off")
 
 
-@pytest.mark.long
-def test_a_trader_gets_all_answers_during_all_attacks_together(start_node):
+async def test_a_trader_gets_all_answers_during_all_attacks_together(start_node):
     (order_entry,) = free_addresses(1)
     node = start_node("nodeA", "--bootstrap", "--order-entry", order_entry).leads()
 
-    async def scenario():
-        async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
-            await client.add_instrument("ACME", "0.01", "1")
-            target = Target(node.address, node.process.pid, orders=2000, order_entry=order_entry)
-            async with attacker(target, [name for name in ATTACKS if name not in APART], 3) as attack:
-                return await observe(client, target, attack())
-
-    seen = asyncio.run(scenario())
+    async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
+        await client.add_instrument("ACME", "0.01", "1")
+        target = Target(node.address, node.pid, orders=2000, order_entry=order_entry)
+        async with attacker(target, [name for name in ATTACKS if name not in APART], 3) as attack:
+            seen = await observe(client, target, attack())
     assert seen.orders > 0
     assert seen.memory_mib < MOST_MIB
     assert node.stop() == 0, node.log.read_text()
 
 
-@pytest.mark.long
-def test_idle_connections_take_no_file_from_the_node(start_node, matchengine_process):
+async def test_idle_connections_take_no_file_from_the_node(start_node, matchengine_process):
     node = start_node("nodeA", "--bootstrap").leads()
-    resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (FILES, FILES))
+    resource.prlimit(node.pid, resource.RLIMIT_NOFILE, (FILES, FILES))
     host, port = node.address.split(":")
 
-    async def trade():
-        async with ExchangeClient(node.address, account=1) as client:
-            await client.add_instrument("ACME", "0.01", "1")
-            with ExitStack() as stack:
-                for number in range(1, 3 * FILES):
-                    connection = stack.enter_context(socket.socket())
-                    connection.setblocking(False)  # the backlog may be full
-                    connection.connect_ex((host, int(port)))
-                    if number % 16 == 0:
-                        (report,) = await client.new_order("ACME", BUY, "1", price="99", cl_ord_id=number)
-                        assert report.exec_type == "0"
-                # Opens files, and needs connections of its own.
-                done = await asyncio.to_thread(matchengine_process, "raftadmin", "--leader", node.address, "snapshot")
-                assert done.code == 0, done.err
-                assert (await client.cancel(16))[0].exec_type == "4"
-
-    asyncio.run(trade())
+    async with ExchangeClient(node.address, account=1) as client:
+        await client.add_instrument("ACME", "0.01", "1")
+        with ExitStack() as stack:
+            for number in range(1, 3 * FILES):
+                connection = stack.enter_context(socket.socket())
+                connection.setblocking(False)  # the backlog may be full
+                connection.connect_ex((host, int(port)))
+                if number % 16 == 0:
+                    (report,) = await client.new_order("ACME", BUY, "1", price="99", cl_ord_id=number)
+                    assert report.exec_type == "0"
+            # Opens files, and needs connections of its own.
+            done = await asyncio.to_thread(matchengine_process, "raftadmin", "--leader", node.address, "snapshot")
+            assert done.code == 0, done.err
+            assert (await client.cancel(16))[0].exec_type == "4"
     assert node.stop() == 0, node.log.read_text()
 
 
-def test_large_messages_are_refused_before_they_are_read(start_node):
+async def test_large_messages_are_refused_before_they_are_read(start_node):
     node = start_node("nodeA", "--bootstrap").leads()
     before = memory(node)
 
-    async def flood():
-        async with grpc.aio.insecure_channel(node.address) as channel:
-            send = channel.unary_unary("/matchengine.v1.Machine/Apply")
-            calls = [send(bytes(48 * MEBIBYTE), timeout=60) for _ in range(10)]
-            results = await asyncio.gather(*calls, return_exceptions=True)
-        assert {result.code() for result in results} == {grpc.StatusCode.RESOURCE_EXHAUSTED}
-
-    asyncio.run(flood())
+    async with grpc.aio.insecure_channel(node.address) as channel:
+        send = channel.unary_unary("/matchengine.v1.Machine/Apply")
+        calls = [send(bytes(48 * MEBIBYTE), timeout=60) for _ in range(10)]
+        results = await asyncio.gather(*calls, return_exceptions=True)
+    assert {result.code() for result in results} == {grpc.StatusCode.RESOURCE_EXHAUSTED}
     assert memory(node) - before < 200 * MEBIBYTE
 
 
-@pytest.mark.long
-def test_requests_that_the_node_does_not_read_cannot_take_more_than_its_memory(start_node):
+async def test_requests_that_the_node_does_not_read_cannot_take_more_than_its_memory(start_node):
     """gRPC would keep 4 MiB for each of the streams."""
     node = start_node("nodeA", "--bootstrap", "--memory", "120").leads()
 
@@ -111,13 +99,11 @@ def test_requests_that_the_node_does_not_read_cannot_take_more_than_its_memory(s
             async with service_channel(node.address) as channel:
                 _open = [await fill(channel) for _ in range(150)]
 
-    async def scenario():
-        async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
-            await client.add_instrument("ACME", "0.01", "1")
-            return await observe(client, Target(node.address, node.process.pid), flood())
-
+    async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
+        await client.add_instrument("ACME", "0.01", "1")
+        seen = await observe(client, Target(node.address, node.pid), flood())
     # It polls every 50 ms, and the loopback interface brings up to 2 GiB a second.
-    assert asyncio.run(scenario()).memory_mib < 120 + 100
+    assert seen.memory_mib < 120 + 100
     assert "and the limit is 120 (--memory)" in node.log.read_text()
 
 
@@ -134,16 +120,15 @@ FILLERS = {
 }
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("name", FILLERS)
-def test_incomplete_requests_cannot_take_more_than_the_memory_of_a_node(name, start_node, request):
+async def test_incomplete_requests_cannot_take_more_than_the_memory_of_a_node(name, start_node, request):
     """Each of these would take more than 160 MiB."""
     engine, is_order_entry, count, make = FILLERS[name]
     (order_entry,) = free_addresses(1)
-    options = ["--bootstrap", "--memory", "110", "--order-entry", order_entry, "--engine", engine]
+    options = ["--bootstrap", "--memory", "110", "--order-entry", order_entry]
     if engine == "hashicorp":
         assert request.getfixturevalue("go_programs")["go"]  # the node finds the program where it is built
-    node, data = start_node("nodeA", *options).leads(), make()
+    node, data = start_node("nodeA", *options, engine=engine).leads(), make()
     host, port = (order_entry if is_order_entry else node.address).split(":")
     allow_files()
 
@@ -155,17 +140,15 @@ def test_incomplete_requests_cannot_take_more_than_the_memory_of_a_node(name, st
             if number % (count // 30) == 0:  # a node that is short of processor time must not fall far behind
                 await client.set_limits(2, max_orders=5)
 
-    async def scenario():
-        async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
-            await client.add_instrument("ACME", "0.01", "1")
-            with ExitStack() as stack:
-                return await observe(client, Target(node.address, node.process.pid), fill(client, stack))
-
-    assert asyncio.run(scenario()).memory_mib < 110 + 70
+    async with ExchangeClient(node.address, account=1, timeout_s=60) as client:
+        await client.add_instrument("ACME", "0.01", "1")
+        with ExitStack() as stack:
+            seen = await observe(client, Target(node.address, node.pid), fill(client, stack))
+    assert seen.memory_mib < 110 + 70
     assert "and the limit is 110 (--memory)" in node.log.read_text()
 
 
 def memory(node):
     """The most that a node has had in memory, in bytes."""
-    status = Path(f"/proc/{node.process.pid}/status").read_text()
+    status = Path(f"/proc/{node.pid}/status").read_text()
     return 1024 * int(re.search(r"^VmHWM:\s+(\d+) kB", status, re.MULTILINE)[1])

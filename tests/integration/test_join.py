@@ -14,7 +14,7 @@ from tests.integration.kubernetes.kubelet import get
 from command_line import run_here
 from matchengine.cluster.processes import free_addresses
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 
 def until_probed(address, readiness):
@@ -30,14 +30,16 @@ class Joiners:
         free = sorted(free_addresses(6))
         self.addresses, self.probes = (dict(zip("abc", part, strict=True)) for part in (free[:3], free[3:]))
         self.join = ",".join(free[:3])
-        self.nodes, self.options = {}, []
+        self.nodes, self.engine = {}, "matchengine"
         for line in ("ca", "node a", "node b", "node c", "client root --role admin", "client alice --role trader"):
             assert run_here("cert", *line.split(), "--dir", directory / "certs").code == 0
 
     def start(self, names, readiness, join=""):
         for name in names:
-            own = ["--metrics", self.probes[name], "--tls", str(self.directory / "certs" / name), *self.options]
-            self.nodes[name] = self.start_node(name, "--join", join or self.join, *own, address=self.addresses[name])
+            own = ["--metrics", self.probes[name], "--tls", str(self.directory / "certs" / name)]
+            self.nodes[name] = self.start_node(
+                name, "--join", join or self.join, *own, address=self.addresses[name], engine=self.engine
+            )
         self.until_probed(names, readiness)
 
     def until_probed(self, names, readiness):
@@ -46,7 +48,7 @@ class Joiners:
 
     def wipe(self, name):
         self.nodes[name].stop(signal.SIGKILL)
-        shutil.move(self.directory / name, self.directory / f"{name}-{self.nodes[name].process.pid}")
+        shutil.move(self.directory / name, self.directory / f"{name}-{self.nodes[name].pid}")
 
     def run(self, line, who="root"):
         return run_here(*line.split(), "--addresses", self.addresses["a"], "--tls", self.directory / "certs" / who)
@@ -60,12 +62,11 @@ def joiners(tmp_path, start_node):
     return Joiners(tmp_path, start_node)
 
 
-@pytest.mark.long(every=2)
 @pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
 def test_a_founder_without_its_data_founds_nothing_and_returns_as_another_member(joiners, engine, request):
     if engine == "hashicorp":
         request.getfixturevalue("go_programs")
-    joiners.options = ["--engine", engine]
+    joiners.engine = engine
     joiners.start("abc", 503)
     assert json.loads(joiners.run("cluster init --json").out) == {"founded": True}
     before = joiners.members()
@@ -86,7 +87,6 @@ def test_a_founder_without_its_data_founds_nothing_and_returns_as_another_member
     assert "ACME" in joiners.run("instrument list").out
 
 
-@pytest.mark.long
 def test_founding_needs_an_admin_and_every_node_of_one_list(joiners):
     joiners.start("ab", 503)
     done = joiners.run("cluster init --timeout 5")
@@ -100,7 +100,6 @@ def test_founding_needs_an_admin_and_every_node_of_one_list(joiners):
     assert not any((joiners.directory / name).exists() for name in "abc")
 
 
-@pytest.mark.long
 def test_a_second_process_with_a_members_settings_does_not_evict_it(start_node, tmp_path):
     first, second = start_node("a", "--bootstrap").leads(), start_node("b")
     done = run_here("member", "add", "b", second.address, "--nonvoter", "--addresses", first.address)
@@ -115,24 +114,6 @@ def test_a_second_process_with_a_members_settings_does_not_evict_it(start_node, 
     assert "belongs to b" in verdict
 
 
-@pytest.mark.parametrize(
-    ("options", "text"),
-    [
-        ("--id a --join 127.0.0.1:1 --bootstrap", "join: given together"),
-        ("--id a+b --join 127.0.0.1:1", "id: 'a+b'"),
-        ("--id a --join nowhere", "join: 'nowhere'"),
-        ("--id a --nonvoter", "nonvoter: it needs join"),
-        ("--id a --nonvoter --join 127.0.0.1:50051", "list the voters only"),
-        ("--id a --members 127.0.0.1:1", "id=host:port"),
-        ("--id a --members a=127.0.0.1:1,a=127.0.0.1:2", "'a' is there twice"),
-    ],
-)
-def test_settings_that_cannot_work_are_named(options, text, tmp_path):
-    done = run_here("node", "--print-config", "--data-dir", tmp_path, *options.split())
-    assert done.code == 2 and text in done.err
-
-
-@pytest.mark.long(every=2)
 @pytest.mark.parametrize("gateway", ["fix --session ALICE=1", "web"])
 def test_a_gateway_lives_without_a_cluster_and_is_ready_only_with_one(gateway, start_node, tmp_path):
     address, listen, probes = free_addresses(3)

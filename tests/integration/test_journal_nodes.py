@@ -6,8 +6,8 @@ import shutil
 from contextlib import aclosing
 
 import pytest
-from fleet import Fleet
-from tests.integration.conftest import SOURCES, run_process
+from running_nodes import cluster_of, started, upgrade
+from tests.integration.conftest import run_process
 
 from command_line import run_here
 from matchengine import GapError, NoLeaderError
@@ -18,7 +18,7 @@ from matchengine.v1.journal_pb2 import JournalStatusRequest, TradeQuery
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 
-pytestmark = [pytest.mark.integration, pytest.mark.long]
+pytestmark = pytest.mark.ci
 
 
 async def trade(client, number):
@@ -48,7 +48,7 @@ async def trades_at(cluster, node):
 
 
 @pytest.mark.parametrize("engine", [ClusterEngine.MATCHENGINE, ClusterEngine.HASHICORP])
-def test_every_node_has_every_trade_after_kills_and_a_replacement(tmp_path, request, monkeypatch, engine):
+async def test_every_node_has_every_trade_after_kills_and_a_replacement(tmp_path, request, monkeypatch, engine):
     if engine is ClusterEngine.HASHICORP:
         request.getfixturevalue("go_programs")
     monkeypatch.setenv("MATCHENGINE_NODE_TRAILING_ENTRIES", "0")
@@ -56,35 +56,28 @@ def test_every_node_has_every_trade_after_kills_and_a_replacement(tmp_path, requ
     for words in ("ca", *(f"node node{number}" for number in range(1, 5)), "client operator --role admin"):
         assert run_here("cert", *words.split(), "--dir", certs).code == 0
 
-    async def scenario():
-        cluster = LocalCluster(3, tmp_path, engine, "fast", certificates=certs)
-        try:
-            await cluster.start()
-            async with ExchangeClient(cluster.addresses, tls=cluster.tls, timeout_s=120) as client:
-                await client.add_instrument("ACME", "0.01", "1")
-                for number, victim in enumerate(cluster.nodes):
-                    await trade(client, 2 * number + 1)
-                    victim.kill()
-                    await trade(client, 2 * number + 2)
-                    for other in (node for node in cluster.nodes if node is not victim):
-                        await cluster.admin.snapshot(other.address)
-                    victim.start()
-                    await cluster.caught_up(victim)
-            settings = {"engine": cluster.nodes[0].engine, "profile": "fast", "tls": str(certs / "node4")}
-            new = NodeProcess("node4", free_addresses(1)[0], tmp_path, bootstrap=False, **settings)
-            await cluster.replace(cluster.nodes[0], new)
-            for node in cluster.nodes:
-                assert await trades_at(cluster, node) == ([1, 2, 3, 4, 5, 6], 0), node.last_words()
+    async with started(LocalCluster(3, tmp_path, engine, "fast", certificates=certs)) as cluster:
+        async with ExchangeClient(cluster.addresses, tls=cluster.tls, timeout_s=120) as client:
+            await client.add_instrument("ACME", "0.01", "1")
+            for number, victim in enumerate(cluster.nodes):
+                await trade(client, 2 * number + 1)
+                victim.kill()
+                await trade(client, 2 * number + 2)
+                for other in (node for node in cluster.nodes if node is not victim):
+                    await cluster.admin.snapshot(other.address)
+                victim.start()
+                await cluster.caught_up(victim)
+        settings = {"engine": cluster.nodes[0].engine, "profile": "fast", "tls": str(certs / "node4")}
+        new = NodeProcess("node4", free_addresses(1)[0], tmp_path, bootstrap=False, **settings)
+        await cluster.replace(cluster.nodes[0], new)
+        for node in cluster.nodes:
+            assert await trades_at(cluster, node) == ([1, 2, 3, 4, 5, 6], 0), node.last_words()
 
-            async def has_told():
-                return "the journal is complete" in new.log.read_text()
+        async def has_told():
+            return "the journal is complete" in new.log.read_text()
 
-            # It tells that when it has asked all members, and the first of them has had everything.
-            await cluster.until("the new node tells of its repair", has_told)
-        finally:
-            await cluster.stop()
-
-    asyncio.run(scenario())
+        # It tells that when it has asked all members, and the first of them has had everything.
+        await cluster.until("the new node tells of its repair", has_told)
 
 
 async def first_trades(addresses, timeout_s):
@@ -102,55 +95,40 @@ async def first_trades(addresses, timeout_s):
 
 
 @pytest.mark.parametrize("is_lost", [False, True])
-def test_nothing_is_called_lost_while_a_member_that_is_away_may_have_it(tmp_path, is_lost):
-    async def scenario():
-        cluster = LocalCluster(3, tmp_path, ClusterEngine.MATCHENGINE, "fast")
-        try:
-            await cluster.start()
-            async with ExchangeClient(cluster.addresses, timeout_s=120) as client:
-                await client.add_instrument("ACME", "0.01", "1")
-                await trade(client, 1)
-            for node in cluster.nodes:
-                await cluster.caught_up(node)
-                await cluster.admin.snapshot(node.address)
-            away, *others = cluster.nodes
-            for node in cluster.nodes:
-                node.kill()
-                if is_lost or node is not away:
-                    shutil.rmtree(tmp_path / node.id / "journal")
-            for node in others:
-                node.start()
-            async with ExchangeClient(cluster.addresses, timeout_s=120) as client:
-                await trade(client, 2)
-            assert await first_trades(cluster.addresses, 1) == [NoLeaderError] * 2
-            away.start()
-            assert await first_trades(others[0].address, 120) == [GapError if is_lost else 1] * 2
-        finally:
-            await cluster.stop()
-
-    asyncio.run(scenario())
+async def test_nothing_is_called_lost_while_a_member_that_is_away_may_have_it(tmp_path, is_lost):
+    async with started(LocalCluster(3, tmp_path, ClusterEngine.MATCHENGINE, "fast")) as cluster:
+        async with ExchangeClient(cluster.addresses, timeout_s=120) as client:
+            await client.add_instrument("ACME", "0.01", "1")
+            await trade(client, 1)
+        for node in cluster.nodes:
+            await cluster.caught_up(node)
+            await cluster.admin.snapshot(node.address)
+        away, *others = cluster.nodes
+        for node in cluster.nodes:
+            node.kill()
+            if is_lost or node is not away:
+                shutil.rmtree(tmp_path / node.id / "journal")
+        for node in others:
+            node.start()
+        async with ExchangeClient(cluster.addresses, timeout_s=120) as client:
+            await trade(client, 2)
+        assert await first_trades(cluster.addresses, 1) == [NoLeaderError] * 2
+        away.start()
+        assert await first_trades(others[0].address, 120) == [GapError if is_lost else 1] * 2
 
 
-@pytest.mark.parametrize(("release", "kept"), [("old_program", []), ("machine_level_6_program", [2])])
-def test_a_directory_of_a_release_says_from_when_it_is_complete(tmp_path, request, release, kept):
+@pytest.mark.parametrize(("release", "kept"), [("0.1.0", []), ("0.2.0", [2])])
+async def test_a_directory_from_before_the_journal_says_from_when_it_is_complete(tmp_path, sources_of, release, kept):
     """The log has the second trade, but machine level 0 publishes none."""
-
-    async def scenario():
-        cluster = Fleet(1, tmp_path, request.getfixturevalue(release))
+    async with started(cluster_of(sources_of(release), 1, tmp_path)) as cluster:
         (node,) = cluster.nodes
-        try:
-            await cluster.start()
-            async with ExchangeClient(cluster.addresses, timeout_s=120) as client:
-                await client.add_instrument("ACME", "0.01", "1")
-                await trade(client, 1)
-                await cluster.admin.snapshot(node.address)
-                await trade(client, 2)
-            await cluster.move(node, SOURCES)
-            await cluster.admin.upgrade(node.address)
-            ids, _ = await trades_at(cluster, node)
-            shown = await asyncio.to_thread(run_process, "cluster", "status", "--json", "--addresses", node.address)
-        finally:
-            await cluster.stop()
-        assert ids == kept and json.loads(shown.out)["journal"]["complete_since"] > 0
-
-    asyncio.run(scenario())
+        async with ExchangeClient(cluster.addresses, timeout_s=120) as client:
+            await client.add_instrument("ACME", "0.01", "1")
+            await trade(client, 1)
+            await cluster.admin.snapshot(node.address)
+            await trade(client, 2)
+        await upgrade(cluster, node)
+        await cluster.admin.upgrade(node.address)
+        ids, _ = await trades_at(cluster, node)
+        shown = await asyncio.to_thread(run_process, "cluster", "status", "--json", "--addresses", node.address)
+    assert ids == kept and json.loads(shown.out)["journal"]["complete_since"] > 0

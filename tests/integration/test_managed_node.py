@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import socket
 
 import pytest
-from tests.integration.conftest import ENVIRONMENT, TIMEOUT_S, until
+from tests.integration.conftest import TIMEOUT_S, until
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 
 @pytest.fixture
@@ -18,7 +19,7 @@ def manager(tmp_path, monkeypatch):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listening:
         listening.bind(str(path))
         listening.settimeout(TIMEOUT_S)
-        monkeypatch.setitem(ENVIRONMENT, "NOTIFY_SOCKET", str(path))
+        monkeypatch.setenv("NOTIFY_SOCKET", str(path))
         yield listening
 
 
@@ -30,12 +31,12 @@ def test_a_node_notifies_its_manager_and_reloads(tmp_path, start_node, manager):
     assert node.role()
 
     settings.write_text('log_level = "info"\nmetrics = "127.0.0.1:1"\n')
-    node.process.send_signal(signal.SIGHUP)
+    os.kill(node.pid, signal.SIGHUP)
     until(lambda: "take effect when the node starts again: metrics" in node.log.read_text(), "the settings are read")
     assert "the log level is info" in node.log.read_text()
 
     settings.write_text("colour = 3\n")
-    node.process.send_signal(signal.SIGHUP)
+    os.kill(node.pid, signal.SIGHUP)
     until(lambda: "the settings cannot be read, and stay as they are" in node.log.read_text(), "they are refused")
 
     assert node.stop() == 0

@@ -6,6 +6,7 @@ from itertools import count
 from urllib.request import ProxyHandler, build_opener
 
 import pytest
+from running_nodes import started
 
 from matchengine.cluster.local import ClusterEngine, LocalCluster, engine_of
 from matchengine.cluster.processes import NodeProcess, free_addresses
@@ -13,7 +14,7 @@ from matchengine.venue.client import feeds, read_nodes
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.server.subscribers import QUIET_S
 
-pytestmark = [pytest.mark.integration, pytest.mark.long]
+pytestmark = pytest.mark.ci
 
 
 def subscribers_at(metrics):
@@ -24,7 +25,7 @@ def subscribers_at(metrics):
 
 @pytest.mark.timeout(240)
 @pytest.mark.parametrize("engine", [ClusterEngine.MATCHENGINE, ClusterEngine.HASHICORP])
-def test_streams_find_a_new_nonvoter_leave_it_when_it_fails_and_return(engine, tmp_path, monkeypatch, request):
+async def test_streams_find_a_new_nonvoter_leave_it_when_it_fails_and_return(engine, tmp_path, monkeypatch, request):
     if engine is ClusterEngine.HASHICORP:
         request.getfixturevalue("go_programs")
     monkeypatch.setattr(read_nodes, "SURVEY_S", 0.1)
@@ -60,21 +61,14 @@ def test_streams_find_a_new_nonvoter_leave_it_when_it_fails_and_return(engine, t
         async with ExchangeReader(address) as alone:
             assert (await alone.past_trades("ACME", first_trade_id=1)).trades[0].trade_id == 1
 
-    async def scenario():
-        cluster = LocalCluster(2, tmp_path, engine)
-        try:
-            await cluster.start()
-            async with ExchangeClient(cluster.addresses, timeout_s=60) as maker:
-                await maker.add_instrument("ACME", "1", "1")
-                await maker.new_order("ACME", SELL, "1000000", "1", cl_ord_id=1)
-            async with (
-                ExchangeClient(cluster.addresses, account=2, timeout_s=60) as client,
-                ExchangeReader(cluster.addresses, timeout_s=60) as reader,
-                aclosing(reader.trades("ACME", after=0)) as trades,
-                aclosing(reader.reports(after=1)) as reports,
-            ):
-                await scene(cluster, client, reader, trades, reports)
-        finally:
-            await cluster.stop()
-
-    asyncio.run(scenario())
+    async with started(LocalCluster(2, tmp_path, engine)) as cluster:
+        async with ExchangeClient(cluster.addresses, timeout_s=60) as maker:
+            await maker.add_instrument("ACME", "1", "1")
+            await maker.new_order("ACME", SELL, "1000000", "1", cl_ord_id=1)
+        async with (
+            ExchangeClient(cluster.addresses, account=2, timeout_s=60) as client,
+            ExchangeReader(cluster.addresses, timeout_s=60) as reader,
+            aclosing(reader.trades("ACME", after=0)) as trades,
+            aclosing(reader.reports(after=1)) as reports,
+        ):
+            await scene(cluster, client, reader, trades, reports)

@@ -4,7 +4,7 @@ import pytest
 
 from matchengine.cluster.processes import free_addresses
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
 
 def test_a_member_is_added_and_the_founder_shut_down(start_node, matchengine):
@@ -22,4 +22,4 @@ def test_a_member_is_added_and_the_founder_shut_down(start_node, matchengine):
     assert "client sessions only" in bare.err
     ended = matchengine("raftadmin", everybody, "shutdown")
     assert ended.code == 0, ended.err
-    assert first.process.wait(60) == 0
+    assert first.ended() == 0

@@ -7,16 +7,15 @@ import os
 import signal
 import subprocess
 import sys
-import time
 import urllib.request
 from pathlib import Path
 
 import pytest
+from tests.integration.conftest import COMMAND, ENVIRONMENT, until
 
-pytestmark = pytest.mark.integration
+from tiers import nightly
 
-COMMAND = [sys.executable, "-m", "matchengine.cli.main"]
-ENVIRONMENT = {**os.environ, "PYTHONPATH": str(Path(__file__).resolve().parents[2] / "src")}
+pytestmark = pytest.mark.ci
 
 NORMAL = "aca87a70eebd11caa0ff5d045535f2f8f6469f118e8bd9f192f374ec697d7854"
 FLASH_CRASH = "3f4c9edb931871493c1bebbc45048acd1813c3885a2eb451522933dfab842afb"
@@ -26,7 +25,6 @@ FLASH_CRASH = "3f4c9edb931871493c1bebbc45048acd1813c3885a2eb451522933dfab842afb"
 LAUNCHER = "import os, signal, sys; signal.signal(signal.SIGINT, int(sys.argv[1])); os.execv(sys.argv[2], sys.argv[2:])"
 
 
-@pytest.mark.long
 def test_one_durable_node(shared_data, matchengine_process, tmp_path):
     path = shared_data / "flash" / "normal-20000-seed1.bin.xz"
     arguments = ("--format", "flash", "--nodes", 1, "--expect-sha256", NORMAL, "--json", "--work-dir", tmp_path)
@@ -39,7 +37,6 @@ def test_one_durable_node(shared_data, matchengine_process, tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.long
 def test_three_nodes_that_lose_their_leader_twice(shared_data, matchengine_process, tmp_path):
     path = shared_data / "flash" / "flash-crash-50000-seed3.bin.xz"
     arguments = ("--format", "flash", "--nodes", 3, "--kill-leader-at", "0.3,0.7", "--json", "--work-dir", tmp_path)
@@ -58,7 +55,6 @@ def test_three_nodes_that_lose_their_leader_twice(shared_data, matchengine_proce
 ENGINES = {"hashicorp": {"hashicorp"}, "mixed": {"matchengine", "hashicorp"}}
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("engine", ENGINES)
 def test_three_nodes_on_the_other_engine_and_on_both(shared_data, go_programs, matchengine_process, engine):
     path = shared_data / "flash" / "normal-20000-seed1.bin.xz"
@@ -73,7 +69,7 @@ def test_three_nodes_on_the_other_engine_and_on_both(shared_data, go_programs, m
     assert len(set(result["state_hashes"])) == 1
 
 
-@pytest.mark.exhaustive
+@pytest.mark.nightly
 @pytest.mark.parametrize("engine", ENGINES)
 def test_a_real_morning_on_the_other_engine_and_on_both(morning, go_programs, matchengine_process, engine):
     done = matchengine_process(
@@ -102,7 +98,6 @@ def morning(shared_data, tmp_path):
     return write
 
 
-@pytest.mark.long
 def test_a_real_morning_on_three_nodes_with_a_kill(morning, matchengine_process):
     arguments = ("--format", "lobster", "--nodes", 3, "--kill-leader-at", "0.5", "--json")
     done = matchengine_process("replay", morning(8_000), *arguments)
@@ -114,7 +109,6 @@ def test_a_real_morning_on_three_nodes_with_a_kill(morning, matchengine_process)
     assert len(set(result["state_hashes"])) == 1
 
 
-@pytest.mark.long
 def test_a_wrong_fill_is_seen_through_the_nodes(morning, matchengine_process):
     directory = morning(3_000)
     trades = (directory / "trades.csv").read_text().splitlines(keepends=True)
@@ -124,9 +118,7 @@ def test_a_wrong_fill_is_seen_through_the_nodes(morning, matchengine_process):
     assert (done.last["trade_differences"], done.last["book_differences"]) == (1, 0)
 
 
-@pytest.mark.exhaustive(every=2)
-@pytest.mark.long(every=3)
-@pytest.mark.parametrize("engine", ["matchengine", *ENGINES])
+@pytest.mark.parametrize("engine", ["matchengine", "mixed", *nightly(["hashicorp"])])
 def test_the_demonstration(matchengine_process, request, engine):
     if engine != "matchengine":
         request.getfixturevalue("go_programs")
@@ -138,8 +130,6 @@ def test_the_demonstration(matchengine_process, request, engine):
     assert "watch it at http://127.0.0.1:" in done.out
 
 
-@pytest.mark.exhaustive(every=2)
-@pytest.mark.long
 @pytest.mark.parametrize(
     ("number", "ctrl_c"),
     [(signal.SIGINT, signal.SIG_DFL), (signal.SIGTERM, signal.SIG_DFL), (signal.SIGTERM, signal.SIG_IGN)],
@@ -160,7 +150,6 @@ def test_an_interrupted_demonstration_leaves_no_process_behind(tmp_path, number,
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.long
 def test_a_demonstration_that_is_killed_takes_its_nodes_along(tmp_path):
     arguments = ["demo", "--seconds", "60", "--work-dir", str(tmp_path)]
     process = subprocess.Popen([*COMMAND, *arguments], env=ENVIRONMENT, stdout=subprocess.PIPE, text=True)
@@ -170,10 +159,7 @@ def test_a_demonstration_that_is_killed_takes_its_nodes_along(tmp_path):
     assert processes_that_name(tmp_path)
     process.kill()
     process.communicate(timeout=200)
-    deadline = time.monotonic() + 200
-    while processes_that_name(tmp_path):
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+    until(lambda: not processes_that_name(tmp_path), "the nodes have ended")
 
 
 def processes_that_name(directory):
@@ -186,7 +172,6 @@ def processes_that_name(directory):
     return found
 
 
-@pytest.mark.long
 def test_a_node_that_dies_by_itself_ends_the_replay(shared_data, tmp_path):
     path = shared_data / "flash" / "flash-crash-50000-seed3.bin.xz"
     arguments = ["replay", str(path), "--format", "flash", "--nodes", "1", "--batch", "1", "--work-dir", str(tmp_path)]

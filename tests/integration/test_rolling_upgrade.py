@@ -1,4 +1,4 @@
-"""A cluster of an older version is upgraded node by node under load, and then to the newest feature level.
+"""A cluster of a release is upgraded node by node under load, and then to the newest feature level.
 
 What a later change puts behind a level gets an entry in FEATURES: it must be away before the level is raised, and there
 afterwards.
@@ -8,17 +8,16 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import shutil
-import sys
 from collections.abc import Awaitable, Callable
-from pathlib import Path
 
 import grpc
 import msgspec
 import pytest
-from fleet import Fleet, VersionedNode
+from running_nodes import SOURCES, RunningNode, cluster_of, started, upgrade
+from tests.integration.conftest import run_process
 
+from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
@@ -33,12 +32,12 @@ from matchengine.v1.machine_pb2_grpc import SessionsStub
 from matchengine.venue.client import fundings
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.exchange_machine import ExchangeStateMachine
+from tiers import nightly
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.ci
 
-ROOT = Path(__file__).resolve().parents[2]
-NEW = ROOT / "src"
 NEWEST = newest_levels(ExchangeStateMachine())
+LEVELS = {"0.1.0": Levels(), "0.2.0": Levels(3, 6), "0.3.0": Levels(4, 7)}
 BATCH = 5
 #: Between two batches: orders come in all the while, and leave the machine to the nodes that start.
 PAUSE_S = 0.02
@@ -51,7 +50,7 @@ class Feature(msgspec.Struct, frozen=True):
 
     name: str
     level: Levels
-    is_there: Callable[[Fleet, grpc.aio.Channel], Awaitable[bool]]
+    is_there: Callable[[LocalCluster, grpc.aio.Channel], Awaitable[bool]]
 
 
 async def level_is_told(cluster, _channel):
@@ -76,15 +75,41 @@ async def sessions_are_closed_by_name(_cluster, channel):
     return True
 
 
+@contextlib.asynccontextmanager
+async def session(channel):
+    """The fields of the first request of a new session."""
+    opened = await SessionsStub(channel).Open(machine_pb2.OpenSessionRequest(client_name="probe"))
+    yield {"session_id": opened.session_id, "sequence": 1}
+    await SessionsStub(channel).Close(machine_pb2.CloseSessionRequest(session_id=opened.session_id))
+
+
+async def report_of(channel, **command):
+    async with session(channel) as first:
+        request = pb.SubmitRequest(**first, commands=[pb.Command(account=8, **command)])
+        (report,) = (await OrderEntryStub(channel).Submit(request)).reports
+    return report
+
+
+async def is_accepted(channel, method, refusal="", **fields):
+    """Whether the cluster accepts the request; if it refuses it, then with the words ``refusal``."""
+    async with session(channel) as first:
+        try:
+            answer = await getattr(OrderEntryStub(channel), method)(getattr(pb, f"{method}Request")(**first, **fields))
+        except grpc.aio.AioRpcError as error:
+            return refusal not in str(error.details())
+    return answer.reason == ""
+
+
+def rules_are_set(refusal="", **rules):
+    return lambda _cluster, channel: is_accepted(channel, "SetRules", refusal, symbol="ACME", rules=rules)
+
+
 async def commands_share_entries(_cluster, channel):
     """Before, every command has an index of its own, however many are in flight."""
-    sessions = SessionsStub(channel)
-    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
     cancel = pb.Command(account=9, cancel=pb.CancelOrder(orig_cl_ord_id=1))
-    requests = [pb.SubmitRequest(session_id=session, sequence=n, commands=[cancel]) for n in range(1, PROBES + 1)]
-    indexes = {response.index async for response in OrderEntryStub(channel).Stream(iter(requests))}
-    await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
-    return len(indexes) < PROBES
+    async with session(channel) as first:
+        requests = [pb.SubmitRequest(**first | {"sequence": n}, commands=[cancel]) for n in range(1, PROBES + 1)]
+        return len({response.index async for response in OrderEntryStub(channel).Stream(iter(requests))}) < PROBES
 
 
 async def large_commands_are_compressed(cluster, _channel):
@@ -95,7 +120,7 @@ async def large_commands_are_compressed(cluster, _channel):
         for _ in range(2):
             response = await client.apply(BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, PROBES) + cancels)
             assert len(response.packed) == ANSWER_HEADER.size + PROBES * REPORT.size
-    segments = (cluster.directory / (await cluster.leader()).id).rglob("*.log")
+    segments = (await cluster.leader()).data_dir.rglob("*.log")
     return not any(cancels in path.read_bytes() for path in segments)
 
 
@@ -109,107 +134,36 @@ async def accounts_are_followed(_cluster, channel):
 
 async def all_orders_are_cancelled(_cluster, channel):
     """Before, the command is an unknown one."""
-    sessions = SessionsStub(channel)
-    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
-    command = pb.Command(account=9, cancel_all=pb.CancelAll())
-    request = pb.SubmitRequest(session_id=session, sequence=1, commands=[command])
-    (report,) = (await OrderEntryStub(channel).Submit(request)).reports
-    await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
+    report = await report_of(channel, cancel_all=pb.CancelAll())
     return (report.exec_type, report.reason) == ("r", "")
-
-
-async def phases_begin(_cluster, channel):
-    """Before, the request is refused with the level that it needs."""
-    sessions = SessionsStub(channel)
-    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
-    rules = pb.InstrumentRules(phase=pb.PHASE_CONTINUOUS)
-    request = pb.SetRulesRequest(session_id=session, sequence=1, symbol="ACME", rules=rules)
-    try:
-        return (await OrderEntryStub(channel).SetRules(request)).reason == ""
-    except grpc.aio.AioRpcError as error:
-        return "rules of instruments: this needs feature level 0.2" not in str(error.details())
-    finally:
-        await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
 
 
 async def accounts_are_granted(_cluster, channel):
     """Before, the request is refused with the level that it needs."""
-    sessions = SessionsStub(channel)
-    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
-    accounts = [pb.AccountRange(first=1, last=9)]
-    request = pb.SetGrantsRequest(session_id=session, sequence=1, trader="tom", accounts=accounts)
-    try:
-        return (await OrderEntryStub(channel).SetGrants(request)).reason == ""
-    except grpc.aio.AioRpcError as error:
-        return "grants of accounts: this needs feature level 0.2" not in str(error.details())
-    finally:
-        await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
+    refusal = "grants of accounts: this needs feature level 0.2"
+    return await is_accepted(channel, "SetGrants", refusal, trader="tom", accounts=[pb.AccountRange(first=1, last=9)])
 
 
 async def traders_of_gateways_need_grants(_cluster, channel):
     """Before, the trader of a command is ignored."""
-    sessions = SessionsStub(channel)
-    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
-    commands = [pb.Command(account=8, trader="nobody", cancel=pb.CancelOrder(orig_cl_ord_id=1))]
-    request = pb.SubmitRequest(session_id=session, sequence=1, commands=commands)
-    (report,) = (await OrderEntryStub(channel).Submit(request)).reports
-    await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
+    report = await report_of(channel, trader="nobody", cancel=pb.CancelOrder(orig_cl_ord_id=1))
     return report.reason == "ACCOUNT_NOT_GRANTED"
 
 
 async def orders_float(_cluster, channel):
     """Before, the command is an unknown one; afterwards, an order that is immediate cannot float."""
-    sessions = SessionsStub(channel)
-    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
     order = pb.NewOrder(cl_ord_id=1, symbol="ACME", side=BUY, ord_type=pb.ORD_TYPE_LIMIT, quantity="1")
     order.time_in_force, order.peg, order.floating = pb.TIME_IN_FORCE_IOC, pb.PEG_PRIMARY, True
-    commands = [pb.Command(account=8, new_order=order)]
-    request = pb.SubmitRequest(session_id=session, sequence=1, commands=commands)
-    (report,) = (await OrderEntryStub(channel).Submit(request)).reports
-    await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
-    return report.reason == "INVALID_PEG"
+    return (await report_of(channel, new_order=order)).reason == "INVALID_PEG"
 
 
-async def instruments_are_anonymous(_cluster, channel):
-    """Before, the request is refused with the level that it needs."""
-    return await rules_are_set(channel, pb.InstrumentRules(anonymous=False))
-
-
-async def bands_cancel_orders(_cluster, channel):
-    """Before, the request is refused with the level that it needs."""
-    return await rules_are_set(channel, pb.InstrumentRules(cancel_beyond_band=False))
-
-
-async def bands_are_static(_cluster, channel):
-    """Before, the request is refused with the level that it needs."""
-    return await rules_are_set(channel, pb.InstrumentRules(static_band=""))
-
-
-async def market_orders_have_amounts(_cluster, channel):
+async def market_orders_have_amounts(cluster, channel):
     """Before, the order is only rejected for its partner.  An accepted one would shift the numbers of the trader's."""
-    if not await rules_are_set(channel, pb.InstrumentRules(max_amount="5.00")):
+    if not await rules_are_set(max_amount="5.00")(cluster, channel):
         return False
-    sessions = SessionsStub(channel)
-    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
     order = pb.NewOrder(cl_ord_id=1, symbol="ACME", side=SELL, ord_type=pb.ORD_TYPE_MARKET, quantity="6", partner=9)
     order.time_in_force = pb.TIME_IN_FORCE_IOC
-    request = pb.SubmitRequest(session_id=session, sequence=1, commands=[pb.Command(account=8, new_order=order)])
-    (report,) = (await OrderEntryStub(channel).Submit(request)).reports
-    await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
-    return report.reason == "AMOUNT_OUT_OF_LIMITS"
-
-
-async def rules_are_set(channel, rules):
-    """Whether the cluster accepts these rules."""
-    sessions = SessionsStub(channel)
-    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
-    request = pb.SetRulesRequest(session_id=session, sequence=1, symbol="ACME", rules=rules)
-    try:
-        return (await OrderEntryStub(channel).SetRules(request)).reason == ""
-    except grpc.aio.AioRpcError:
-        return False
-    finally:
-        await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
+    return (await report_of(channel, new_order=order)).reason == "AMOUNT_OUT_OF_LIMITS"
 
 
 async def identity_is_told(_cluster, channel):
@@ -219,28 +173,22 @@ async def identity_is_told(_cluster, channel):
 
 async def keys_are_remembered(_cluster, channel):
     """Before, each of the two batches is executed."""
-    sessions = SessionsStub(channel)
-    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
-    key = pb.IdempotencyKey(name=session.to_bytes(16), made_time=2**62)
     commands = [pb.Command(account=8, cancel=pb.CancelOrder(orig_cl_ord_id=1))]
-    requests = [pb.SubmitRequest(session_id=session, sequence=n, commands=commands, key=key) for n in (1, 2)]
-    first, second = [await OrderEntryStub(channel).Submit(request) for request in requests]
-    await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
-    return first.index == second.index
+    async with session(channel) as first:
+        key = pb.IdempotencyKey(name=first["session_id"].to_bytes(16), made_time=2**62)
+        requests = [pb.SubmitRequest(**first | {"sequence": n}, commands=commands, key=key) for n in (1, 2)]
+        return len({(await OrderEntryStub(channel).Submit(request)).index for request in requests}) == 1
 
 
 async def gateways_have_sessions(_cluster, channel):
     """Before, the request is refused with the level that it needs."""
-    sessions = SessionsStub(channel)
-    session = (await sessions.Open(machine_pb2.OpenSessionRequest(client_name="probe"))).session_id
     claim = pb.GatewaySessionChange(action=pb.SESSION_ACTION_CLAIM, session=pb.GatewaySession(name="probe"))
-    request = pb.ChangeGatewaySessionsRequest(session_id=session, sequence=1, changes=[claim])
-    try:
-        return (await OrderEntryStub(channel).ChangeGatewaySessions(request)).sessions[0].epoch > 0
-    except grpc.aio.AioRpcError:
-        return False
-    finally:
-        await sessions.Close(machine_pb2.CloseSessionRequest(session_id=session))
+    async with session(channel) as first:
+        request = pb.ChangeGatewaySessionsRequest(**first, changes=[claim])
+        try:
+            return (await OrderEntryStub(channel).ChangeGatewaySessions(request)).sessions[0].epoch > 0
+        except grpc.aio.AioRpcError:
+            return False
 
 
 async def assets_are_added(cluster, _channel):
@@ -263,13 +211,17 @@ FEATURES = [
     Feature("keys are remembered", Levels(4, 0), keys_are_remembered),
     Feature("accounts are followed", Levels(0, 1), accounts_are_followed),
     Feature("all orders of an account are cancelled", Levels(0, 1), all_orders_are_cancelled),
-    Feature("phases begin", Levels(0, 2), phases_begin),
+    Feature(
+        "phases begin",
+        Levels(0, 2),
+        rules_are_set("rules of instruments: this needs feature level 0.2", phase=pb.PHASE_CONTINUOUS),
+    ),
     Feature("accounts are granted", Levels(0, 2), accounts_are_granted),
     Feature("orders follow the book", Levels(0, 3), orders_float),
-    Feature("instruments are anonymous", Levels(0, 3), instruments_are_anonymous),
+    Feature("instruments are anonymous", Levels(0, 3), rules_are_set(anonymous=False)),
     Feature("gateways have sessions", Levels(0, 4), gateways_have_sessions),
-    Feature("bands cancel orders", Levels(0, 4), bands_cancel_orders),
-    Feature("bands are static", Levels(0, 6), bands_are_static),
+    Feature("bands cancel orders", Levels(0, 4), rules_are_set(cancel_beyond_band=False)),
+    Feature("bands are static", Levels(0, 6), rules_are_set(static_band="")),
     Feature("market orders have amounts", Levels(0, 6), market_orders_have_amounts),
     Feature("traders of gateways need grants", Levels(0, 7), traders_of_gateways_need_grants),
     Feature("assets are added", Levels(0, 7), assets_are_added),
@@ -339,16 +291,11 @@ class Trader:
         assert trades == 2 * (self.orders // 3)
 
 
-async def matchengine(*arguments):
-    """The command of today: exit code, and what it printed."""
-    process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "matchengine.cli.main", *arguments),
-        env={**os.environ, "PYTHONPATH": str(NEW)},
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.STDOUT,
-    )
-    printed, _ = await process.communicate()
-    return process.returncode, printed.decode()
+async def raise_level(cluster):
+    """What today's command prints."""
+    done = await asyncio.to_thread(run_process, "cluster", "upgrade", "--addresses", ",".join(cluster.addresses))
+    assert done.code == 0, done.out + done.err
+    return done.out
 
 
 async def features_there(cluster):
@@ -356,13 +303,15 @@ async def features_there(cluster):
         return {feature.name for feature in FEATURES if await feature.is_there(cluster, channel)}
 
 
-async def founded(cluster):
-    """Start the older version; returns a client of its exchange."""
-    await cluster.start()
-    client = ExchangeClient(cluster.addresses)
-    await client.open()
-    assert (await client.add_instrument("ACME", "0.01", "1")).instrument == 1
-    return client
+@contextlib.asynccontextmanager
+async def trading(client, orders_before=0):
+    """A trader sends orders during the block, each of which is executed once."""
+    trader = Trader(client)
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(trader.run())
+        yield trader
+        trader.stop()
+    trader.assert_each_order_once(orders_before)
 
 
 async def agree(cluster, trader):
@@ -380,12 +329,11 @@ async def mixed(cluster, trader, new_node, before):
     """An upgraded node leads older ones, is killed under load, and comes back; the level cannot be raised."""
     await cluster.let_lead(new_node)
     await trader.progress()
-    with pytest.raises(
-        RefusedError, match=f"feature level {NEWEST} cannot be put in force, {before} stays:"
-    ) as refused:
-        await cluster.admin.upgrade(new_node.address, NEWEST)
-    older = [f"  {n.id} at {n.address} executes up to {before}" for n in cluster.nodes if n is not new_node]
-    assert str(refused.value).splitlines()[1:] == older
+    if before != NEWEST:
+        with pytest.raises(RefusedError, match=f"level {NEWEST} cannot be put in force, {before} stays:") as refused:
+            await cluster.admin.upgrade(new_node.address, NEWEST)
+        older = [f"  {n.id} at {n.address} executes up to {before}" for n in cluster.nodes if n is not new_node]
+        assert str(refused.value).splitlines()[1:] == older
     new_node.kill()
     await trader.progress()
     new_node.start()
@@ -396,9 +344,9 @@ async def upgraded(cluster, trader, before, *, leader_first):
     """Move every node to the newer version."""
     for moved in range(len(cluster.nodes)):
         leader = await cluster.leader()
-        waiting = [node for node in cluster.nodes if node.program != NEW]
+        waiting = [node for node in cluster.nodes if node.program != SOURCES]
         node = next((n for n in waiting if (n is leader) is leader_first), waiting[0])
-        await cluster.move(node, NEW)
+        await upgrade(cluster, node)
         await trader.progress()
         if moved == 0:
             await mixed(cluster, trader, node, before)
@@ -408,9 +356,8 @@ async def raised(cluster, trader, before):
     """The operator raises the level, while orders come in."""
     assert await features_there(cluster) == {feature.name for feature in FEATURES if before.covers(feature.level)}
     await trader.progress()
-    code, printed = await matchengine("cluster", "upgrade", "--addresses", cluster.addresses[0])
-    assert code == 0, printed
-    assert printed.startswith(f"feature level {NEWEST} is in force since index ")
+    outcome = "is already in force" if before == NEWEST else "is in force since index"
+    assert (await raise_level(cluster)).startswith(f"feature level {NEWEST} {outcome}")
     await trader.progress()
     await agree(cluster, trader)
     assert all(NEWEST.covers(feature.level) for feature in FEATURES)
@@ -494,9 +441,10 @@ async def shut_out(cluster, old_program, before):
     # Programs from before feature levels know envelopes of version 1 only.
     last_words = f"executes up to {before}" if before != Levels() else "version 2"
     leader = await cluster.leader()
-    addresses = free_addresses(2)
-    asked = VersionedNode("asked", addresses[0], cluster.directory, old_program)
-    silent = VersionedNode("silent", addresses[1], cluster.directory, old_program)
+    asked, silent = (
+        RunningNode(name, address, leader.data_dir.parent, program=old_program)
+        for name, address in zip(("asked", "silent"), free_addresses(2), strict=True)
+    )
     asked.start()
     try:
         await cluster.until("the older node answers", lambda: cluster._answers(asked))
@@ -506,99 +454,72 @@ async def shut_out(cluster, old_program, before):
             await cluster.admin.add_nonvoter(leader.address, asked.id, asked.address)
         await cluster.admin.add_nonvoter(leader.address, silent.id, silent.address)
         silent.start()
-        assert await silent.ended() == 1
+        assert await asyncio.to_thread(silent.ended) == 1
         assert last_words in silent.last_words()
     finally:
         asked.kill()
         silent.kill()
     await cluster.admin.remove_server(leader.address, silent.id)
     former = next(node for node in cluster.nodes if node is not leader)
-    await former.terminate()
+    await asyncio.to_thread(former.stop)
     former.program = old_program
     former.start()
-    assert await former.ended() == 1
+    assert await asyncio.to_thread(former.ended) == 1
     assert last_words in former.last_words()
 
 
-@pytest.mark.exhaustive(every=3)
-@pytest.mark.long
 @pytest.mark.parametrize(
-    ("older", "before", "order"),
+    ("release", "order"),
     [
-        ("machine_level_6_program", Levels(3, 6), "leader first"),
-        ("machine_level_5_program", Levels(2, 5), "leader last"),
-        ("old_program", Levels(), "leader first"),
-        ("old_program", Levels(), "leader last"),
-        ("machine_level_0_program", Levels(2, 0), "leader first"),
-        ("machine_level_0_program", Levels(2, 0), "leader last"),
+        ("0.3.0", "leader first"),
+        ("0.2.0", "leader first"),
+        ("0.1.0", "leader last"),
+        *nightly([("0.3.0", "leader last"), ("0.2.0", "leader last"), ("0.1.0", "leader first")]),
     ],
 )
-def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(tmp_path, request, older, before, order):
-    old_program, is_release = request.getfixturevalue(older), older == "machine_level_6_program"
-
-    async def scenario():
-        cluster = Fleet(3, tmp_path, old_program)
-        try:
-            client = await founded(cluster)
-            if is_release:
-                await stand(cluster)
-                stood = await standing(cluster.addresses)
-            trader = Trader(client)
-            async with asyncio.TaskGroup() as tasks:
-                tasks.create_task(trader.run())
-                await journey(cluster, trader, before, leader_first=order == "leader first")
-                trader.stop()
-            trader.assert_each_order_once(len(STANDING) * is_release)
-            if is_release:
-                for address in cluster.addresses:
-                    assert await standing([address]) == stood
-                await given_money(cluster)
-            if order == "leader last":
-                await shut_out(cluster, old_program, before)
-            await client.close()
-        finally:
-            await cluster.stop()
-
-    asyncio.run(scenario())
+async def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(tmp_path, sources_of, release, order):
+    program, before = sources_of(release), LEVELS[release]
+    has_positions = before != Levels()
+    async with started(cluster_of(program, 3, tmp_path)) as cluster, ExchangeClient(cluster.addresses) as client:
+        await client.add_instrument("ACME", "0.01", "1")
+        if has_positions:
+            await stand(cluster)
+            stood = await standing(cluster.addresses)
+        async with trading(client, len(STANDING) * has_positions) as trader:
+            await journey(cluster, trader, before, leader_first=order == "leader first")
+        if has_positions:
+            for address in cluster.addresses:
+                assert await standing([address]) == stood
+            await given_money(cluster)
+        if order == "leader last" and before != NEWEST:
+            await shut_out(cluster, program, before)
 
 
-@pytest.mark.long
 @pytest.mark.skipif(not IS_COMPILED, reason="the kernel is not compiled; run `make kernel`")
-def test_kernel_reference_book_and_release_agree_while_the_level_rises(tmp_path, machine_level_6_program):
-    plain = shutil.copytree(NEW, tmp_path / "plain", ignore=shutil.ignore_patterns("*.so"))
-    cluster = Fleet(3, tmp_path, NEW)
+async def test_kernel_reference_book_and_release_agree_while_the_level_rises(tmp_path, sources_of):
+    cluster = cluster_of(SOURCES, 3, tmp_path)
     kernel, reference, released = cluster.nodes
-    kernel._options += ["--feature-level", "3.5"]
-    reference.program, released.program = plain, machine_level_6_program
+    kernel.words += ["--feature-level", "3.5"]
+    reference.program = shutil.copytree(SOURCES, tmp_path / "plain", ignore=shutil.ignore_patterns("*.so"))
+    released.program = sources_of("0.2.0")
 
     async def is_warned():
         return "the cluster is at 5; run matchengine cluster upgrade" in kernel.log.read_text()
 
-    async def rise(trader, level):
+    async def rise(level):
         await trader.progress()
         await agree(cluster, trader)
-        code, printed = await matchengine("cluster", "upgrade", "--addresses", ",".join(cluster.addresses))
-        assert (code, printed.split()[:3]) == (0, ["feature", "level", str(level)]), printed
+        assert (await raise_level(cluster)).startswith(f"feature level {level} ")
         await trader.progress()
         await agree(cluster, trader)
 
-    async def scenario():
-        try:
-            client = await founded(cluster)
-            await cluster.until("the node says why it is slow", is_warned)
-            trader = Trader(client)
-            async with asyncio.TaskGroup() as tasks:
-                tasks.create_task(trader.run())
-                await rise(trader, Levels(3, 6))
-                await cluster.move(released, NEW)
-                await rise(trader, NEWEST)
-                trader.stop()
-            trader.assert_each_order_once()
-            await client.close()
-        finally:
-            await cluster.stop()
-
-    asyncio.run(scenario())
+    async with started(cluster), ExchangeClient(cluster.addresses) as client:
+        await client.add_instrument("ACME", "0.01", "1")
+        await cluster.until("the node says why it is slow", is_warned)
+        async with trading(client) as trader:
+            await rise(Levels(3, 6))
+            await upgrade(cluster, released)
+            await rise(NEWEST)
     assert "kernel of the exchange: plain Python" in reference.log.read_text()
     # A higher level is of no use to the one, and the other is at 6 once it has read its log again.
     assert "cluster upgrade" not in reference.log.read_text() + released.log.read_text()

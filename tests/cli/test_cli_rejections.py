@@ -2,11 +2,11 @@
 
 import pytest
 
+from command_line import run_here
 from matchengine.exchange.types import Reason
+from matchengine.testing import Venue
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.rejections import RejectionFacts, explain_listing, explain_rejection
-
-pytestmark = pytest.mark.integration
 
 #: The instrument has the tick 0.05 and the lot 0.1.
 MISTAKES = [
@@ -36,23 +36,12 @@ MISTAKES = [
 
 
 @pytest.fixture
-def exchange(start_node, matchengine):
-    """Starts a node that lists ACME; returns a function that runs a command there."""
-
-    def start(*options):
-        node = start_node("nodeA", "--bootstrap", *options).leads()
-
-        def run(command):
-            return matchengine(*command.split(), "--addresses", node.address)
-
-        assert run("instrument add ACME --tick 0.05 --lot 0.1").code == 0
-        return run
-
-    return start
+def run():
+    with Venue('instruments.ACME = { tick = "0.05", lot = "0.1" }') as venue:
+        yield lambda command: run_here(*command.split(), "--addresses", venue.address)
 
 
-def test_a_rejected_command_says_what_is_wrong(exchange):
-    run = exchange()
+def test_a_rejected_command_says_what_is_wrong(run):
     assert run("instrument set ACME --low-price 0.50 --high-price 2.00 --max-quantity 9").code == 0
     assert run("account set 1 ACME --max-order-quantity 7").code == 0
     assert run("submit ACME sell 1 1.50 --id 7").code == 0
@@ -77,13 +66,6 @@ def test_a_time_in_force_is_named_if_the_phase_takes_others(phase, kind, time_in
     order = pb.NewOrder(symbol="ACME", ord_type=f"ORD_TYPE_{kind}", time_in_force=f"TIME_IN_FORCE_{time_in_force}")
     facts = RejectionFacts(status=pb.InstrumentStatusResponse(rules={"phase": f"PHASE_{phase}"}))
     assert explain_rejection(pb.Command(new_order=order), "NOT_IN_THIS_PHASE", facts).endswith(words)
-
-
-def test_what_the_level_lacks_names_the_upgrade(exchange):
-    run = exchange("--feature-level", "0.0")
-    upgrade = ", and the cluster is at 0; `matchengine cluster upgrade` raises it"
-    assert f"time in force fok needs machine level 1{upgrade}" in run("submit ACME buy 1 1 --tif fok").err
-    assert f"the text id abc needs machine level 2{upgrade}" in run("submit ACME buy 1 1 --id abc").err
 
 
 def test_every_reason_for_a_rejection_has_words_even_without_facts():

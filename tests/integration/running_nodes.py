@@ -1,0 +1,91 @@
+"""Node processes with any options, of this version or of a release, and clusters of them."""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import time
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import grpc
+
+from matchengine.cluster.local import ClusterEngine, LocalCluster
+from matchengine.cluster.processes import NodeProcess
+from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub
+
+SOURCES = Path(__file__).resolve().parents[2] / "src"
+TIMEOUT_S = 120
+
+
+def until(check, what):
+    """Poll ``check`` until it gives something, or fail."""
+    deadline = time.monotonic() + TIMEOUT_S
+    while time.monotonic() < deadline:
+        found = check()
+        if found:
+            return found
+        time.sleep(0.05)
+    raise AssertionError(f"not within {TIMEOUT_S} s: {what}")
+
+
+class RunningNode(NodeProcess):
+    """A node with further ``options``, which runs the sources that ``program`` names at its next start."""
+
+    def __init__(self, node_id, address, directory, *options, program=SOURCES, bootstrap=False, **settings):
+        super().__init__(node_id, address, directory, bootstrap=bootstrap, **settings)
+        self.program, self.words = program, [*self._command, *map(str, options)]
+
+    def start(self):
+        self._command = ["env", f"PYTHONPATH={self.program}", *self.words]
+        super().start()
+
+    def role(self):
+        with grpc.insecure_channel(self.address) as channel:
+            try:
+                return ClusterStub(channel).Status(StatusRequest(), timeout=1).role
+            except grpc.RpcError:
+                return ""
+
+    def leads(self):
+        until(lambda: self.role() == "leader" or not self.running, f"{self.id} leads")
+        assert self.running, self.last_words()
+        return self
+
+    def stop(self, number=signal.SIGTERM):
+        self._process.send_signal(number)
+        return self.ended()
+
+    def ended(self):
+        """The exit code, once the process has ended."""
+        self._process.wait(TIMEOUT_S)
+        self.kill()  # closes the pipe to it
+        return self.exit_code
+
+
+def cluster_of(program, size, directory, engine=ClusterEngine.MATCHENGINE):
+    """A cluster whose nodes all begin with ``program``."""
+    cluster = LocalCluster(size, directory, engine)
+    cluster.nodes = [
+        RunningNode(node.id, node.address, directory, program=program, bootstrap=not number, engine=node.engine)
+        for number, node in enumerate(cluster.nodes)
+    ]
+    return cluster
+
+
+@asynccontextmanager
+async def started(cluster):
+    try:
+        await cluster.start()
+        yield cluster
+    finally:
+        await cluster.stop()
+
+
+async def upgrade(cluster, node):
+    """Stop ``node`` as an operator does, and start today's program on the same directory."""
+    assert await asyncio.to_thread(node.stop) == 0, node.last_words()
+    node.program = SOURCES
+    node.start()
+    await cluster.caught_up(node)
