@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from io import BytesIO
 
 import pytest
@@ -35,9 +34,9 @@ class Cluster:
             yield part
 
 
-def fetched(cluster):
+async def fetched(cluster):
     file = BytesIO()
-    asyncio.run(fetch_backup(cluster, ["a"], file))
+    await fetch_backup(cluster, ["a"], file)
     return file.getvalue()
 
 
@@ -53,15 +52,15 @@ CUT_OFF = RefusedError("there is no leader")
     ],
     ids=["a follower", "the follower that knows the leader", "the leader"],
 )
-def test_a_backup_comes_from(b, c, backup):
-    assert fetched(Cluster(a=[b"1", b"a"], b=b, c=c)) == backup
+async def test_a_backup_comes_from(b, c, backup):
+    assert await fetched(Cluster(a=[b"1", b"a"], b=b, c=c)) == backup
 
 
-def test_a_backup_that_breaks_off_is_not_continued_by_another_node():
+async def test_a_backup_that_breaks_off_is_not_continued_by_another_node():
     with pytest.raises(MatchEngineError, match="b died"):
-        fetched(Cluster(a=[b"1", b"a"], b=[b"1", MatchEngineError("b died")]))
+        await fetched(Cluster(a=[b"1", b"a"], b=[b"1", MatchEngineError("b died")]))
 
 
-def test_without_any_backup_the_leader_says_why():
+async def test_without_any_backup_the_leader_says_why():
     with pytest.raises(RefusedError, match="too old"):
-        fetched(Cluster(a=[RefusedError("too old")], b=[CUT_OFF]))
+        await fetched(Cluster(a=[RefusedError("too old")], b=[CUT_OFF]))

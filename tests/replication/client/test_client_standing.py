@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import grpc
 import msgspec
 import pytest
@@ -73,19 +71,19 @@ def ours(applied, digest, role="follower", **more):
     return StatusResponse(role=role, term=2, commit_index=9, applied_index=applied, state_hash=digest, **more)
 
 
-def see(admin, *addresses):
-    return asyncio.run(probe_cluster(admin, addresses, 5))
+async def see(admin, *addresses):
+    return await probe_cluster(admin, addresses, 5)
 
 
-def test_hashes_are_compared_at_a_common_index_only():
+async def test_hashes_are_compared_at_a_common_index_only():
     admin = ScriptedAdmin({"a:1": [ours(9, b"y", "leader")], "b:1": [ours(7, b"x"), ours(8, b"z"), ours(9, b"y")]})
-    found = see(admin, "a:1")
+    found = await see(admin, "a:1")
     assert (found.common_index, found.differing_index, found.is_settled) == (9, 0, True)
     assert [node.address for node in found.nodes] == ["a:1", "b:1"], "the members are asked, too"
     assert cluster._verdict(found) == 0
 
 
-def test_a_node_that_is_reached_at_another_address_counts_once():
+async def test_a_node_that_is_reached_at_another_address_counts_once():
     """As from outside of a container, where the members' own addresses may mean nothing."""
     leader, follower = ours(9, b"y", "leader", address="a:1"), ours(9, b"y", address="b:1")
     leader.id, follower.id = "id-a:1", "id-b:1"
@@ -96,12 +94,12 @@ def test_a_node_that_is_reached_at_another_address_counts_once():
         return members("a:1", "b:1")
 
     admin.configuration = configuration
-    found = see(admin, "localhost:1", "localhost:2")
+    found = await see(admin, "localhost:1", "localhost:2")
     assert [node.address for node in found.nodes] == ["localhost:1", "localhost:2"]
     assert (len(found.voters), found.quorum, cluster._verdict(found)) == (2, 2, 0)
 
 
-def test_members_that_the_first_node_does_not_know_are_asked_as_well():
+async def test_members_that_the_first_node_does_not_know_are_asked_as_well():
     """A server that was removed knows the members of its time."""
     admin = ScriptedAdmin({"old:1": [ours(3, b"x")], "a:1": [ours(9, b"y", "leader")], "b:1": [ours(9, b"y")]})
 
@@ -109,61 +107,61 @@ def test_members_that_the_first_node_does_not_know_are_asked_as_well():
         return members("a:1") if address == "old:1" else members("a:1", "b:1")
 
     admin.configuration = configuration
-    found = see(admin, "old:1")
+    found = await see(admin, "old:1")
     assert [(node.address, node.suffrage) for node in found.nodes] == [
         ("old:1", "none"), ("a:1", "voter"), ("b:1", "voter"),
     ]  # fmt: skip
     assert (found.quorum, found.common_index) == (2, 9), "the hashes of the members are compared without it"
 
 
-def test_hashes_that_differ_are_found(capsys):
-    found = see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader")], "b:1": [ours(9, b"x")]}), "b:1")
+async def test_hashes_that_differ_are_found(capsys):
+    found = await see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader")], "b:1": [ours(9, b"x")]}), "b:1")
     assert found.differing_index == 9
     assert cluster._verdict(found) == 1
     assert "state hashes differ at index 9" in capsys.readouterr().err
 
 
-def test_without_a_leader_there_is_no_lag(capsys):
-    found = see(ScriptedAdmin({"a:1": [ours(9, b"y")]}), "a:1")
+async def test_without_a_leader_there_is_no_lag(capsys):
+    found = await see(ScriptedAdmin({"a:1": [ours(9, b"y")]}), "a:1")
     assert (found.leader, found.nodes[0].lag, found.nodes[0].suffrage, found.quorum) == (None, None, "unknown", 0)
     assert cluster._verdict(found) == 1
     assert "the cluster has no leader" in capsys.readouterr().err
 
 
-def test_the_status_names_the_cluster(capsys):
-    cluster._show(see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader", cluster_id="aa")]}), "a:1"), {}, json=False)
+async def test_the_status_names_the_cluster(capsys):
+    cluster._show(await see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader", cluster_id="aa")]}), "a:1"), {}, json=False)
     assert capsys.readouterr().out.endswith("\ncluster aa\n")
 
 
 @pytest.mark.parametrize(("other", "words"), [("bb", "cluster bb"), ("", "a cluster without an identity")])
-def test_another_cluster_at_the_address_of_a_member_is_named_and_does_not_count(capsys, other, words):
+async def test_another_cluster_at_the_address_of_a_member_is_named_and_does_not_count(capsys, other, words):
     stranger = StatusResponse(id="x", role="leader", term=7, applied_index=9, state_hash=b"z", cluster_id=other)
     own = {"a:1": [ours(9, b"y", "leader", cluster_id="aa")], "b:1": [ours(9, b"y", cluster_id="aa")]}
-    found = see(ScriptedAdmin({**own, "c:1": [stranger]}), "a:1")
+    found = await see(ScriptedAdmin({**own, "c:1": [stranger]}), "a:1")
     assert (found.leader.address, found.differing_index, len(found.voters), found.may_fail) == ("a:1", 0, 3, 0)
     assert cluster._verdict(found) == 1
     assert f"belong to different clusters: a:1 to cluster aa; c:1 to {words}" in capsys.readouterr().err
 
 
-def test_a_member_that_runs_at_another_address_counts_once():
+async def test_a_member_that_runs_at_another_address_counts_once():
     admin = ScriptedAdmin({"new:1": [ours(9, b"y", "leader", id="id-old:1", address="new:1")]})
 
     async def configuration(_address):
         return members("old:1")
 
     admin.configuration = configuration
-    assert [node.address for node in see(admin, "new:1").voters] == ["new:1"]
+    assert [node.address for node in (await see(admin, "new:1")).voters] == ["new:1"]
 
 
-def test_a_node_with_a_new_directory_is_not_taken_for_one_without_a_network(capsys):
-    found = see(ScriptedAdmin({"a:1": [StatusResponse(role="follower")]}), "a:1")
+async def test_a_node_with_a_new_directory_is_not_taken_for_one_without_a_network(capsys):
+    found = await see(ScriptedAdmin({"a:1": [StatusResponse(role="follower")]}), "a:1")
     (trouble,) = troubles_of(found)
     assert "its data directory is new; check --data-dir" in trouble
     assert cluster._verdict(found) == 1
     assert "no node that answers belongs to a cluster" in capsys.readouterr().err
 
 
-def test_a_foreign_node_has_no_hash():
+async def test_a_foreign_node_has_no_hash():
     stats = {
         "state": "Leader",
         "term": "2",
@@ -174,7 +172,9 @@ def test_a_foreign_node_has_no_hash():
         "last_contact": "0",
     }
     unknown = [grpc.StatusCode.UNIMPLEMENTED]
-    found = see(ScriptedAdmin({"a:1": unknown, "b:1": [ours(9, b"x")], "c:1": unknown}, {"a:1": stats}), "a:1", "d:1")
+    found = await see(
+        ScriptedAdmin({"a:1": unknown, "b:1": [ours(9, b"x")], "c:1": unknown}, {"a:1": stats}), "a:1", "d:1"
+    )
     foreign, away, own, silent = found.nodes
     assert foreign == MemberStatus("a:1", "id-a:1", MemberRole.LEADER, 2, 12, 11, 10, 5, 0.0, suffrage="voter", lag=1)
     assert (found.leader, foreign.state_hash, own.state_hash) == (foreign, "-", b"x".hex())
@@ -186,12 +186,12 @@ def test_a_foreign_node_has_no_hash():
 
 
 @pytest.mark.parametrize("text", ["", "many", "-1", "²", "9" * 5000])
-def test_a_foreign_number_that_is_none_is_shown_as_0(text):
+async def test_a_foreign_number_that_is_none_is_shown_as_0(text):
     admin = ScriptedAdmin({"a:1": [grpc.StatusCode.UNIMPLEMENTED]}, {"a:1": {"state": "Follower", "term": text}})
-    assert see(admin, "a:1").nodes[0].term == 0
+    assert (await see(admin, "a:1")).nodes[0].term == 0
 
 
-def test_a_state_that_is_being_replaced_has_no_hash_for_now():
+async def test_a_state_that_is_being_replaced_has_no_hash_for_now():
     admin = ScriptedAdmin({"a:1": [grpc.StatusCode.RESOURCE_EXHAUSTED]})
     whole = ours(4, b"", last_contact_ms=0)
 
@@ -199,7 +199,7 @@ def test_a_state_that_is_being_replaced_has_no_hash_for_now():
         return whole if not state_hash else await ScriptedAdmin.status(admin, address)
 
     admin.status = status
-    (node,) = see(admin, "a:1").nodes
+    (node,) = (await see(admin, "a:1")).nodes
     assert (node.applied_index, node.state_hash, node.last_contact_ms) == (4, "-", 0)
 
 
@@ -306,9 +306,9 @@ def test_a_node_in_trouble_is_named_with_what_to_check(changes, words):
     assert not lines or lines[0].startswith(words)
 
 
-def test_a_voter_with_a_wrong_clock_degrades_the_cluster(capsys):
+async def test_a_voter_with_a_wrong_clock_degrades_the_cluster(capsys):
     statuses = {"a:1": [ours(9, b"x", "leader", clock_offset_ms=0)], "b:1": [ours(9, b"x", clock_offset_ms=5000)]}
-    assert cluster._verdict(see(ScriptedAdmin(statuses), "a:1")) == 4
+    assert cluster._verdict(await see(ScriptedAdmin(statuses), "a:1")) == 4
     assert capsys.readouterr().err == "matchengine: voters with a wrong clock: id-b:1\n"
 
 
@@ -377,12 +377,12 @@ def test_durations_of_go(text, milliseconds):
     assert go_duration_ms(text) == milliseconds
 
 
-def test_status_tells_the_feature_levels(capsys):
+async def test_status_tells_the_feature_levels(capsys):
     levels = {"active_levels": FeatureLevels(library=1), "newest_levels": FeatureLevels(library=1, machine=2)}
-    found = see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader", **levels)], "b:1": [ours(9, b"y")]}), "a:1")
+    found = await see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader", **levels)], "b:1": [ours(9, b"y")]}), "a:1")
     assert [(node.level, node.newest_level) for node in found.nodes] == [("1.0", "1.2"), ("", "")]
     assert cluster._levels_line(found) == "feature level 1.0; executed up to 1.2 by id-a:1"
-    assert cluster._levels_line(see(ScriptedAdmin({"b:1": [ours(9, b"y")]}), "b:1")) == "feature level unknown"
+    assert cluster._levels_line(await see(ScriptedAdmin({"b:1": [ours(9, b"y")]}), "b:1")) == "feature level unknown"
 
 
 class ScriptedLeader(ClusterServicer):

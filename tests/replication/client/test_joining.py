@@ -51,55 +51,51 @@ class Cluster:
         self.changes.append(("removed", leader, server_id))
 
 
-def join(cluster):
+async def join(cluster):
     """Make the node at b:1 a voter; returns the lines that were told."""
     told = []
-
-    async def run():
-        assert await Joining(cluster, "a:1", "b", "b:1", told.append).join() == 12
-
-    asyncio.run(run())
+    assert await Joining(cluster, "a:1", "b", "b:1", told.append).join() == 12
     return told
 
 
 ADDED, PROMOTED, REMOVED = ("nonvoter", "a:1", "b", "b:1"), ("voter", "a:1", "b", "b:1"), ("removed", "a:1", "b")
 
 
-def test_a_node_votes_when_it_has_caught_up():
+async def test_a_node_votes_when_it_has_caught_up():
     cluster = Cluster(b=[following(0), following(8), following(9)])
-    join(cluster)
+    await join(cluster)
     assert cluster.changes == [ADDED, PROMOTED]
     assert len(cluster.answers["b:1"]) == 1  # it was asked until it had the last entry
 
 
-def test_progress_is_reported(monkeypatch):
+async def test_progress_is_reported(monkeypatch):
     monkeypatch.setattr(joining, "_PROGRESS_EVERY_S", 0)
     cluster = Cluster(b=[following(0), following(0), following(8), following(9)])
-    assert join(cluster) == ["b has executed 0 of 9 entries", "b has executed 8 of 9 entries"]
+    assert await join(cluster) == ["b has executed 0 of 9 entries", "b has executed 8 of 9 entries"]
 
 
-def test_a_voter_only_gets_its_new_address():
+async def test_a_voter_only_gets_its_new_address():
     cluster = Cluster(Server(id="b", address="old:1", suffrage=Server.VOTER))
-    join(cluster)
+    await join(cluster)
     assert cluster.changes == [PROMOTED]
 
 
-def test_the_new_leader_is_asked_after_an_election():
+async def test_the_new_leader_is_asked_after_an_election():
     cluster = Cluster(Server(id="c", address="c:1"), b=[following(20)], c=[leading(20, term=3)])
-    join(cluster)
+    await join(cluster)
     assert cluster.changes == [ADDED, ("voter", "c:1", "b", "b:1")]
 
 
-def test_the_leader_of_another_cluster_at_the_address_of_a_member_is_not_asked():
+async def test_the_leader_of_another_cluster_at_the_address_of_a_member_is_not_asked():
     cluster = Cluster(Server(id="c", address="foreign:1"), b=[following(9)], foreign=[leading(5, term=3)])
-    join(cluster)
+    await join(cluster)
     assert cluster.changes == [ADDED, PROMOTED]
 
 
-def test_a_leader_that_has_moved_to_another_address_adds_a_node():
+async def test_a_leader_that_has_moved_to_another_address_adds_a_node():
     cluster = Cluster(b=[following(9)], old=[{}])
     cluster.members = [Server(id="a", address="old:1", suffrage=Server.VOTER)]
-    join(cluster)
+    await join(cluster)
     assert cluster.changes == [ADDED, PROMOTED]
 
 
@@ -107,43 +103,43 @@ def test_a_leader_that_has_moved_to_another_address_adds_a_node():
     ("answer", "words"),
     [({}, "does not answer at b:1"), (following(0, "never"), "hears nothing from the leader at a:1")],
 )
-def test_a_node_that_gets_no_entries_is_removed_again(monkeypatch, answer, words):
+async def test_a_node_that_gets_no_entries_is_removed_again(monkeypatch, answer, words):
     monkeypatch.setattr(joining, "TIMEOUT_S", 0.01)
     cluster = Cluster(b=[answer])
     with pytest.raises(RefusedError, match=words):
-        join(cluster)
+        await join(cluster)
     assert cluster.changes == [ADDED, REMOVED]
 
 
-def test_a_node_that_is_slower_than_the_clients_is_removed_again(monkeypatch):
+async def test_a_node_that_is_slower_than_the_clients_is_removed_again(monkeypatch):
     monkeypatch.setattr(joining, "SHORT_ROUND_S", 0)
     cluster = Cluster(b=[following(9)])
     with pytest.raises(RefusedError, match="more slowly than clients add them"):
-        join(cluster)
+        await join(cluster)
     assert cluster.changes == [ADDED, REMOVED]
 
 
-def test_a_member_without_a_vote_stays_one(monkeypatch):
+async def test_a_member_without_a_vote_stays_one(monkeypatch):
     monkeypatch.setattr(joining, "TIMEOUT_S", 0.01)
     cluster = Cluster(Server(id="b", address="b:1", suffrage=Server.NONVOTER), b=[following(0, "never")])
     with pytest.raises(RefusedError):
-        join(cluster)
+        await join(cluster)
     assert cluster.changes == [ADDED]
 
 
-def test_a_cancelled_attempt_removes_the_node():
+async def test_a_cancelled_attempt_removes_the_node():
     def cancel():
         asyncio.current_task().cancel()
         return following(0)
 
     cluster = Cluster(b=[cancel])
     with pytest.raises(asyncio.CancelledError):
-        join(cluster)
+        await join(cluster)
     assert cluster.changes == [ADDED, REMOVED]
 
 
 @pytest.mark.parametrize("step", ["add_nonvoter", "add_voter"])
-def test_an_attempt_that_is_cancelled_during_a_change_removes_the_node(step):
+async def test_an_attempt_that_is_cancelled_during_a_change_removes_the_node(step):
     cluster = Cluster(b=[following(9)])
     change = getattr(cluster, step)
 
@@ -153,11 +149,11 @@ def test_an_attempt_that_is_cancelled_during_a_change_removes_the_node(step):
 
     setattr(cluster, step, cancelled)
     with pytest.raises(asyncio.CancelledError):
-        join(cluster)
+        await join(cluster)
     assert cluster.changes == ([ADDED, REMOVED] if step == "add_nonvoter" else [ADDED, PROMOTED, REMOVED])
 
 
-def test_a_node_that_is_not_added_is_not_removed():
+async def test_a_node_that_is_not_added_is_not_removed():
     cluster = Cluster()
 
     async def refuse(*_):
@@ -165,7 +161,7 @@ def test_a_node_that_is_not_added_is_not_removed():
 
     cluster.add_nonvoter = refuse
     with pytest.raises(RefusedError, match="feature levels"):
-        join(cluster)
+        await join(cluster)
     assert cluster.changes == []
 
 

@@ -1,6 +1,5 @@
 """Read indexes from a leader of our own, and from one that only knows barriers."""
 
-import asyncio
 import contextlib
 
 import grpc
@@ -55,39 +54,36 @@ async def serving(add, servicer):
     await server.stop(None)
 
 
-def read(add, servicer):
-    async def main():
-        async with serving(add, servicer) as index:
-            return await index
-
-    return asyncio.run(main())
+async def read(add, servicer):
+    async with serving(add, servicer) as index:
+        return await index
 
 
-def test_a_leader_of_our_own():
-    assert read(add_PeerServicer_to_server, Ours()) == 5
+async def test_a_leader_of_our_own():
+    assert await read(add_PeerServicer_to_server, Ours()) == 5
 
 
-def test_a_foreign_leader_is_asked_for_a_barrier():
+async def test_a_foreign_leader_is_asked_for_a_barrier():
     foreign = Foreign()
-    assert read(add_RaftAdminServicer_to_server, foreign) == 7
+    assert await read(add_RaftAdminServicer_to_server, foreign) == 7
     assert foreign.tokens == set()
 
 
-def test_a_leader_that_goes_after_the_barrier_has_given_an_index():
+async def test_a_leader_that_goes_after_the_barrier_has_given_an_index():
     class Leaving(Foreign):
         async def Forget(self, request, context):
             await context.abort(grpc.StatusCode.UNAVAILABLE, "stopping")
 
-    assert read(add_RaftAdminServicer_to_server, Leaving()) == 7
+    assert await read(add_RaftAdminServicer_to_server, Leaving()) == 7
 
 
-def test_whoever_does_not_lead_has_no_index():
+async def test_whoever_does_not_lead_has_no_index():
     with pytest.raises(NotLeaderError):
-        read(add_PeerServicer_to_server, Follower())
+        await read(add_PeerServicer_to_server, Follower())
 
 
 @pytest.mark.parametrize("foreign", [Foreign("node is not the leader"), Foreign(silent=True)])
-def test_a_barrier_that_fails_is_no_index_and_leaves_nothing(foreign):
+async def test_a_barrier_that_fails_is_no_index_and_leaves_nothing(foreign):
     with pytest.raises(NotLeaderError):
-        read(add_RaftAdminServicer_to_server, foreign)
+        await read(add_RaftAdminServicer_to_server, foreign)
     assert foreign.tokens == set()
