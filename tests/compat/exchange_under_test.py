@@ -12,6 +12,7 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from urllib.parse import urljoin
 
 import grpc
 
@@ -29,6 +30,11 @@ TIMEOUT_S = 120
 def lines_of(done):
     """The lines of JSON that a command has printed."""
     return [json.loads(line) for line in done.out.splitlines()]
+
+
+def must(done):
+    assert done.code == 0, done.out + done.err
+    return done
 
 
 def get(address, path, method="GET", headers=None):
@@ -81,6 +87,15 @@ class Exchange(contextlib.ExitStack):
         gateway = self.start(f"web --listen {self.web} --addresses {self.address}")
         self.until(lambda: get(self.web, "/api/v3/ping")[0] == 200, gateway)
 
+    def up(self, file):
+        """Let ``matchengine up`` start the node and the gateways; returns its first line."""
+        self.node = self.start(f"up {file} --json", stdout=subprocess.PIPE)
+        line = self.node.stdout.readline()
+        assert line, (self.directory / "log").read_text()
+        ready = json.loads(line)
+        (self.address,), self.web = ready["nodes"], ready["web"]
+        return ready
+
     def run(self, line):
         """Run a command; ``@`` is the node's address."""
         with contextlib.chdir(self.directory):
@@ -96,5 +111,6 @@ class Exchange(contextlib.ExitStack):
         if key:
             query += f"&recvWindow=60000&timestamp={time.time_ns() // 10**6}"
             query += f"&signature={hmac.digest(key['secret'].encode(), query.encode(), 'sha256').hex()}"
-        status, body = get(self.web, f"/api/v3/{path}?{query}", method, key and {"X-MBX-APIKEY": key["apiKey"]})
+        target = f"{urljoin('/api/v3/', path)}?{query}"
+        status, body = get(self.web, target, method, key and {"X-MBX-APIKEY": key["apiKey"]})
         return status, json.loads(body)

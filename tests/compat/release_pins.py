@@ -1,4 +1,4 @@
-"""Pins the public surface of a release; docs/testing.md has the command.
+"""Pins the public surface of a release; docs/releases.md has the command.
 
 A file of pins has a line for each thing: its section, its name, and facts about it, with tabs between them.  A later
 program keeps every fact.  Only those that begin with ``!`` are demands on the user, and it may have no new ones.
@@ -30,6 +30,7 @@ SECTIONS = {
     "route": code.routes,
     "output": lambda: running(output.answers),
     "slow": lambda: running(output.slow_answers),
+    "venue": lambda: running(output.venue_answers),
 }
 
 

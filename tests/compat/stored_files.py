@@ -1,4 +1,4 @@
-"""Lets a release write what users store, and keeps what it answers about it; docs/testing.md has the command.
+"""Lets a release write what users store, and keeps what it answers about it; docs/releases.md has the command.
 
 The answers must be the same on any day.  So what ends by the clock belongs to account 9 and to instruments of its own,
 and no question is about its orders.
@@ -14,7 +14,8 @@ import tempfile
 import tomllib
 from pathlib import Path
 
-from exchange_under_test import Exchange, lines_of
+import stored_venue
+from exchange_under_test import Exchange, lines_of, must
 from pyarrow import parquet
 
 from matchengine import ExchangeClient
@@ -23,7 +24,7 @@ from matchengine.v1 import exchange_pb2 as pb
 STORED = Path(__file__).with_name("stored")
 ENGINES = ("matchengine", "hashicorp")
 SYMBOLS = ("ACME", "SHARED", "CALL", "STEPS")
-#: They tell when something happened, or in which entry of the log.
+#: They tell when something happened, or in which entry of the log.  Only answers about the past keep them.
 OF_THE_MOMENT = {"exchange_time", "index", "time", "known_since"}
 
 IN_THE_SNAPSHOT = """
@@ -139,11 +140,6 @@ log_level = "warning"
 """
 
 
-def must(done):
-    assert done.code == 0, done.out + done.err
-    return done
-
-
 # --- writing -----------------------------------------------------------------------------------
 
 
@@ -174,6 +170,7 @@ def write(folder):
                 must(exchange.call("archive ACME STEPS --dir archive --books --account 2 --once"))
                 keys = [must(exchange.run(f"access key {account} --json")).last for account in (1, 2, 3)]
                 must(exchange.run(f"access revoke-key {keys[2]['apiKey']}"))
+        stored_venue.write(folder, engine)
     (folder / "issued.json").write_text(json.dumps(keys))
     (folder / "node.toml").write_text(SETTINGS)
     (folder / "log").unlink()
@@ -239,6 +236,7 @@ KINDS = {
     "archive": archive,
     "key file": key_file,
     "settings": settings,
+    **stored_venue.KINDS,
 }
 
 
@@ -257,7 +255,7 @@ def unpack(file, folder):
 def answers(kind, folder):
     """What this program says about the files in ``folder``, which it changes."""
     with Exchange(folder) as exchange:
-        return timeless(dict(KINDS[kind](exchange)))
+        return {name: each if name.startswith("past: ") else timeless(each) for name, each in KINDS[kind](exchange)}
 
 
 def pack(folder, file):

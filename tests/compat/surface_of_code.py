@@ -30,6 +30,7 @@ PUBLIC = {
     "matchengine.exchange.codec",
     "matchengine.service",
     "matchengine.sync",
+    "matchengine.testing",
     "matchengine.testing.simulator",
 }
 #: Classes that public functions take or return, and modules that the documents name.
@@ -40,7 +41,11 @@ ALSO_PUBLIC = {
     "matchengine.client.feed_batches:TradeBatch",
     "matchengine.client.live_books:LiveBook",
     "matchengine.client.live_books:LiveQueues",
+    "matchengine.exchange.full_reports",
+    "matchengine.exchange.money_codec",
+    "matchengine.exchange.movements",
     "matchengine.testing.linearizability",
+    "matchengine.venue.client.fundings",
 }
 GENERATED = ("matchengine.v1", "matchengine.wire")
 

@@ -79,6 +79,114 @@ GET allOrders symbol=ACME
 GET myTrades symbol=ACME
 GET account
 """
+#: For the venue of ``VENUE``; each gets ``--json``, and then ``--csv`` if it has that.
+VENUE_CALLS = """
+init stocks
+apply money.toml --dry-run
+asset add EUR --decimals 2
+deposit 2 USD 100 --source bank --number 1
+deposit 2 USD 999 --source bank --number 1
+transfer 2 3 USD 10
+withdraw 2 USD 5 --source bank --number 2
+withdraw 2 USD 5 --source bank --number 3
+withdraw post bank 2
+withdraw 2 USD 1 --source bank --number 4
+withdraw void bank 3
+submit COIN sell 9 10.00 --id 1 --account 2
+submit COIN buy --amount 20 --id 2
+submit COIN buy 3 10.00 --id 3
+submit COIN buy 1 --stop 9.00 --take-profit --id 4
+submit COIN buy 9999 10.00 --id 5
+replace 4 --stop 8.00
+bust 1
+bust 1 --covering-account 3
+asset list
+asset status
+balances --all-accounts
+instrument status COIN
+account import limits.csv
+calendar set DAY COIN --phases "17:00 day-end"
+calendar list
+calendar show DAY --count 2
+calendar release COIN
+calendar assign ALWAYS COIN
+calendar remove DAY
+time show
+time repair
+orders --past
+executions --all-accounts
+trades COIN --past
+trades COIN --candles 1m
+movements --all-accounts
+statement --account 2
+actions
+ranking 1-2
+access keys --keys money-data/web-keys.json
+cluster init
+backup all.backup --journal
+audit --node node1
+archive --dir whole --once
+"""
+#: By whose key, or ``-``.
+VENUE_REQUESTS = """
+- GET /markets
+- GET /ranking
+- GET /sapi/v1/system/status
+alice GET /whoami
+alice GET /positions
+alice GET /sapi/v1/asset/tradeFee
+alice GET account/commission symbol=COIN
+alice GET account omitZeroBalances=true
+alice GET myTrades symbol=COIN
+alice GET rateLimit/order
+alice POST order/oco symbol=COIN&side=BUY&quantity=1&price=9&stopPrice=12&listClientOrderId=both
+alice GET orderList origClientOrderId=both
+alice GET openOrderList
+alice GET allOrderList
+desk GET /operator/accounts
+desk GET /operator/trades symbol=COIN
+desk GET /operator/actions
+desk POST /operator/asset asset=GOLD&decimals=0
+desk POST /operator/instrument symbol=GOLD&base=GOLD&quote=USD&tick=0.01&lot=1
+desk POST /operator/phase symbol=GOLD&phase=halted
+desk POST /operator/block account=3&blocked=true
+desk POST /operator/deposit account=1&asset=GOLD&amount=1&number=1
+desk POST /operator/bust tradeId=2
+desk POST /operator/key account=4&name=dora&requestId=0123456789abcdef
+"""
+VENUE = """\
+[venue]
+nodes = 1
+port = 0
+web = "127.0.0.1:0"
+fix = "127.0.0.1:0"
+ranking = "1-2"
+
+[assets]
+USD = { decimals = 2 }
+COIN = { decimals = 0 }
+
+[calendars.ALWAYS]
+time_zone = "Asia/Tokyo"
+phases = ["17:00 day-end"]
+
+[calendars.NEW_YORK]
+time_zone = "America/New_York"
+phases = ["09:30 continuous", "15:50 closing-auction", "16:00 closed"]
+holidays = [2199-12-25]
+half_days = [2199-12-24]
+half_day_phases = ["09:30 continuous", "13:00 closed"]
+
+[instruments]
+COIN = { base = "COIN", quote = "USD", maker_fee = -1000, taker_fee = 2500, fee_account = 9, calendar = "ALWAYS" }
+STOCK = { calendar = "NEW_YORK" }
+
+[accounts]
+alice = { number = 1, funds = { USD = "1000" }, key = true, fix = true, limits = { max_orders = 50 } }
+bob = { number = 2, funds = { COIN = "100" }, key = true }
+
+[operators.desk]
+"""
 RECORDED_DAY = {
     "commands.csv": "seq,time,command,order_id,side,price,qty,origin\n1,34200.0,NEW,7,B,1000000,10,fill-in\n",
     "book.csv": "seq,ask_price_1,ask_qty_1,bid_price_1,bid_qty_1\n",
@@ -113,6 +221,8 @@ def printed(exchange, lines):
             more = " --json" * ("--json" in flags) + " --addresses @" * ("--addresses" in flags)
             done = exchange.run(line + more)
             yield line, [f"exit {done.code}", *(keys(lines_of(done)) if "--json" in flags and done.out else ())]
+            if "--csv" in flags and (table := exchange.call(f"{line} --csv").out):
+                yield line, [f"column {name}" for name in table.splitlines()[0].split(",")]
 
 
 def start(exchange):
@@ -183,6 +293,22 @@ def slow_answers(exchange):
     # A run takes namespaces, and a minute.
     report = find("matchengine.chaos.report:ChaosReport") or find("matchengine.chaos.report:Report")
     yield "chaos", fields(msgspec.inspect.type_info(report))
+
+
+def venue_answers(exchange):
+    """Of ``up``, and of the commands and routes for money, calendars and the journal."""
+    if not flags_of("up"):
+        return
+    (exchange.directory / "money.toml").write_text(VENUE)
+    (exchange.directory / "limits.csv").write_text("account,max_orders\n5,10\n")
+    ready = exchange.up("money.toml")
+    yield "up", keys(ready)
+    yield from printed(exchange, VENUE_CALLS.split("\n"))
+    issued = {each["name"]: {"apiKey": each["key"], "secret": each["secret"]} for each in ready["keys"]}
+    for who, line in (each.split(" ", 1) for each in VENUE_REQUESTS.strip().splitlines()):
+        status, body = exchange.request(line, issued.get(who))
+        yield line, [f"status {status}", *keys(body)]
+    yield "drill", fields(msgspec.inspect.type_info(find("matchengine.tools.drill.report:DrillReport")))
 
 
 def fields(kind, path=""):

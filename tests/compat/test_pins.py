@@ -11,6 +11,7 @@ from release_pins import PINS, SECTIONS, breaks, pinned, surface
 import matchengine
 from matchengine import compat
 from matchengine.cli.main import app
+from tiers import ci
 
 RELEASES = sorted(PINS.glob("*.tsv"))
 ACCEPTED = {
@@ -25,7 +26,7 @@ ACCEPTED = {
     "2d6f9aa: matchengine.testing.simulator:Plan has lost nodes=3",
     "2d6f9aa: matchengine simulate has lost --nodes=3",
 }
-MARKS = {"output": pytest.mark.integration, "slow": [pytest.mark.integration, pytest.mark.long]}
+OF_PROCESSES = ("output", "slow", "venue")
 
 
 def offered(section, old):
@@ -35,7 +36,7 @@ def offered(section, old):
     return surface(SECTIONS[section]())
 
 
-@pytest.mark.parametrize("section", [pytest.param(name, marks=MARKS.get(name, ())) for name in SECTIONS])
+@pytest.mark.parametrize("section", [*(name for name in SECTIONS if name not in OF_PROCESSES), *ci(OF_PROCESSES)])
 def test_nothing_of_a_release_is_gone(section):
     promised = {release.stem: pinned(release, section) for release in RELEASES}
     assert any(promised.values())

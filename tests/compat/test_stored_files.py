@@ -1,12 +1,12 @@
 """What users have stored with a release opens, and gives the answers that the release gave."""
 
 import json
+import tarfile
 
 import pytest
-from stored_files import KINDS, STORED, answers, unpack
+from stored_files import STORED, answers, unpack
 
-pytestmark = pytest.mark.integration
-LONG = ("data directory of hashicorp", "backup")
+pytestmark = pytest.mark.ci
 
 
 def as_known_to(old, new):
@@ -18,13 +18,19 @@ def as_known_to(old, new):
     return new
 
 
-@pytest.mark.parametrize("kind", [pytest.param(kind, marks=pytest.mark.long if kind in LONG else ()) for kind in KINDS])
-@pytest.mark.parametrize("release", sorted(STORED.glob("*.tar.xz")), ids=lambda file: file.name.partition(".")[0])
+def stored_answers():
+    for release in sorted(STORED.glob("*.tar.xz")):
+        with tarfile.open(release) as packed:
+            file = next(member for member in packed if member.name == "answers.json")
+            for kind, given in json.load(packed.extractfile(file)).items():
+                yield pytest.param(release, kind, given, id=f"{release.name.partition('.')[0]}-{kind}")
+
+
+@pytest.mark.parametrize(("release", "kind", "given"), [*stored_answers()])
 @pytest.mark.filterwarnings("ignore:.* has no effect:DeprecationWarning")  # the stored settings name every option
-def test_stored_files_give_the_answers_of_their_release(release, kind, tmp_path, request):
+def test_stored_files_give_the_answers_of_their_release(release, kind, given, tmp_path, request):
     if "hashicorp" in kind:
         request.getfixturevalue("go_programs")
     unpack(release, tmp_path)
-    given = json.loads((tmp_path / "answers.json").read_text())[kind]
     assert given
     assert as_known_to(given, answers(kind, tmp_path)) == given

@@ -1,0 +1,232 @@
+"""What a release stores of a venue with money: the directory of ``up``, a backup, an archive, and both exports.
+
+The archive and the exports end in the middle of the journal.  So a later program has to continue them, and what it adds
+is the same on any day.  The phase of STOCK depends on the day, so no question is about it.
+"""
+
+from __future__ import annotations
+
+import csv
+import json
+import re
+import subprocess
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pyarrow as pa
+from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+from exchange_under_test import TIMEOUT_S, Exchange, lines_of, must
+from pyarrow import parquet
+from surface_of_output import VENUE
+
+from fix_client import FixClient
+from java_libraries import libraries
+from kafka_broker import KAFKA
+from matchengine.cluster.processes import free_addresses
+from matchengine.tools.chaos.broker import OwnBroker
+from postgres_server import postgres_server, query
+
+TOPICS = {f"matchengine.{kind}": "delete" for kind in ("trades", "executions", "movements")}
+TOPICS["matchengine.position"] = "compact"
+TABLES = ("orders", "executions", "trades", "movements", "export_breaks")
+
+#: The snapshot and the exports have these.
+EARLIER = """
+deposit 3 USD 500 --source bank --number 1
+transfer 1 3 USD 25.50 --source bank --number 2
+withdraw 3 USD 40 --source bank --number 3
+submit COIN sell 30 10.00 --display 10 --id offer --account 2
+submit COIN buy 4 10.00 --id 1
+submit COIN buy --amount 55 --id 1 --account 3
+submit COIN buy 5 9.00 --until 2200-01-01T00:00 --id bid
+submit COIN buy 2 --stop 8.00 --take-profit --id profit --account 3
+bust 1
+"""
+#: Only the log and the journal have these.  They also change rows that are exported already.
+LATER = """
+withdraw 3 USD 10 --source bank --number 4
+withdraw post bank 3
+submit COIN buy 3 10.00 --id 2
+reduce bid 1
+bust 2
+"""
+PAST = [
+    "orders --past --all-accounts",
+    "executions --all-accounts",
+    "trades COIN --past",
+    "movements --all-accounts",
+    "actions",
+]
+QUESTIONS = ["balances --all-accounts", "asset status", "book COIN", "orders --once", "account show 1"]
+#: They bring out holds, triggers, the numbers of sources and the next ids.
+NEXT = [
+    "deposit 3 USD 500 --source bank --number 1",
+    "deposit 3 USD 501 --source bank --number 1",
+    "withdraw void bank 4",
+    "submit COIN buy 500 10.00 --id 3",
+    "submit COIN sell 5 8.00 --id 3 --account 2",
+    "bust 3",
+]
+
+
+def start(exchange, engine="matchengine"):
+    """``up`` keeps the ports of its last start, which may be taken by now; so it is given others."""
+    if (file := exchange.directory / f"up-{engine}-data" / "addresses.json").exists():
+        file.write_text(re.sub(r"127\.0\.0\.1:\d+", lambda _: free_addresses(1)[0], file.read_text()))
+    return exchange.up(f"up-{engine}.toml")
+
+
+def start_broker(exchange):
+    broker = OwnBroker(libraries(KAFKA), Path(exchange.enter_context(TemporaryDirectory())) / "broker")
+    broker.start()
+    exchange.callback(broker.kill)
+    return {"bootstrap.servers": broker.address, "log_level": 0, "reconnect.backoff.max.ms": 200}
+
+
+def export_to_kafka(exchange, client):
+    return must(exchange.call(f"export kafka {client['bootstrap.servers']} --once --json --timeout {TIMEOUT_S}")).last
+
+
+def records(client, topic):
+    """Key and value of all that is committed, by key; without the claims, which name a machine."""
+    found = []
+    with Consumer({**client, "group.id": "test", "enable.partition.eof": True}) as consumer:
+        for number in consumer.list_topics(topic, TIMEOUT_S).topics[topic].partitions:
+            partition = TopicPartition(topic, number, OFFSET_BEGINNING)
+            # A commit takes a moment to show.
+            with Consumer({**client, "group.id": "test", "isolation.level": "read_uncommitted"}) as other:
+                _, end = other.get_watermark_offsets(partition, TIMEOUT_S)
+            consumer.assign([partition])
+            while not (record := consumer.poll(TIMEOUT_S)).error() or record.offset() < end:
+                found += [] if record.error() else [[record.key().decode(), record.value().decode()]]
+    return sorted((each for each in found if each[0] != "exporter"), key=lambda each: each[0])
+
+
+# --- writing -----------------------------------------------------------------------------------
+
+
+def write(folder, engine):
+    (folder / f"up-{engine}.toml").write_text(VENUE.replace("[venue]", f'[venue]\nengine = "{engine}"'))
+    with Exchange(folder) as exchange:
+        ready = start(exchange, engine)
+        for line in EARLIER.strip().splitlines():
+            must(exchange.call(line))
+        alice = FixClient(ready["fix"], "alice").log_on()
+        alice.send(
+            "D", (11, "fix"), (55, "COIN"), (54, 1), (38, 1), (40, 2), (44, "7"), (59, 1), (60, alice.sent[1][1])
+        )
+        assert alice.expect(1)[0].get(150) == "0"
+        alice.disconnect()
+        must(exchange.run("raftadmin @ snapshot"))
+        if engine == "matchengine":
+            write_exports(exchange)
+        for line in LATER.strip().splitlines():
+            must(exchange.call(line))
+        if engine == "matchengine":
+            must(exchange.call("backup journal.backup --journal"))
+    for log in folder.glob("up-*/*.log"):
+        log.unlink()
+
+
+def write_exports(exchange):
+    must(exchange.call("archive --dir whole-archive --books --once"))
+    with postgres_server() as server:
+        url = server.new_database()
+        must(exchange.call(f"export postgres {url} --once"))
+        dump = subprocess.check_output([server.programs / "pg_dump", "--inserts", "--no-owner", url], text=True)
+    # Without comments, and without what only psql understands.
+    (exchange.directory / "postgres.sql").write_text(re.sub(r"(?m)^(--|\\).*\n", "", dump))
+    client = start_broker(exchange)
+    export_to_kafka(exchange, client)
+    (exchange.directory / "kafka.json").write_text(json.dumps({topic: records(client, topic) for topic in TOPICS}))
+
+
+# --- asking ------------------------------------------------------------------------------------
+
+
+def state(exchange, data_dir):
+    """The journal with its times, answers before and after more commands, and the audit of all that."""
+    for name in ("ALWAYS", "NEW_YORK"):
+        yield f"calendar {name}", must(exchange.call(f"calendar show {name} --json")).last["definition"]
+    for line in PAST:
+        yield f"past: {line}", [*csv.DictReader(must(exchange.call(f"{line} --csv")).out.splitlines())]
+    for prefix, lines in (("", QUESTIONS), ("", NEXT), ("then ", QUESTIONS)):
+        for line in lines:
+            done = exchange.call(f"{line} --json")
+            yield prefix + line, [done.code, lines_of(done)]
+    must(exchange.run("raftadmin @ snapshot"))
+    exchange.node.terminate()
+    exchange.node.wait()
+    # Not of the running node, which would name the address that it had when it was stored.
+    must(exchange.run(f"audit {data_dir}"))
+
+
+def directory_of_up(exchange, engine="matchengine"):
+    """The venue has the same keys, and its file funds nothing twice."""
+    keys = start(exchange, engine)["keys"]
+    yield "keys", keys
+    yield "FIX sessions", lines_of(must(exchange.call("fix-session list --json")))
+    for key in keys:
+        line = "GET /operator/accounts" if key["name"] == "desk" else "GET myTrades symbol=COIN"
+        yield f"{line} of {key['name']}", [*exchange.request(line, {"apiKey": key["key"], "secret": key["secret"]})]
+    yield from state(exchange, f"up-{engine}-data/node1")
+
+
+def backup(exchange):
+    must(exchange.run("audit journal.backup"))
+    must(exchange.run("restore journal.backup --id b --address @ --data-dir restored"))
+    exchange.start_node("--id b --data-dir restored")
+    yield from state(exchange, "restored")
+
+
+def start_node(exchange):
+    exchange.start_node("--id node1 --data-dir up-matchengine-data/node1")
+
+
+def archive(exchange):
+    start_node(exchange)
+    must(exchange.call("archive --dir whole-archive --books --once"))
+    for name in ("trades", "reports", "movements", "books"):
+        table = parquet.read_table(exchange.directory / "whole-archive" / "all" / name)
+        # Nanoseconds cannot be read without pandas.
+        plain = [each.with_type(pa.int64()) if pa.types.is_timestamp(each.type) else each for each in table.schema]
+        yield f"past: {name}", json.loads(json.dumps(table.cast(pa.schema(plain)).to_pylist(), default=str))
+
+
+def postgres(exchange):
+    start_node(exchange)
+    url = exchange.enter_context(postgres_server()).new_database()
+    query(url, (exchange.directory / "postgres.sql").read_text())
+    yield "written", must(exchange.call(f"export postgres {url} --once --json")).last
+    for table in TABLES:
+        rows = query(
+            f"{url}&options=-cTimeZone%3DUTC", f"SELECT to_json(t)::text FROM matchengine.{table} t ORDER BY t"
+        )
+        yield f"past: {table}", [json.loads(row, parse_float=str) for (row,) in rows]
+
+
+def kafka(exchange):
+    start_node(exchange)
+    client = start_broker(exchange)
+    admin = AdminClient(client)
+    new = [NewTopic(topic, 1, config={"cleanup.policy": policy}) for topic, policy in TOPICS.items()]
+    for answer in admin.create_topics(new, request_timeout=TIMEOUT_S).values():
+        answer.result()
+    with Producer({**client, "enable.idempotence": True}) as producer:
+        for topic, stored in json.loads((exchange.directory / "kafka.json").read_text()).items():
+            for key, value in stored:
+                producer.produce(topic, value, key)
+    yield "written", export_to_kafka(exchange, client)
+    for topic in [*TOPICS][:-1]:
+        yield f"past: {topic}", [[key, json.loads(value)] for key, value in records(client, topic)]
+
+
+KINDS = {
+    "directory of up": directory_of_up,
+    "directory of up on hashicorp": lambda exchange: directory_of_up(exchange, "hashicorp"),
+    "backup with a journal": backup,
+    "archive of the whole exchange": archive,
+    "tables in PostgreSQL": postgres,
+    "topics in Kafka": kafka,
+}
