@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-
 import pytest
 from planted_entry import ORDER_ENTRY
 from planted_grouped import GROUPED
@@ -13,36 +11,21 @@ from planted_market import MARKET
 from planted_money import MONEY
 from planted_node import NODE
 from planted_raft import RAFT
-from planting import Planted, around
+from planting import Planted, like, with_habits
 
 from matchengine.testing.simulator.simulation import Plan, Result, run
-from matchengine.testing.simulator.world import World
 
 PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY)
-
-
-def seeds_of(planted: Planted) -> Iterator[int]:
-    """All seeds with which the bug is looked for, the one that is known to find it first."""
-    yield from range(planted.seed, planted.seeds)
-    yield from range(planted.seed)
+#: Most bugs are found sooner without binary order entry, delays that only save work, journals on disk, and money.
+plain = like(lambda world: world.limits.update(max_lag_ticks=0), order_entry=0.0, retention=None, has_money=False)
 
 
 def find(planted: Planted) -> Result:
     """The first run that fails with the bug planted, or the last one that does not."""
-
-    def choose_habits(choose: Callable[[World, int], None], world: World, nodes: int) -> None:
-        choose(world, nodes)
-        world.order_entry = 0.0  # most bugs are not there, and are found sooner without it
-        # The same holds for delays that only save work.
-        world.limits["max_lag_ticks"] = 0
-        world.retention = None  # and for journals on disk
-        world.has_money = False
-        planted.habits(world)
-
     with pytest.MonkeyPatch.context() as patch:
         planted.plant(patch)
-        around(World, "_choose_habits", choose_habits)(patch)
-        for seed in seeds_of(planted):
+        with_habits(like(plain, planted.habits))(patch)
+        for seed in (*range(planted.seed, planted.seeds), *range(planted.seed)):
             result = run(Plan(seed, planted.steps, planted.nodes, planted.faults))
             if result.failure is not None:
                 break

@@ -106,6 +106,11 @@ def several(*plants: Plant) -> Plant:
     return plant
 
 
+def with_habits(habits: Habits) -> Plant:
+    """Gives all simulated clusters these habits."""
+    return around(World, "_choose_habits", lambda choose, world, nodes: (choose(world, nodes), habits(world)))
+
+
 def always(*_args: object, **_more: object) -> bool:
     return True
 

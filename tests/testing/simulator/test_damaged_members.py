@@ -5,19 +5,17 @@ from __future__ import annotations
 from collections import Counter
 
 import pytest
-from planting import around, like
+from planting import like, with_habits
 
 from matchengine.replication.raft.proposals import ChangeKind
 from matchengine.testing.simulator import Fault, Plan, run
 from matchengine.testing.simulator.cluster import Cluster
-from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.operators import Operator
 from matchengine.testing.simulator.timeline import MS
 from matchengine.testing.simulator.workloads import ExchangeWorkload
 from matchengine.testing.simulator.world import World
 
-dense = like(fault_gap_us=40 * MS)
 KINDS = (Fault.MEMBERSHIP, Fault.REJOIN, Fault.ROT, Fault.TORN_SECTOR, Fault.WIPE)
 
 
@@ -66,7 +64,7 @@ def test_members_change_while_one_is_damaged(monkeypatch: pytest.MonkeyPatch) ->
 
     monkeypatch.setattr(Operator, "change", watched)
     # So many faults that half of these runs fail if the operator changes whatever it likes.
-    around(Context, "_choose_habits", lambda choose, world, nodes: (choose(world, nodes), dense(world)))(monkeypatch)
+    with_habits(like(fault_gap_us=40 * MS))(monkeypatch)
     for seed in range(6):
         assert run(Plan(seed, 6000, faults=KINDS)).failure is None
     assert seen["changed beside a damaged member"] >= 10

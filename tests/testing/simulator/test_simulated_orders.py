@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 from planted_money import funded
-from planting import LAGGING, around
+from planting import LAGGING, with_habits
 
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.types import ExecType, Reason, Rule
@@ -16,7 +16,6 @@ from matchengine.testing.simulator.market_operator import is_administrator, trad
 from matchengine.testing.simulator.simulation import Plan, run
 from matchengine.testing.simulator.timeline import EPOCH_NS
 from matchengine.testing.simulator.workloads import ExchangeWorkload
-from matchengine.testing.simulator.world import World
 from matchengine.venue.exchange_machine import RecordedExchange
 
 #: Between two batches.
@@ -63,11 +62,7 @@ def test_subscribers_follow_changing_instruments_from_node_to_node() -> None:
 
 
 def test_money_moves_in_every_way_through_faults(monkeypatch: pytest.MonkeyPatch) -> None:
-    def choose_habits(choose, world, nodes):
-        choose(world, nodes)
-        funded(world)
-
-    around(World, "_choose_habits", choose_habits)(monkeypatch)
+    with_habits(funded)(monkeypatch)
     wanted = {f"funding: {kind}" for kind in ("deposit", "transfer", "withdrawal_posted", "withdrawal_voided")}
     wanted |= {"settled fills", "orders without funds", "busts", "repeated instructions", "restarts of the back office"}
     for seed in range(10):
