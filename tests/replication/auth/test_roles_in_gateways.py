@@ -13,7 +13,7 @@ from urllib.request import Request
 
 import pytest
 from library_nodes import TIMEOUT_S
-from running_gateway import RunningGateway
+from running_gateway import WebCaller
 from secret_market import TOMS, secret_market, secrets_in
 from websockets.asyncio.client import connect
 from websockets.exceptions import ConnectionClosed
@@ -105,8 +105,7 @@ NOT_PERMITTED = -2015
 
 class WebClient:
     def __init__(self, gateway, address, socket):
-        self.gateway, self.socket, self._http = gateway, socket, RunningGateway(None, ())
-        self._http.base = f"http://{address}"
+        self.gateway, self.socket, self._http = gateway, socket, WebCaller(None, address)
 
     def key(self, trader=""):
         return issue_key(self.gateway.settings.keys.path, TOMS, trader)
