@@ -27,6 +27,7 @@ PRINT_TRACE = "from matchengine.testing.simulator import Plan, run; print(*run(P
 ONCE_FAILED = {
     "a snapshot arrives before that of the start is restored": Plan(581889732240),
     "a power loss behind a repair of time": Plan(854979061089, 7121, keep=(18, 46)),
+    "the back office dies before its first session begins": Plan(936204728902),
 }
 
 

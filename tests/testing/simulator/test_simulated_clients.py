@@ -6,6 +6,7 @@ from collections import Counter
 
 import pytest
 
+from matchengine.errors import MatchEngineError
 from matchengine.testing.simulator import Plan, context, operators, run, services
 from matchengine.testing.simulator.host import End
 from matchengine.testing.simulator.timeline import SECOND
@@ -25,6 +26,16 @@ def test_one_good_address_is_enough(monkeypatch: pytest.MonkeyPatch) -> None:
     assert leader is not None
     assert leader is not follower
     assert all(client.answered for client in world.clients)
+
+
+def test_a_session_whose_client_has_died_does_not_begin() -> None:
+    world = World(1, 1, ExchangeWorkload())
+    world.start()
+    driver = world.clients[0]._session.driver
+    driver.end(MatchEngineError("died"))
+    while world.timeline.now < SECOND:
+        world.timeline.step()
+    assert (driver.is_over, driver.commands.session_id) == (True, 0)
 
 
 def test_answers_in_slices_survive_leaders_that_die_among_them(monkeypatch: pytest.MonkeyPatch) -> None:

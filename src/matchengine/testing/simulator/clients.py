@@ -213,8 +213,9 @@ class SimulatedSession:
         self.driver: SessionDriver[bytes, Ticket] = SessionDriver(addresses, self, self)
 
     def begin(self) -> None:
-        """Find the leader and open the session."""
-        self.driver.begin()
+        """Find the leader and open the session, unless its client has died before it came to that."""
+        if not self.driver.is_over:
+            self.driver.begin()
 
     @property
     def is_alone(self) -> bool:
