@@ -8,7 +8,7 @@ import subprocess
 import zipfile
 from pathlib import Path
 
-from missing import skip_unless_required
+import pytest
 
 ROOT = Path(__file__).resolve().parents[1]
 #: Their commits by version, the oldest first.
@@ -16,7 +16,7 @@ RELEASES = {"0.1.0": "2d6f9aa", "0.2.0": "7f92ef4c", "0.3.0": "263a4f69"}
 
 
 def program_at(commit, tmp_path_factory, name="src"):
-    """The directory ``name`` of an older version; without history a test is skipped, or fails if it is required."""
+    """The directory ``name`` of an older version; without history a test is skipped."""
     reason = "git is not installed"
     if shutil.which("git") is not None:
         command = ["git", "archive", "--format=zip", commit, name]
@@ -26,4 +26,4 @@ def program_at(commit, tmp_path_factory, name="src"):
             zipfile.ZipFile(io.BytesIO(archive.stdout)).extractall(directory)
             return directory / name
         reason = f"commit {commit[:7]} is not in the repository's history: {archive.stderr.decode().strip()}"
-    return skip_unless_required("MATCHENGINE_REQUIRE_HISTORY", reason)
+    return pytest.skip(reason)

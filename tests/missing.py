@@ -1,22 +1,14 @@
-"""Tests that need what a machine may not have."""
+"""Tests that need a package which ``make venv`` does not install."""
 
 from __future__ import annotations
 
 import importlib.util
-import os
 
 import pytest
 
 
-def skip_unless_required(variable: str, reason: str) -> None:
-    """Skip the test, or fail where the variable says that nothing may be missing."""
-    if os.environ.get(variable) == "1":
-        pytest.fail(reason)
-    pytest.skip(reason)
-
-
-def require_notebook_packages(*names: str) -> None:
+def require_packages(*names: str) -> None:
+    """Unlike ``pytest.importorskip``, it imports nothing: most of these packages are used in another process."""
     for name in names:
         if importlib.util.find_spec(name) is None:
-            reason = f"the package {name} is not installed: make notebook-packages installs it"
-            skip_unless_required("MATCHENGINE_REQUIRE_NOTEBOOK", reason)
+            pytest.skip(f"the package {name} is not installed: tests/install.sh clients installs it")

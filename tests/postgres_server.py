@@ -12,9 +12,9 @@ from itertools import count
 from pathlib import Path
 
 import psycopg
+import pytest
 
 from matchengine.tools.chaos.database import find_server
-from missing import skip_unless_required
 
 #: The only user that needs a password.
 GUARDED = "guarded"
@@ -62,7 +62,7 @@ def postgres_server():
     """A running server; skips the test if there is no PostgreSQL."""
     programs = find_server()
     if programs is None:
-        skip_unless_required("MATCHENGINE_REQUIRE_POSTGRES", "PostgreSQL is not installed: apt install postgresql")
+        pytest.skip("PostgreSQL is not installed: apt install postgresql")
     # Not in a directory of pytest, which only its owner may enter, and whose name may be too long for a socket.
     with tempfile.TemporaryDirectory(prefix="postgres-") as directory:
         server = PostgresServer(programs, Path(directory))

@@ -11,7 +11,7 @@ from matchengine.data.archive_files import ArchiveFiles
 from matchengine.data.tables import level_table, order_table, report_table, trade_table
 from matchengine.replication.storage.files import OsFileSystem
 from matchengine.v1 import exchange_pb2 as pb
-from missing import require_notebook_packages
+from missing import require_packages
 
 pytestmark = pytest.mark.ci
 
@@ -21,7 +21,7 @@ DAY_NS = 86_400 * 10**9
 
 
 def library(name):
-    require_notebook_packages(name)
+    require_packages(name)
     return importlib.import_module(name)
 
 

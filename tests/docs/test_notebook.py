@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from missing import require_notebook_packages
+from missing import require_packages
 
 NOTEBOOK = Path(__file__).resolve().parents[2] / "docs" / "notebook.ipynb"
 #: The market is open for 15 seconds in the notebook, and for 2 here.
@@ -19,7 +19,7 @@ LONG, SHORT = "--seconds 15", "--seconds 2"
 @pytest.mark.ci
 def test_the_notebook_runs(tmp_path, monkeypatch):
     """Its assertion compares the fills with the orders that were sent while the leader was killed."""
-    require_notebook_packages("ipykernel", "matplotlib", "nbclient", "pandas")
+    require_packages("ipykernel", "matplotlib", "nbclient", "pandas")
     monkeypatch.setenv("PATH", os.defpath)  # Jupyter may be started without activating its environment
     monkeypatch.setenv("PYTHONPATH", "")  # which running it changes
     text = NOTEBOOK.read_text()

@@ -27,7 +27,6 @@ from java_libraries import libraries
 from kafka_broker import KAFKA
 from matchengine.tools.chaos.broker import KafkaFollower, OwnBroker
 from matchengine.tools.chaos.database import find_server
-from missing import skip_unless_required
 
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(1800)]
 
@@ -91,11 +90,9 @@ def wait_for_port(machine, port):
 def network(tmp_path, tmp_path_factory, namespaces):
     """With a repository that has the tags ``release`` and ``today``."""
     if not (NGINX.exists() and all(map(shutil.which, ("nft", "curl", "systemd-analyze")))):
-        skip_unless_required(
-            "MATCHENGINE_REQUIRE_PROXY", "it needs `tests/install.sh nginx`, nftables, curl and systemd"
-        )
+        pytest.skip("it needs `tests/install.sh nginx`, nftables, curl and systemd")
     if find_server() is None:
-        skip_unless_required("MATCHENGINE_REQUIRE_POSTGRES", "PostgreSQL is not installed: apt install postgresql")
+        pytest.skip("PostgreSQL is not installed: apt install postgresql")
     if Path(sys.base_prefix).is_relative_to(Path.home()):
         pytest.skip("services need a Python outside the home directory")
     release = program_at(RELEASE, tmp_path_factory, ".")

@@ -12,7 +12,6 @@ from tests.docs.page_blocks import ROOT, blocks_of, run_by
 from tests.integration.conftest import until
 
 from matchengine.sync import ExchangeClient
-from missing import skip_unless_required
 
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
 
@@ -43,7 +42,7 @@ def test_a_node_starts_on_the_other_engine(run_blocks, go_programs, matchengine)
 
 def test_certificates_are_converted_for_java(run_blocks):
     if not (shutil.which("keytool") and shutil.which("openssl")):
-        skip_unless_required("MATCHENGINE_REQUIRE_JAVA", "keytool or openssl is not installed")
+        pytest.skip("keytool or openssl is not installed")
     (make,) = [block for block in blocks_of(ROOT / "docs" / "fix.md") if "cert ca" in block.text]
     session = run_blocks([make.changed({"matchengine fix": "# matchengine fix"}), *run_by(__file__, "docs/fix.md")])
     assert {path.name for path in session.directory.glob("*.p12")} == {"alice.p12", "ca.p12"}

@@ -16,7 +16,7 @@ import pytest
 from tests.docs.page_blocks import ROOT, run_by
 from tests.integration.conftest import until
 
-pytestmark = [pytest.mark.ci, pytest.mark.long]
+pytestmark = pytest.mark.ci
 
 ADDRESS_OF_JUPYTER = re.compile(r"(http://127\.0\.0\.1:\d+)/lab\?(token=\w+)")
 

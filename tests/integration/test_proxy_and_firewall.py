@@ -17,7 +17,6 @@ import pytest
 
 from matchengine.replication.auth.authority import found_authority
 from matchengine.replication.auth.identity import AccessRole, Identity
-from missing import skip_unless_required
 
 pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
 
@@ -50,7 +49,7 @@ def in_namespace(scenario):
 def program(name, path, remedy):
     found = shutil.which(name, path=path)
     if found is None:
-        skip_unless_required("MATCHENGINE_REQUIRE_PROXY", f"{name} is missing: {remedy}")
+        pytest.skip(f"{name} is missing: {remedy}")
     return found
 
 

@@ -15,7 +15,7 @@ import urllib.request
 from pathlib import Path
 
 import pytest
-from running_gateway import require_package, signed_request
+from running_gateway import signed_request
 from tests.docs.page_blocks import run_by
 from websockets.asyncio.client import connect
 
@@ -24,6 +24,7 @@ from matchengine import BUY, SELL, InputError, RefusedError
 from matchengine.gateways.fix.gateway import FixGateway
 from matchengine.testing import Venue
 from matchengine.tools.up.embedded import EmbeddedVenue
+from missing import require_packages
 
 WITH_CCXT, WITH_A_FILE = run_by(__file__, "docs/test-venue.md")
 BUY_ONE = {"symbol": "BTCUSDT", "side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": 1, "price": 100}
@@ -45,7 +46,7 @@ def buy_one(venue):
 
 @pytest.mark.ci
 def test_the_manuals_test_with_ccxt_passes(tmp_path):
-    require_package("ccxt")
+    require_packages("ccxt")
     (tmp_path / "test_bot.py").write_text(WITH_CCXT.text)
     subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path, check=True)
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import importlib.util
 import json
 import os
 import subprocess
@@ -15,7 +14,6 @@ import urllib.request
 from pathlib import Path
 from urllib.parse import urlencode
 
-import pytest
 from websockets.asyncio.client import connect
 
 from matchengine.cluster.local import LocalCluster
@@ -34,15 +32,6 @@ ENVIRONMENT = {**os.environ, "PYTHONPATH": str(SOURCES)}
 INSTRUMENTS = (("ACME", "0.01", "1"), ("BTCUSD", "0.5", "0.0001"))
 KEYS = "web-keys.json"
 LIMIT = {"type": "LIMIT", "timeInForce": "GTC"}
-
-
-def require_package(name):
-    """Skip the test without a package, or fail where it has to be."""
-    if importlib.util.find_spec(name) is None:
-        reason = f"the package {name} is not installed: make web-clients installs it"
-        if os.environ.get("MATCHENGINE_REQUIRE_WEB_CLIENTS") == "1":
-            pytest.fail(reason)
-        pytest.skip(reason)
 
 
 def signed_request(method, path, key, **values):

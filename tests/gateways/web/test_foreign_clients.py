@@ -5,10 +5,11 @@ import sys
 from pathlib import Path
 
 import pytest
-from running_gateway import ENVIRONMENT, kill_leader, list_funded_market, require_package, running_market
+from running_gateway import ENVIRONMENT, kill_leader, list_funded_market, running_market
 from tests.docs.page_blocks import run_by
 
 from matchengine.venue.client.exchange import SELL, ExchangeClient
+from missing import require_packages
 
 DAYS = {"ccxt_day.py": 7, "binance_day.py": 8}
 TIMEOUT_S = 240
@@ -42,8 +43,7 @@ async def buy_as_the_page_shows(cluster, gateway):
 
 @pytest.mark.ci
 async def test_ccxt_and_python_binance_trade_for_a_day(tmp_path):
-    require_package("ccxt")
-    require_package("binance")
+    require_packages("ccxt", "binance")
     async with running_market(tmp_path) as (cluster, gateway), asyncio.timeout(TIMEOUT_S):
         async with ExchangeClient(cluster.addresses, account=10) as seller:
             await list_funded_market(seller)

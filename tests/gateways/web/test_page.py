@@ -9,10 +9,11 @@ from pathlib import Path
 
 import pytest
 from page_browser import DESK, PHONE, Relay, chromium, has, log_in, open_browser
-from running_gateway import KEYS, require_package, running_market
+from running_gateway import KEYS, running_market
 
 from matchengine.gateways.web.keys import issue_key, remove_key
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
+from missing import require_packages
 
 #: Markup, and the separator in the names of streams.
 SYMBOL = "<i>A@B"
@@ -211,7 +212,7 @@ async def buy_once_while_the_gateway_is_killed(trader, relay, gateway):
 @pytest.mark.ci
 @pytest.mark.timeout(600)
 async def test_a_trader_and_an_operator_use_the_page_on_a_desk_and_on_a_phone(tmp_path):
-    require_package("playwright")
+    require_packages("playwright")
     path = chromium()
     async with (
         running_market(tmp_path, 1, ["--ranking", "6-8", "--ranking-asset", "USDT"]) as (cluster, gateway),

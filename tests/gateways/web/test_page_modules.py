@@ -7,7 +7,9 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from running_gateway import SOURCES, require_package
+from running_gateway import SOURCES
+
+from missing import require_packages
 
 TESTS = Path(__file__).with_name("page") / "page.test.mjs"
 PAGE = SOURCES / "matchengine" / "gateways" / "web" / "page"
@@ -25,7 +27,7 @@ def test_uplot_is_as_it_was_published():
 
 @pytest.mark.ci
 def test_the_page_shows_and_sends_what_it_should():
-    require_package("playwright")
+    require_packages("playwright")
     # The package has a Node.js of its own.
     node = Path(importlib.import_module("playwright").__file__).parent / "driver" / "node"
     command, environment = [node, "--test-force-exit", TESTS], {**os.environ, "PAGE": str(PAGE)}

@@ -11,7 +11,6 @@ import yaml
 from tests.integration.kubernetes.control_plane import PATH, PROGRAMS, ROOT, ControlPlane, operator_definitions
 
 from matchengine.tools.chaos.sandbox import run_inside
-from missing import skip_unless_required
 from postgres_server import postgres_server
 
 pytestmark = pytest.mark.ci
@@ -28,8 +27,7 @@ SETTINGS = ("image=test", EVERYTHING, f"{EVERYTHING},tls=false,engine=hashicorp,
 @pytest.fixture(autouse=True)
 def _programs():
     if absent := [name for name in (*PROGRAMS, "go") if not shutil.which(name, path=PATH)]:
-        reason = f"not installed: {', '.join(absent)}; tests/install.sh kubernetes installs all but Go"
-        skip_unless_required("MATCHENGINE_REQUIRE_KUBERNETES", reason)
+        pytest.skip(f"not installed: {', '.join(absent)}; tests/install.sh kubernetes installs all but Go")
 
 
 def run(command, *more, environment=None, text=None):

@@ -7,10 +7,11 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from running_gateway import ENVIRONMENT, require_package
+from running_gateway import ENVIRONMENT
 from tests.docs.page_blocks import ROOT, run_by
 
 from matchengine.cli.main import main
+from missing import require_packages
 
 #: The default market without its past, which takes longest to make.
 VENUE = """
@@ -37,7 +38,7 @@ key = true
 
 @pytest.mark.ci
 def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
-    require_package("ccxt")
+    require_packages("ccxt")
 
     def drill(block, nodes):
         file = tmp_path / f"{nodes}.toml"

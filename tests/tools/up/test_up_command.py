@@ -14,7 +14,7 @@ from decimal import Decimal
 from pathlib import Path
 
 import pytest
-from running_gateway import ENVIRONMENT, require_package
+from running_gateway import ENVIRONMENT
 from tests.docs.page_blocks import ROOT, run_by
 from tests.integration.conftest import until
 
@@ -23,6 +23,7 @@ from fix_client import FixClient
 from matchengine.cluster.processes import PROGRAM
 from matchengine.sync import ExchangeReader
 from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
+from missing import require_packages
 
 MAKE_UP, BOT, CLASS = run_by(__file__, "README.md")
 
@@ -58,7 +59,7 @@ def bitcoins_of_alice(ready):
 
 @pytest.mark.ci
 def test_the_bot_of_the_readme_buys_and_the_venue_outlasts_every_kill(tmp_path):
-    require_package("ccxt")
+    require_packages("ccxt")
     example_on_free_ports(tmp_path)
     with started(tmp_path) as (up, first):
         bot = BOT.changed({"127.0.0.1:8080": first["web"]}).text
