@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import shutil
+from unittest.mock import AsyncMock
 
 import grpc
 import pytest
@@ -208,7 +209,10 @@ async def test_a_peer_without_a_journal_is_waited_for(venue, monkeypatch, caplog
         await venue.start("a")
     await venue.trade()
     await venue.snapshot()
-    await venue.join("b")
+    with monkeypatch.context() as slow:  # the first reason must not hide the lasting one
+        slow.setattr(journal_upkeep, "_is_member", AsyncMock(return_value=False))
+        await venue.join("b")
+        await until(lambda: "a: it does not answer" in caplog.text)
     await until(lambda: "a: it has no journal; upgrade it" in caplog.text)
     assert (await venue.status("b")).missing
     await venue.restart("a")

@@ -130,7 +130,7 @@ async def _repair(node: RaftNode, keeper: JournalKeeper) -> None:
     clock = asyncio.get_running_loop().time
     tried: Sequence[Gap] = ()
     pause_s = next_s = 0.0
-    told = ""
+    told: dict[str, str] = {}
     while True:
         await asyncio.sleep(_POLL_S)
         missing = keeper.journal.view.missing
@@ -141,11 +141,13 @@ async def _repair(node: RaftNode, keeper: JournalKeeper) -> None:
         tried, next_s, status = missing, clock() + pause_s, _status(node, keeper)
         if not status.missing:
             logger.info("the journal is %(completeness)s", {"completeness": completeness(status)})
-            tried, told = (), ""
-        elif keeper.journal.view.missing == missing and told != (entries := missing_entries(status)):
-            text = "the journal lacks %(entries)s, and keeps asking the other nodes: %(reasons)s"
-            logger.warning(text, {"entries": entries, "reasons": "; ".join(reasons) or "none of them has these"})
-            told = entries
+            tried, told = (), {}
+        elif keeper.journal.view.missing == missing:
+            lack = {"entries": missing_entries(status), "reasons": "; ".join(reasons) or "none of them has these"}
+            # The first reason may be a passing one, such as a member that is slow to answer.
+            if lack != told:
+                logger.warning("the journal lacks %(entries)s, and keeps asking the other nodes: %(reasons)s", lack)
+                told = lack
 
 
 async def _copy_from_members(node: RaftNode, keeper: JournalKeeper) -> list[str]:
