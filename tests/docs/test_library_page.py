@@ -112,9 +112,10 @@ ALONE = ("counter.py", "grow.py", "store_2.py", "simulate.py")
 @pytest.mark.parametrize("name", ALONE)
 def test_a_program_prints_what_the_page_says(output, directory, name):
     # On a busy machine, 200 ms are too short for the leader's lease and for the transfer in grow.py.
-    patient = 'timing=__import__("matchengine").Timing("patient", 10, 40, 200, 60_000, 60_000, 10)'
+    patient = 'timing=__import__("matchengine").Timing("patient", 10, 40, 2000, 60_000, 2000, 10)'
     grow = directory / "grow.py"
-    grow.write_text(re.sub(r'"grow-\w"', rf"\g<0>, {patient}", grow.read_text()))
+    source = grow.read_text().replace(".client()", f".client(timeout_s={TIMEOUT_S})")
+    grow.write_text(re.sub(r'"grow-\w"', rf"\g<0>, {patient}", source))
     assert output(name) == FILES[name][1]
 
 

@@ -85,8 +85,10 @@ def a_snapshot_travels(cluster, leader, behind):
         cluster.check()
         assert int(behind.stats()["last_snapshot_index"]) > seen
         assert seen + 1 not in behind.applied_commands()
-        if leader.state() == "LEADER" and leader.stats()["term"] == term:
-            break  # so nobody else can have sent the snapshot
+        # After a long absence, a leader of HashiCorp's calls so late that the node causes an election first.
+        is_one_kind = all(node.kind == leader.kind for node in rest)
+        if is_one_kind or (leader.state() == "LEADER" and leader.stats()["term"] == term):
+            break  # so no other kind can have sent the snapshot
         assert attempt < MOST_ATTEMPTS - 1
     if behind.kind == FORGETS_IDS:
         cluster.change("AddVoter", id=behind.id, address=behind.address)
