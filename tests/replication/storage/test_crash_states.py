@@ -13,9 +13,9 @@ pytestmark = pytest.mark.ci
 
 EFFORT = Effort(states=512, recoveries=6, kills=4)
 FURTHER = Effort(states=2000, recoveries=3, kills=2)
-#: Here the recovery is what counts.
-UPGRADES = msgspec.structs.replace(EFFORT, recoveries=2)
 SEARCH = Effort(states=64, recoveries=1, kills=1)
+
+each_effort = pytest.mark.parametrize("effort", [EFFORT, *nightly([FURTHER])], ids=lambda effort: effort.states)
 
 
 @pytest.fixture(autouse=True)
@@ -25,7 +25,7 @@ def small_chunks(monkeypatch):
     monkeypatch.setattr("matchengine.replication.storage.snapshot_file._SYNC_BYTES", 1000)
 
 
-@pytest.mark.parametrize("effort", [EFFORT, *nightly([FURTHER])], ids=lambda effort: effort.states)
+@each_effort
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_every_crash_of_a_workload_is_survived(name, effort, record_property):
     explorer = Explorer(name, effort)
@@ -36,12 +36,13 @@ def test_every_crash_of_a_workload_is_survived(name, effort, record_property):
 
 @pytest.mark.parametrize("seed", [*range(4), *nightly(range(4, 24))])
 def test_every_crash_of_a_random_life_is_survived(seed, record_property):
-    explorer = Explorer(f"random life {seed}", EFFORT)
+    explorer = Explorer(f"random life {seed}", EFFORT if seed < 4 else FURTHER)
     explorer.power_losses(random_life(seed))
     explorer.kills(random_life(seed))
     record_property("counted", str(explorer.counts))
 
 
+@each_effort
 @pytest.mark.parametrize(
     ("name", "program"),
     [
@@ -55,9 +56,10 @@ def test_every_crash_of_a_random_life_is_survived(seed, record_property):
         ("snapshot install", directory_1),
     ],
 )
-def test_every_crash_before_and_during_an_upgrade_is_survived(name, program, record_property):
+def test_every_crash_before_and_during_an_upgrade_is_survived(name, program, effort, record_property):
     """The files are those of an older program; the next process upgrades them, and loses its power at every call."""
-    explorer = Explorer(f"{name}, upgraded", UPGRADES)
+    # Here the recovery is what counts.
+    explorer = Explorer(f"{name}, upgraded", msgspec.structs.replace(effort, recoveries=effort.recoveries // 3))
     explorer.power_losses(WORKLOADS[name], program)
     assert explorer.counts.recoveries
     record_property("counted", str(explorer.counts))
