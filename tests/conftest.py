@@ -15,6 +15,7 @@ from hypothesis import settings
 
 import grpc_settings  # noqa: F401 - before any import of grpc
 from go_programs import GoPrograms
+from grpc_loop import GrpcLoop
 from matchengine.cli.kernel_build import is_stale
 from matchengine.replication.host.run_node import tune_interpreter
 from matchengine.tools.chaos.sandbox import what_is_missing
@@ -82,9 +83,9 @@ def failed_if_skipped(config, report):
 
 
 @pytest.fixture(scope="session")
-def anyio_backend() -> str:
+def anyio_backend() -> tuple[str, dict[str, object]]:
     """anyio's plugin runs the async tests and fixtures, on asyncio only."""
-    return "asyncio"
+    return "asyncio", {"loop_factory": GrpcLoop}
 
 
 @pytest.fixture(autouse=True)

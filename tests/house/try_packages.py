@@ -80,7 +80,7 @@ def try_package(package: Path) -> str:
         if python_of(package) == f"python{sys.version_info.major}.{sys.version_info.minor}":
             run(*pip, "install", "--no-compile", "-c", ROOT / "constraints.txt", "pyright[nodejs]")
             environment["MATCHENGINE_INSTALLED"] = str(commands / "python")
-            run(sys.executable, "-m", "pytest", "-q", "--rootdir", ROOT, ROOT / "tests/docs/test_library_page.py")
+            run(sys.executable, "-m", "pytest", "-qm", "", "--rootdir", ROOT, ROOT / "tests/docs/test_library_page.py")
             if shutil.which("go"):
                 run(commands / "matchengine", "demo", "--engine=hashicorp", "--seconds=2", "--rate=200")
                 said += ", and on three with HashiCorp Raft"
