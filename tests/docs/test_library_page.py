@@ -176,12 +176,6 @@ def test_the_programs_have_no_type_error(directory):
     environment = {**os.environ, "MYPYPATH": SOURCES}
     done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
-
-
-@pytest.mark.ci
-@pytest.mark.skipif(not INSTALLED, reason="`make wheel` does this, where Pyright is installed beside the package")
-def test_the_programs_have_no_error_for_pyright(directory):
-    (directory / "pyrightconfig.json").write_text('{"typeCheckingMode": "strict"}')
-    command = [Path(PYTHON).with_name("pyright"), "--pythonpath", PYTHON]
-    done = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
+    if INSTALLED:  # make wheel puts Pyright beside the package
+        (directory / "pyrightconfig.json").write_text('{"typeCheckingMode": "strict"}')
+        subprocess.run([Path(PYTHON).with_name("pyright"), "--pythonpath", PYTHON], cwd=directory, check=True)
