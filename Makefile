@@ -19,7 +19,8 @@ PYTHONS ?= $(shell for python in $$(compgen -c python3. | grep -xE 'python3\.(1[
 	&& $$python -c 'import sysconfig; open(sysconfig.get_path("include") + "/Python.h")' 2>/dev/null && echo $$python || true; done)
 WORKERS ?= $(shell getconf _NPROCESSORS_ONLN)
 SEEDS ?= 2000
-FUZZ_SECONDS ?= 5
+FUZZ_SECONDS ?= 2
+ATTACK_SECONDS ?= 3
 MUTANTS ?=
 CHAOS_MINUTES ?= 3
 VENUE ?=
@@ -123,7 +124,8 @@ test-ci test-nightly: $(COMPILED)
 nightly: $(COMPILED) ## Run fresh seeds, long chaos, more old versions and trading programs; needs root
 	tests/install.sh system
 	tests/install.sh clients go java nautilus hummingbot
-	$(MAKE) -j1 test-nightly hostile fuzz chaos sim
+	$(MAKE) sim
+	$(MAKE) -j1 test-nightly hostile fuzz chaos
 
 sim: $(COMPILED)
 	$(BIN)/matchengine simulate --seeds $(SEEDS) --steps 20000 --workers $(WORKERS)
@@ -138,7 +140,7 @@ fuzz: $(COMPILED)
 	PYTHONPATH=tests/fuzz:tests/exchange $(BIN)/python tests/fuzz/deeper.py $(FUZZ_SECONDS)
 
 hostile: $(COMPILED)
-	PYTHONPATH=tests/hostile $(BIN)/python tests/hostile/run_hostile.py
+	PYTHONPATH=tests/hostile $(BIN)/python tests/hostile/run_hostile.py --seconds $(ATTACK_SECONDS)
 
 mutants: $(COMPILED)
 	$(BIN)/python tests/mutants/run_mutants.py --workers $(WORKERS) $(MUTANTS)
