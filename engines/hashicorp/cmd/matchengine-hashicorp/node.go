@@ -61,11 +61,16 @@ func openWal(directory string, stop func(error)) (*stores, error) {
 
 // openNode starts Raft on these stores.
 func openNode(s settings, machine raft.FSM, kept *stores, dial ...grpc.DialOption) (*node, error) {
+	if err := finishInstall(kept); err != nil {
+		return nil, err
+	}
 	peers := transport.New(raft.ServerAddress(s.address), slices.Concat(reconnecting(s.electionTimeout), forBatches(), dial))
-	r, err := raft.NewRaft(configure(s), machine, kept.logs, kept.stable, kept.snapshots, peers.Transport())
+	guard := newInstallGuard(peers.Transport(), kept.logs)
+	r, err := raft.NewRaft(configure(s), machine, guard.logs, kept.stable, kept.snapshots, guard)
 	if err != nil {
 		return nil, fmt.Errorf("raft: %w", err)
 	}
+	go guard.relay(r)
 	return &node{r, peers}, nil
 }
 
