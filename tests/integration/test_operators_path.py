@@ -27,6 +27,7 @@ from java_libraries import libraries
 from kafka_broker import KAFKA
 from matchengine.tools.chaos.broker import KafkaFollower, OwnBroker
 from matchengine.tools.chaos.database import find_server
+from tiers import nightly
 
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(1800)]
 
@@ -272,7 +273,7 @@ class Site:
         return sorted(order["clientOrderId"] for order in self.trader.open_orders())
 
 
-@pytest.mark.parametrize("version", ["release", "today"])
+@pytest.mark.parametrize("version", ["release", *nightly(["today"])])
 def test_from_the_installation_to_a_restore(network, version):
     site = Site(network, version)
     trader = site.trader
