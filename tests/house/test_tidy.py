@@ -125,6 +125,13 @@ def is_pause(node: ast.AST) -> bool:
     return not (isinstance(argument, ast.Constant) and argument.value == 0)
 
 
+def pauses(node: ast.AST) -> list[ast.AST]:
+    """Except those in a while loop, which waits for a condition."""
+    if isinstance(node, ast.While):
+        return []
+    return [node] if is_pause(node) else [each for child in ast.iter_child_nodes(node) for each in pauses(child)]
+
+
 def test_no_test_sleeps() -> None:
     found = [
         f"{path.relative_to(ROOT)}:{node.lineno}"
@@ -132,8 +139,7 @@ def test_no_test_sleeps() -> None:
         if not {"backends", "bots", "examples", "hostile", "integration", "interop"}
         & set(path.parts)  # they wait for processes
         if "sleep" in path.read_text()  # parsing all files takes seconds
-        for node in ast.walk(syntax(path))
-        if is_pause(node)
+        for node in pauses(syntax(path))
     ]
     assert found == []
 

@@ -80,7 +80,7 @@ async def test_a_client_hears_more_than_the_gateway_can_repeat(gateway, monkeypa
 
 
 async def test_orders_end_soon_after_the_connection_if_the_client_wants_that(gateway, monkeypatch):
-    monkeypatch.setattr(trader, "OUTLIVED_S", 0.5)
+    monkeypatch.setattr(trader, "OUTLIVED_S", 0.05)
     exchange = []
 
     async def remember(client):
@@ -93,12 +93,11 @@ async def test_orders_end_soon_after_the_connection_if_the_client_wants_that(gat
         alice.disconnect()
         while await reader.open_orders():
             await exchange[0].cancel(99)  # the exchange has the time from its commands
-            await asyncio.sleep(0.1)
 
 
 async def test_orders_end_also_if_the_client_hangs_and_its_connection_stays(gateway, monkeypatch):
     """The last messages wait in the connection, because the client does not read them."""
-    monkeypatch.setattr(trader, "OUTLIVED_S", 0.5)
+    monkeypatch.setattr(trader, "OUTLIVED_S", 0.05)
     monkeypatch.setattr(FixLink, "close", lambda _: None)
     exchange = []
 
@@ -112,7 +111,6 @@ async def test_orders_end_also_if_the_client_hangs_and_its_connection_stays(gate
         alice.send("5")
         while await reader.open_orders():
             await exchange[0].cancel(99)  # the exchange has the time from its commands
-            await asyncio.sleep(0.1)
 
 
 async def test_a_connection_from_before_another_gateway_had_the_session_keeps_nobody_out(gateway):

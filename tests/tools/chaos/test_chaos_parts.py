@@ -120,6 +120,7 @@ def tc(tmp_path, monkeypatch):
     return lambda: asked.read_text().splitlines()
 
 
+@pytest.mark.ci
 def test_netem_shapes_what_leaves_a_host_and_nothing_stays(tc, tmp_path, monkeypatch) -> None:
     routed = []
     monkeypatch.setattr(network, "_batch", lambda where, lines: routed.append(where))
@@ -161,6 +162,7 @@ def test_what_netem_is_asked_is_what_tc_understands() -> None:
     assert "Illegal" in complaint("1.2500x")
 
 
+@pytest.mark.ci
 def test_without_netem_or_tc_there_is_the_relay(tmp_path, monkeypatch) -> None:
     (tmp_path / "tc").write_text("#!/bin/sh\nexit 2\n")
     (tmp_path / "tc").chmod(0o755)
