@@ -295,7 +295,8 @@ async def test_a_look_at_the_machine_belongs_to_an_index(nodes, engine):
     assert await node.examine(lambda: None) == (index, None)
 
 
-async def test_a_directory_of_the_other_backend_is_refused(nodes, engine):
+@pytest.mark.ci
+async def test_a_directory_of_the_other_backend_is_refused(nodes, engine, go_programs):
     node = await nodes.led()
     await node.stop()
     other = {"matchengine": "hashicorp", "hashicorp": "matchengine"}[engine]
