@@ -1,15 +1,18 @@
 """Digests of what an engine tells in random histories at released levels.
 
-As a program, it prints those of the installed version.  It uses only what the release 7f92ef4c has, so that this can
-compute them: released_histories.py > released_histories.txt
+As a program, it prints those of the installed version.  Let the last release compute them:
+released_histories.py > released_histories.txt
 """
 
 from __future__ import annotations
 
+from functools import partial
 from hashlib import sha256
 
 from random_histories import Batch, Restore, Rise, events
+from random_money import MoneyMarket
 
+from matchengine.exchange.levels import BALANCES
 from matchengine.exchange.matching_engine import MatchingEngine
 
 #: (first level, last level, seed)
@@ -18,11 +21,14 @@ HISTORIES = [
     for first, last, count in ((0, 0, 3), (1, 1, 5), (2, 2, 8), (3, 3, 8), (4, 4, 8), (5, 5, 8), (6, 6, 24), (0, 6, 8))
     for number in range(count)
 ]
+HISTORIES += [(first, 7, 1000 * first + 700 + number) for first, count in ((7, 24), (6, 8)) for number in range(count)]
 
 
-def digest(build, first, last, seed, **options):
+def digest(build, first, last, seed):
     """The digest of all answers, notices, book updates, phases, snapshots and state hashes of a history."""
     engine, told = build(level=first, is_recorded=True), sha256()
+    recorded = []
+    options = {"market_type": partial(MoneyMarket, recorded=recorded)} if last >= BALANCES else {}
     for event in events(seed, engine, last, **options):
         if isinstance(event, Rise):
             engine.raise_level(event.level)
@@ -30,6 +36,9 @@ def digest(build, first, last, seed, **options):
             told.update(engine.execute(event.packed, event.time))
             told.update(b"".join(engine.take_notices() + engine.take_updates()))
             told.update(b"".join(b"%d %d" % phase for phase in engine.take_phases()))
+            if engine.level >= BALANCES and (reports := b"".join(engine.take_full_reports())):
+                recorded.append(reports)
+                told.update(reports)
         else:
             snapshot = b"".join(engine.snapshot())
             told.update(snapshot + engine.state_hash())

@@ -1,4 +1,4 @@
-"""At released levels, both implementations tell what the release 7f92ef4c has told, byte for byte."""
+"""At released levels, both implementations tell what the releases have told, byte for byte."""
 
 from __future__ import annotations
 
