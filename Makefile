@@ -47,6 +47,8 @@ EXAMPLE_GO := Mmatchengine/wire/example.proto=matchengine/engines/hashicorp/exam
 
 # The tests start hundreds of interpreters, which need cached bytecode.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest
+# Tests often wait for an election, a disk or a process, so each processor gets two workers.
+IN_PARALLEL = -n $$((2 * $(WORKERS))) --dist=worksteal
 CHAOS_RUNS := tests/tools/chaos/test_chaos_run.py
 
 .PHONY: help venv kernel up demo demo-web demo-notebook docs test test-ci test-nightly nightly sim chaos fuzz hostile \
@@ -112,13 +114,13 @@ docs: $(COMPILED) ## Build the documentation site in build/docs
 	$(BIN)/python -m sphinx -W --keep-going -q -j auto -E -c docs -d build/site-cache build/site-pages build/docs
 
 test: $(COMPILED) ## Run the quick tests; TESTS="tests/replication/raft -k vote" runs some of them
-	$(PYTEST) -n $(WORKERS) --dist=worksteal $(TESTS)
+	$(PYTEST) $(IN_PARALLEL) $(TESTS)
 
-# These tests often wait for processes, so each processor gets two workers. A chaos run needs the machine to itself.
+# A chaos run needs the machine to itself.
 test-ci: SELECTION := ci and not nightly
 test-nightly: SELECTION := nightly
 test-ci test-nightly: $(COMPILED)
-	$(PYTEST) -m "$(SELECTION)" -n $$((2 * $(WORKERS))) --dist=worksteal --durations=20 --ignore=$(CHAOS_RUNS) $(TESTS)
+	$(PYTEST) -m "$(SELECTION)" $(IN_PARALLEL) --durations=20 --ignore=$(CHAOS_RUNS) $(TESTS)
 	$(PYTEST) -m "$(SELECTION)" --durations=5 $(CHAOS_RUNS) $(TESTS)
 
 nightly: $(COMPILED) ## Run fresh seeds, long chaos, more old versions and trading programs; needs root
