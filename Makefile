@@ -120,12 +120,13 @@ test: $(COMPILED) ## Run the quick tests; TESTS="tests/replication/raft -k vote"
 test-ci: SELECTION := ci and not nightly
 test-nightly: SELECTION := nightly
 test-ci test-nightly: $(COMPILED)
-	$(PYTEST) -m "$(SELECTION)" $(IN_PARALLEL) --durations=20 --ignore=$(CHAOS_RUNS) $(TESTS)
-	$(PYTEST) -m "$(SELECTION)" --durations=5 $(CHAOS_RUNS) $(TESTS)
+	$(PYTEST) -m "$(SELECTION)" $(IN_PARALLEL) --durations=20 --ignore=$(CHAOS_RUNS) $(TESTS) || failed=1; \
+	$(PYTEST) -m "$(SELECTION)" --durations=5 $(CHAOS_RUNS) $(TESTS); \
+	exit $${failed:-0}
 
 nightly: $(COMPILED) ## Run fresh seeds, long chaos, more old versions and trading programs; needs root
 	tests/install.sh system
-	tests/install.sh clients go java nautilus hummingbot
+	tests/install.sh clients go java nginx nautilus hummingbot
 	$(MAKE) sim
 	$(MAKE) -j1 test-nightly hostile fuzz chaos
 

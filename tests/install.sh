@@ -12,7 +12,8 @@ usage: tests/install.sh NAME...        for example: tests/install.sh clients fre
   go, java       the Go programs and the Java libraries (QuickFIX/J, Kafka) that tests start
   nginx, prometheus, etcd
                  Debian's programs, unpacked and not started; etcd is for make bench
-  kubernetes     Helm and a control plane from conda-forge; needs micromamba
+  kubernetes, compose
+                 Helm with a control plane, and Docker Compose, from conda-forge; needs micromamba
   freqtrade, nautilus, hummingbot
                  a trading program in an environment of its own; the last two need Python 3.12 (set PYTHON312)
   exchange-core  the Java engine for make bench
@@ -65,6 +66,12 @@ unpack() {
     done
 }
 
+# Two at once would compete for micromamba's cache.
+from_conda_forge() {
+    mkdir -p build
+    [[ -d build/$1/bin ]] || flock build micromamba create -y -q -p "$PWD/build/$1" -c conda-forge "${@:2}"
+}
+
 # The requirements of the trading programs conflict. Where hummingbot has no wheel it is compiled, which is several
 # times faster without optimization. pyenv runs only the versions that are selected.
 install_bot() {
@@ -88,10 +95,10 @@ install() {
             go build -C engines/hashicorp -o "$PWD/build/etcd/writers" "$PWD/benchmarks/writers.go"
             ;;
         kubernetes)
-            [[ -x build/kubernetes/bin/helm ]] || micromamba create -y -q -p "$PWD/build/kubernetes" -c conda-forge \
-                kubernetes-helm=4.2 kubernetes-server=1.34 kubernetes-client=1.34 etcd
+            from_conda_forge kubernetes kubernetes-helm=4.2 kubernetes-server=1.34 kubernetes-client=1.34 etcd
             .venv/bin/python tests/integration/kubernetes/control_plane.py
             ;;
+        compose) from_conda_forge compose docker-compose ;;
         freqtrade) install_bot freqtrade .venv/bin/python ;;
         nautilus | hummingbot) install_bot "$1" "${PYTHON312:-python3.12}" ;;
         exchange-core)

@@ -14,10 +14,14 @@ TOOLS = ("anyio", "hypothesis", "ipykernel", "nbclient", "pytest", "pytest-timeo
 #: Between them, these use every such package as the program does.
 TESTS = (
     "tests/cli",
-    "tests/data",
+    "tests/data/test_archive.py",
+    "tests/data/test_frames.py",
+    "tests/data/test_frames_of_a_cluster.py",
+    "tests/data/test_polars_and_pandas.py",
     "tests/docs/test_notebook.py",
     "tests/examples/test_words.py",
-    "tests/export",
+    "tests/export/test_kafka.py::test_the_records_have_exact_values_in_the_fields_of_the_manual",
+    "tests/export/test_postgres.py::test_the_tables_have_exact_values",
     "tests/integration/test_node_command.py",
     "tests/monitoring",
     "tests/replication/auth/test_cert_command.py",
@@ -45,7 +49,7 @@ def main() -> int:
     print("make: installing", *lowest(), flush=True)
     subprocess.run([*pip, "install", "--no-compile", *lowest(), *TOOLS, "-e", ROOT], check=True, env=environment)
     # Old versions warn of what newer ones of other packages have deprecated.  The tools of other tests are not here.
-    options = ["-q", "-n", "3", "-m", "not ci and not nightly", "-W", "ignore::DeprecationWarning"]
+    options = ["-q", "-n", "3", "-m", "not nightly", "-W", "ignore::DeprecationWarning"]
     return subprocess.run([python, "-m", "pytest", *options, *TESTS], cwd=ROOT, env=environment, check=False).returncode
 
 

@@ -135,10 +135,12 @@ def shown_commands():
 
 
 def test_docker_compose_takes_the_file():
-    if not shutil.which("docker") or subprocess.run(["docker", "compose"], capture_output=True, check=False).returncode:
-        pytest.skip("Docker Compose is not installed")
-    *command, up = shown_commands()[0].split()
-    done = subprocess.run([*command, "config", "--quiet"], cwd=ROOT, capture_output=True, text=True, check=False)
+    program = shutil.which("docker-compose", path=f"{ROOT / 'build/compose/bin'}:{os.environ['PATH']}")
+    if program is None:
+        pytest.skip("Docker Compose is not installed: tests/install.sh compose installs it")
+    *options, up = shown_commands()[0].removeprefix("docker compose ").split()
+    command = [program, *options, "config", "--quiet"]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert (up, done.returncode, done.stderr) == ("up", 0, "")
 
 
