@@ -7,7 +7,8 @@ printed as hex: put it into ``found.py``.
 from __future__ import annotations
 
 import logging
-import subprocess
+import multiprocessing
+import os
 import sys
 import tempfile
 from pathlib import Path
@@ -18,8 +19,9 @@ with atheris.instrument_imports(include=["matchengine"]):
     from decoders import DECODERS
 
 
-def fuzz(name: str, seconds: str) -> None:
+def fuzz(name: str, seconds: str, log: int) -> None:
     """Never returns: libFuzzer ends the process, with 0 unless an input broke the decoder."""
+    os.dup2(log, sys.stderr.fileno())
     decoder = DECODERS[name]
 
     def once(data: bytes) -> None:
@@ -45,14 +47,18 @@ def main() -> int:
     """Fuzz all decoders one after the other."""
     logging.getLogger("matchengine").setLevel(logging.ERROR)
     seconds, *names = sys.argv[1:]
-    if len(names) == 1:
-        fuzz(names[0], seconds)
     failed = []
     for name in names or DECODERS:
-        done = subprocess.run([sys.executable, __file__, seconds, name], capture_output=True, text=True, check=False)
-        runs = [line for line in done.stderr.splitlines() if line.startswith(("Done ", "DONE"))] or ["no result"]
-        print(f"{name}: {runs[-1] if not done.returncode else done.stdout + done.stderr[-2000:]}", flush=True)
-        failed += [name] * bool(done.returncode)
+        with tempfile.TemporaryFile("w+", errors="replace") as log:
+            # A fork, because instrumenting the modules again would take longer than a short run.
+            process = multiprocessing.get_context("fork").Process(target=fuzz, args=(name, seconds, log.fileno()))
+            process.start()
+            process.join()
+            log.seek(0)
+            printed = log.read()
+        runs = [line for line in printed.splitlines() if line.startswith(("Done ", "DONE"))] or ["no result"]
+        print(f"{name}: {printed[-2000:] if process.exitcode else runs[-1]}", flush=True)
+        failed += [name] * bool(process.exitcode)
     return len(failed)
 
 
