@@ -24,6 +24,7 @@ COMMAND = [sys.executable, "-m", "matchengine.cli.main", "chaos"]
 SHORT = Path(__file__).with_name("short_run.py")
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT / "src")}
 TIMEOUT_S = 100
+DIVERGED = "is committed here with another term"
 
 pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
 
@@ -83,25 +84,27 @@ def not_linearizable(report) -> bool:
     return report["linearizability"]["verdict"] == "no"
 
 
+def contradicts_the_book(report) -> bool:
+    """A run ends at the first check that fails, and answers and feeds are both compared with the reference book."""
+    return not_linearizable(report) or "feeds of " in "".join(report["problems"])
+
+
 BUGS = {
-    "reads without a read index": not_linearizable,
-    "retries are executed again": lambda report: not_linearizable(report) or report["balance"]["doubled"] > 0,
-    "reports come again after a resume": lambda report: " the reports of " in "".join(report["problems"]),
-    "one node is a majority": not_linearizable,
-    "orders outlast their time": lambda report: not_linearizable(report) or "feeds of " in "".join(report["problems"]),
+    "reads without a read index": lambda report, _: not_linearizable(report),
+    "retries are executed again": lambda report, _: contradicts_the_book(report) or report["balance"]["doubled"] > 0,
+    "reports come again after a resume": lambda report, _: " the reports of " in "".join(report["problems"]),
+    # Nodes whose logs have diverged may stop each other before a client has seen anything wrong.
+    "one node is a majority": lambda report, story: contradicts_the_book(report) or DIVERGED in story,
+    "orders outlast their time": lambda report, _: contradicts_the_book(report),
 }
 
 
 @pytest.mark.parametrize("rule", BUGS)
 def test_a_broken_rule_is_found_out(rule, tmp_path) -> None:
-    for _ in range(4):
-        code, report, story = short_run(tmp_path, 14, rule)
-        assert code == 1, story
-        assert "a check has failed" in story  # while the run went on
-        # Nodes whose logs have diverged may stop each other before a client has seen anything wrong.
-        if BUGS[rule](report) or "is committed here with another term" not in story:
-            break
-    assert BUGS[rule](report), story
+    code, report, story = short_run(tmp_path, 14, rule)
+    assert code == 1, story
+    assert "a check has failed" in story  # while the run went on
+    assert BUGS[rule](report, story), (report["problems"], story)
 
 
 def processes_with(text: str):
