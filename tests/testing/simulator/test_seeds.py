@@ -28,6 +28,7 @@ ONCE_FAILED = {
     "a snapshot arrives before that of the start is restored": Plan(581889732240),
     "a power loss behind a repair of time": Plan(854979061089, 7121, keep=(18, 46)),
     "the back office dies before its first session begins": Plan(936204728902),
+    "bytes arrive just after a connection reads again": Plan(1045256340092, 2000),
 }
 
 

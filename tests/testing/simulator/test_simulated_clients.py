@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
+from unittest.mock import Mock
 
 import pytest
 
 from matchengine.errors import MatchEngineError
-from matchengine.testing.simulator import Plan, context, operators, run, services
+from matchengine.testing.simulator import Plan, context, operators, order_entry, run, services
 from matchengine.testing.simulator.host import End
 from matchengine.testing.simulator.timeline import SECOND
 from matchengine.testing.simulator.workloads import ExchangeWorkload
@@ -77,3 +78,17 @@ def test_commands_of_many_sessions_share_entries_at_level_2_only(
 def test_a_restored_state_is_not_compared_half_way_through_the_next_command() -> None:
     """In this run a node begins a long command before the checkers look at what it has restored."""
     assert run(Plan(257832305573, 5600)).failure is None
+
+
+def test_bytes_do_not_pass_those_that_have_arrived_during_a_pause(monkeypatch: pytest.MonkeyPatch) -> None:
+    read = []
+    monkeypatch.setattr(order_entry.OrderConnection, "received", lambda _, data: read.append(data))
+    port = Mock()
+    connection = order_entry.ServerConnection(port, "admin c1", Mock(), Mock())
+    connection.pause_reading()
+    connection.received(b"first")
+    connection.resume_reading()
+    connection.received(b"second")
+    *_, read_on = port.process.context.timeline.after.call_args.args
+    read_on()
+    assert b"".join(read) == b"firstsecond"

@@ -102,8 +102,8 @@ class ServerConnection:
     # --- the client's machine --------------------------------------------------------------
 
     def received(self, data: bytes) -> None:
-        """The client's bytes have arrived."""
-        if self._is_reading:
+        """The client's bytes have arrived.  As in TCP, they never pass those that wait to be read."""
+        if self._is_reading and not self._arrived:
             self._connection.received(data)
         else:
             self._arrived += data
