@@ -31,6 +31,7 @@ def _libraries():
 
 
 @pytest.mark.parametrize("seeds", [*ci([24]), *nightly([600])])
+@pytest.mark.timeout(1800)
 @needs_kernel
 def test_the_compiled_kernel_keeps_to_its_memory(seeds, tmp_path):
     libraries = _libraries()
