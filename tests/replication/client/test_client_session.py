@@ -342,9 +342,17 @@ async def test_a_number_whose_command_may_be_in_the_log_is_never_used_again(memo
 
 async def test_a_command_alone_that_no_leader_has_taken_can_be_given_up(memory_cluster):
     async with memory_cluster(1) as cluster, Client(addresses(cluster)) as client:
+
+        async def give_up_when_refused(*arguments):
+            try:
+                return await alone(b"x")(*arguments)
+            finally:
+                sending.cancel()  # during an attempt, the outcome would be unknown
+
         cluster.leader = None
-        with pytest.raises(TimeoutError):
-            await asyncio.wait_for(client.session.alone(alone(b"x")), 0.1)
+        sending = asyncio.create_task(client.session.alone(give_up_when_refused))
+        with pytest.raises(asyncio.CancelledError):
+            await sending
         cluster.leader = cluster.nodes[0]
         assert await client.apply(b"y") == b"did y"
         assert cluster.recorder.commands == [b"y"]

@@ -112,13 +112,13 @@ async def test_limits_need_their_level(trading):
             await client.set_limits(1, blocked=True)
 
 
-async def test_a_thousand_accounts_get_their_limits_in_as_few_entries_as_hold_them(trading, exchange_node):
+async def test_a_thousand_accounts_get_their_limits_in_as_few_entries_as_hold_them(trading):
     changes = [{"account": n, "symbol": "ACME", "max_position": f"{n}.0"} for n in range(1, 1001)]
     changes += [{"account": n, "max_orders": n, "max_rate": 5} for n in range(1, 1001)]
     async with trading(level=2) as (client, reader):
-        before = exchange_node.engine.index
+        before = client.session.acknowledged
         await client.set_many_limits(iter(changes))
-        assert exchange_node.engine.index - before == 3
+        assert client.session.acknowledged - before == 3
         for number in (1, 139, 140, 1000):
             account = await reader.for_account(number).account_status()
             assert account.limits == pb.AccountLimits(max_orders=number, max_rate=5)

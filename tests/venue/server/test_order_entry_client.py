@@ -148,10 +148,14 @@ async def test_a_leader_without_a_port_is_an_error_that_says_so(trading):
             pass
 
 
+#: These errors come when the time to open is over, and a busy machine must have found the leader by then.
+OPENING_S = 2
+
+
 async def test_a_port_that_cannot_be_reached_is_an_error_that_says_so(trading):
     (nowhere,) = free_addresses(1)
     with pytest.raises(NoLeaderError, match=rf"no stream to the leader at .+: order entry at {nowhere}: .+"):
-        async with trading(order_entry=nowhere, timeout_s=0.3):
+        async with trading(order_entry=nowhere, timeout_s=OPENING_S):
             pass
 
 
@@ -160,12 +164,12 @@ async def test_a_port_that_accepts_and_hangs_is_left_for_another_attempt(trading
     with socket.create_server(("127.0.0.1", 0)) as silent:
         nowhere = f"127.0.0.1:{silent.getsockname()[1]}"
         with pytest.raises(NoLeaderError, match=rf"no stream to the leader at .+: order entry at {nowhere}: no answer"):
-            async with trading(order_entry=nowhere, timeout_s=0.3):
+            async with trading(order_entry=nowhere, timeout_s=OPENING_S):
                 pass
 
 
 async def test_a_port_that_is_full_is_an_error_that_says_so(trading, monkeypatch):
     monkeypatch.setattr(order_entry_port, "max_connections", lambda _: 0)
     with pytest.raises(NoLeaderError, match=r"no stream to the leader at .+: 0 connections are open"):
-        async with trading(timeout_s=0.3):
+        async with trading(timeout_s=OPENING_S):
             pass
