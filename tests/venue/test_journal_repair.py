@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock
 import grpc
 import pytest
 from backend_nodes import ALONE, leads, of_exchange, reads, until
+from msgspec.structs import replace
 from tests.integration.conftest import run_process
 from tests.replication.conftest import engine, nodes, on_each_backend  # noqa: F401 - fixtures
 
@@ -25,6 +26,8 @@ from matchengine.venue.journal.retention import Retention
 from matchengine.venue.server import journal_upkeep
 
 UNLIMITED = Retention()
+#: For the non-voters, which refuse queries once they have forgotten the leader.
+PATIENT = replace(ALONE, heartbeat_timeout_ms=10_000, election_timeout_ms=10_000)
 
 
 class Venue:
@@ -35,7 +38,8 @@ class Venue:
 
     async def start(self, name, *, retention=UNLIMITED, address="", **more):
         address = address or (name in self.nodes and self.nodes[name].config.address)
-        more |= {"bootstrap": name == "a", "timing": ALONE, "trailing_entries": 0, **of_exchange(retention=retention)}
+        more.setdefault("timing", ALONE if name == "a" else PATIENT)
+        more |= {"bootstrap": name == "a", "trailing_entries": 0, **of_exchange(retention=retention)}
         node = self.nodes[name] = await self.starter.start(name, address=address, **more)
         if name == "a":
             await leads(node)
@@ -280,7 +284,7 @@ async def test_a_restored_cluster_has_the_journal_of_its_backup_or_says_from_whe
     (address,) = free_addresses(1)
     made = run_here("restore", file, "--id", "c", "--address", address, "--data-dir", venue.directory / "c")
     assert ("its journal is complete\n" if options else "its journal is complete since 20") in made.out
-    await leads(await venue.start("c", address=address))
+    await leads(await venue.start("c", address=address, timing=ALONE))
     venue.trades = 2
     await venue.trade(1, "c")
     await venue.repaired("c")
