@@ -55,8 +55,9 @@ class Target(msgspec.Struct):
 #: One attempt after the other; each yields when it has begun another one.
 Attack = Callable[[Target], AsyncIterator[None]]
 ATTACKS: dict[str, Attack] = {}
+SWEEPS = "sweeps of a large book"
 #: Those that begin with a large book.
-ON_LARGE_BOOK = ("state hashes of a large book", "sweeps of a large book")
+ON_LARGE_BOOK = ("state hashes of a large book", SWEEPS)
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, RESET, SETTINGS, PING, WINDOW_UPDATE = 0, 1, 3, 4, 6, 8
@@ -403,7 +404,7 @@ async def fill_book(client: ExchangeClient, orders: int, first: int = 1) -> Asyn
         yield
 
 
-@attack("sweeps of a large book")
+@attack(SWEEPS)
 async def sweeps(target: Target) -> AsyncIterator[None]:
     async with ExchangeClient(target.address, tls=target.tls, timeout_s=60) as client:
         for number in itertools.count(1):

@@ -20,7 +20,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from attacks import ATTACKS, ON_LARGE_BOOK, Target, fill_book
+from attacks import ATTACKS, ON_LARGE_BOOK, SWEEPS, Target, fill_book
 from trading import attacker, observe
 
 from matchengine.cluster.processes import free_addresses
@@ -32,6 +32,9 @@ COMMAND = (sys.executable, Path(__file__).with_name("skewed_node.py"), "node", "
 IDLE_PRIORITY = ("chrt", "--idle", "0")
 #: ``--memory`` of the node, which a large book fits into, and what may arrive between two polls of it.
 MEMORY_MIB, OVERSHOOT_MIB = 512, 256
+#: A sweep gets room for its outcome instead, which the node needs whole: for each fill two reports of 88 bytes for the
+#: session, and two of 152 and a book update of 40 for the journal.  A second copy of either kind of report is too much.
+FILL_BYTES = 520
 ROLES = {"a": AccessRole.NODE, "innocent": AccessRole.ADMIN, "attacker": AccessRole.ADMIN}
 LINE = "{:36} {:>7} {:>7} {:>11} {:>5}"
 TITLES = ("attack", "answers", "p50 ms", "longest ms", "MiB")
@@ -70,7 +73,8 @@ async def withstand(name: str, seconds: float, target: Target, tls: str) -> str:
     async with ExchangeClient(target.address, account=2, tls=tls) as newcomer:
         (placed,) = await newcomer.new_order("ACME", BUY, "1", price="98", cl_ord_id=1)
     assert placed.exec_type == "0", f"{name}: a newcomer got {placed}"
-    assert seen.memory_mib < MEMORY_MIB + OVERSHOOT_MIB, f"{name}: the node had {seen.memory_mib} MiB"
+    allowance_mib = target.orders * FILL_BYTES // 2**20 if name == SWEEPS else OVERSHOOT_MIB
+    assert seen.memory_mib < MEMORY_MIB + allowance_mib, f"{name}: the node had {seen.memory_mib} MiB"
     return LINE.format(name, seen.orders, f"{seen.p50_ms:.1f}", f"{seen.worst_ms:.1f}", seen.memory_mib)
 
 
