@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 #: The highest level that this version can execute.
-NEWEST_LEVEL: Final = 7
+NEWEST_LEVEL: Final = 8
 #: The lowest level that the kernel executes.  The reference book executes all.
 KERNEL_LEVEL: Final = 6
 

@@ -30,7 +30,7 @@ CLUSTER_IDENTITY: Final = 4
 #: An operator can set the time of the sessions back.
 TIME_REPAIR: Final = 4
 #: The highest library level that this version can execute.
-NEWEST_LIBRARY_LEVEL: Final = 4
+NEWEST_LIBRARY_LEVEL: Final = 5
 #: A snapshot has two bytes for a level.
 MAX_LEVEL: Final = 2**16 - 1
 _MOST_DIGITS: Final = 5
