@@ -1,9 +1,10 @@
 # Alerts for Prometheus.  One job is one cluster, and its name begins with "matchengine"; docs/monitoring.md has an example.
+# Exporters and archives are in jobs of their own, whose names begin with "matchengine-export".
 groups:
   - name: matchengine
     rules:
       - alert: MatchengineNodeDown
-        expr: up{job=~"matchengine.*"} == 0
+        expr: up{job=~"matchengine.*", job!~"matchengine-export.*"} == 0
         for: 30s
         labels: {severity: warning}
         annotations:
@@ -12,7 +13,7 @@ groups:
 
       - alert: MatchengineNoLeader
         # A node that does not answer has only the metric up.
-        expr: max by (job) (matchengine_is_leader or up{job=~"matchengine.*"} * 0) == 0
+        expr: max by (job) (matchengine_is_leader or up{job=~"matchengine.*", job!~"matchengine-export.*"} * 0) == 0
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -138,6 +139,35 @@ groups:
         annotations:
           summary: "The journal of {{ $labels.instance }} lacks {{ $value | humanize }} entries, and gets them from no other node"
           action: Start the nodes that are down, and upgrade older ones. `matchengine cluster status` shows what each node has (docs/journal.md).
+
+      - alert: MatchengineExportDown
+        # Service discovery drops the target of a pod that does not run, so the last hour counts too.
+        expr: >-
+          max by (job, instance) (count_over_time(up{job=~"matchengine-export.*"}[1h]))
+          unless on (job, instance) up == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The exporter or archive {{ $labels.instance }} does not answer"
+          action: Its last output says why it stopped. Start it again before the journal's retention passes its position (docs/data.md).
+
+      - alert: MatchengineExportStalled
+        expr: matchengine_export_stalled_seconds > 120
+        labels: {severity: warning}
+        annotations:
+          summary: "The exporter or archive {{ $labels.instance }} has made no progress for {{ $value | humanizeDuration }}"
+          action: Its output says what it waits for, such as the nodes, the database, a lock or the brokers.
+
+      - alert: MatchengineExportNearRetention
+        # A new export also begins far behind, but its lag shrinks.
+        expr: >-
+          matchengine_export_lag_entries / matchengine_export_retained_entries > 0.5
+          and deriv(matchengine_export_lag_entries[2m]) >= 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} lacks {{ $value | humanizePercentage }} of the journal and is not catching up"
+          action: Rows are lost when the retention passes it. Remove what slows it down, or raise --journal-size and --journal-days on a node that it reads.
 
       - alert: MatchengineSessionsFull
         expr: matchengine_sessions / matchengine_sessions_limit > 0.8

@@ -10,6 +10,8 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 from prometheus_tools import ROOT, prometheus_tool
 
+from matchengine import ExchangeReader
+from matchengine.export.monitor import ExportMonitor
 from matchengine.replication.server.metrics import MetricsPage
 
 ALERTS = ROOT / "ops" / "alerts.yml"
@@ -29,19 +31,28 @@ def expressions():
     return [target["expr"] for panel in panels for target in panel.get("targets", ())]
 
 
+async def metrics_of_an_export(node):
+    monitor = ExportMonitor()
+    monitor.advance(1)
+    async with ExchangeReader(node.config.address) as reader:
+        await monitor._poll(reader)
+    return {family.name for family in monitor.collect()}
+
+
 async def test_alerts_dashboard_and_documentation_have_the_names_of_the_metrics(exchange):
     async with exchange() as node:
         page = (await MetricsPage(node).make()).decode()
+        of_exports = await metrics_of_an_export(node)
     served = {
         family.name + ("_total" if family.type == "counter" else "") for family in text_string_to_metric_families(page)
     }
     own = {name for name in served if name.startswith("matchengine_")}
     used = families(NAME.findall(ALERTS.read_text() + " ".join(expressions())))
-    assert used - served == set()
+    assert used - served - of_exports == set()
     assert own - used == set()
     rows = [line.split("|")[1] for line in PAGE.read_text().splitlines() if line.startswith("| `")]
     documented = {f"matchengine_{name}" for row in rows for name in re.findall(r"`([a-z_]+)", row)}
-    assert documented == own
+    assert documented == own | of_exports
 
 
 def test_the_dashboard_is_whole():
@@ -75,6 +86,12 @@ def expires_in(days):
     return {'matchengine_certificate_expiry_timestamp_seconds{certificate="node",instance="a"}': f"{days * 86400}x40"}
 
 
+def export(**metrics):
+    """The metrics of an exporter."""
+    return {f'matchengine_export_{name}{{instance="a"}}': values for name, values in metrics.items()}
+
+
+EXPORTER_UP = 'up{job="matchengine-export",instance="a"}'
 #: By alert: what a cluster looks like when it fires, and when it does not.
 CASES = {
     "NodeDown": ({'up{instance="a"}': "0x40"}, {'up{instance="a"}': "1x40"}),
@@ -115,6 +132,13 @@ CASES = {
     ),
     # The second is being repaired.
     "JournalIncomplete": (three("journal_missing_entries", "900x80"), three("journal_missing_entries", "900-10x80")),
+    "ExportDown": ({EXPORTER_UP: "0x40"}, {EXPORTER_UP: "0x20 1x20"}),
+    "ExportStalled": (export(stalled_seconds="0+15x40"), export(stalled_seconds="0x36 0+15x4")),
+    "ExportNearRetention": (
+        export(lag_entries="200+10x40", retained_entries="1000x40"),
+        # A new export that is catching up.
+        export(lag_entries="1000-5x40", retained_entries="1000x40"),
+    ),
     "SessionsFull": (
         three("sessions", "4000x40") | three("sessions_limit", "4096x40"),
         three("sessions", "40x40") | three("sessions_limit", "4096x40"),
@@ -135,7 +159,10 @@ CASES = {
 
 def rule_test(alert, series, *, fires):
     """In the format of ``promtool test rules``, as JSON; ten minutes, or twenty where it needs them."""
-    data = [{"series": name.replace("{", '{job="matchengine",'), "values": values} for name, values in series.items()]
+    data = [
+        {"series": name if "job=" in name else name.replace("{", '{job="matchengine",'), "values": values}
+        for name, values in series.items()
+    ]
     asked = f'count(ALERTS{{alertname="Matchengine{alert}",alertstate="firing"}}) > bool 0'
     expected = [{"labels": "{}", "value": 1}] if fires else []
     when = "20m" if alert in ("Failures", "JournalIncomplete") else "10m"
@@ -158,6 +185,12 @@ def test_every_alert_fires_when_it_should_and_only_then(tmp_path):
     ]
     # If all nodes are down, there are no metrics of theirs.
     tests.append(rule_test("NoLeader", {f'up{{instance="{node}"}}': "0x40" for node in "abc"}, fires=True))
+    # An exporter is not a node, and its pod may vanish from the targets.
+    tests += [rule_test(alert, {EXPORTER_UP: "0x40"}, fires=False) for alert in ("NodeDown", "NoLeader")]
+    tests.append(rule_test("ExportDown", {EXPORTER_UP: "1x10 stale"}, fires=True))
+    tests.append(
+        rule_test("ExportNearRetention", export(lag_entries="0+10x40", retained_entries="1000x40"), fires=False)
+    )
     # Without a limit, only the growth tells.
     unlimited = three("journal_limit_bytes", "0x40") | three("journal_bytes", "1e9+1e7x40")
     for free, fires in (("1e11-1e7x40", True), ("1e11-1e3x40", False)):

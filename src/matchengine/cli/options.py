@@ -40,6 +40,9 @@ WebKeys: TypeAlias = Annotated[
     ),
 ]
 Probes: TypeAlias = Annotated[str, Parameter(help="host:port for `/livez` and `/readyz`; see docs/monitoring.md.")]
+ProbesAndMetrics: TypeAlias = Annotated[
+    str, Parameter(help="host:port for `/livez`, `/readyz` and `/metrics`; see docs/monitoring.md.")
+]
 Flag: TypeAlias = Annotated[bool, Parameter(negative="")]
 Json: TypeAlias = Annotated[bool, Parameter(negative="", help="Print JSON.")]
 

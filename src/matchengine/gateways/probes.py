@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 
 from matchengine.errors import RefusedError
 from matchengine.replication.client.admin import Admin
@@ -25,7 +25,6 @@ async def answering_probes(
     if not address:
         yield
         return
-    check_address("--probes", address)
     addresses, channels = parse_addresses(nodes), Channels(tls)
 
     async def why_not_ready() -> str:
@@ -33,7 +32,22 @@ async def answering_probes(
             return "no node that answers has a leader"
         return "" if is_serving() else "the gateway takes no clients"
 
-    port = MonitoringPort("--probes", address, why_not_ready)
+    try:
+        async with serving_probes(address, why_not_ready):
+            yield
+    finally:
+        await channels.close()
+
+
+@contextlib.asynccontextmanager
+async def serving_probes(
+    address: str,
+    why_not_ready: Callable[[], Awaitable[str]],
+    read_metrics: Callable[[], Awaitable[bytes]] | None = None,
+) -> AsyncIterator[None]:
+    """Keep a :class:`MonitoringPort` open at the address of ``--probes``; RefusedError if it cannot listen there."""
+    check_address("--probes", address)
+    port = MonitoringPort("--probes", address, why_not_ready, read_metrics)
     try:
         await port.start()
     except OSError as error:
@@ -42,7 +56,6 @@ async def answering_probes(
         yield
     finally:
         await port.stop()
-        await channels.close()
 
 
 async def _has_leader(admin: Admin, addresses: Sequence[str]) -> bool:

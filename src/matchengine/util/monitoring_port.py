@@ -104,7 +104,7 @@ class MonitoringPort:
         except Exception:
             logger.exception("%(path)s could not be answered", {"path": path.decode()})
             return _response("500 Internal Server Error", b"the log has the reason\n")
-        return _response("404 Not Found", b"this port has /livez, /readyz and, on a running node, /metrics\n")
+        return _response("404 Not Found", b"this port has /livez, /readyz and, on a running node or export, /metrics\n")
 
     async def _check(self) -> str:
         clock = asyncio.get_running_loop().time

@@ -1,0 +1,109 @@
+"""The metrics and probes of an exporter or an archive: how far it is behind the journal, and whether it is stuck.
+
+Rules of this file.  The monitor asks the nodes on connections of its own, so it keeps measuring while the export waits.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import Final
+
+from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
+from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.registry import Collector
+
+from matchengine.errors import MatchEngineError
+from matchengine.export.following import last_index
+from matchengine.gateways.probes import serving_probes
+from matchengine.venue.client.reader import ExchangeReader
+
+_POLL_S: Final = 5.0
+#: An export that is stalled for longer is not ready.
+_MAX_STALLED_S: Final = 30.0
+
+
+class ExportMonitor(Collector):
+    """Compares the position that :meth:`advance` reports with the journal of the nodes."""
+
+    def __init__(self) -> None:
+        self._index: int | None = None
+        self._stalled_since_s: float | None = time.monotonic()
+        #: From the last answers of the nodes: their newest log index, and how many entries their journal keeps.
+        self._last_index: int | None = None
+        self._kept_entries: int | None = None
+
+    def advance(self, index: int) -> None:
+        """Report that the export has reached this log index.  The same index again does not count as progress."""
+        if index != self._index:
+            self._index, self._stalled_since_s = index, None
+
+    @asynccontextmanager
+    async def serving(self, address: str, nodes: str | Sequence[str], tls: str = "") -> AsyncIterator[None]:
+        """Serve ``/livez``, ``/readyz`` and ``/metrics`` at ``address``, unless it is empty."""
+        if not address:
+            yield
+            return
+        registry = CollectorRegistry()
+        registry.register(self)
+        ProcessCollector(registry=registry)
+
+        async def read_metrics() -> bytes:
+            return generate_latest(registry)
+
+        async with serving_probes(address, self._why_not_ready, read_metrics):
+            polling = asyncio.create_task(self._keep_polling(nodes, tls))
+            try:
+                yield
+            finally:
+                polling.cancel()
+                await asyncio.gather(polling, return_exceptions=True)
+
+    def collect(self) -> list[GaugeMetricFamily]:
+        """The metrics whose values are known; ``docs/monitoring.md`` describes them."""
+        lag = None if self._index is None or self._last_index is None else max(0, self._last_index - self._index)
+        return [
+            GaugeMetricFamily(f"matchengine_export_{name}", text, value)
+            for name, text, value in (
+                ("index", "The log index that the export has reached.", self._index),
+                ("lag_entries", "Log entries that the export has yet to process.", lag),
+                ("retained_entries", "Log entries that the journal keeps.", self._kept_entries),
+                ("stalled_seconds", "Time without progress while the export is not up to date.", self._stalled_s),
+            )
+            if value is not None
+        ]
+
+    @property
+    def _stalled_s(self) -> float:
+        return 0.0 if self._stalled_since_s is None else time.monotonic() - self._stalled_since_s
+
+    async def _why_not_ready(self) -> str:
+        if self._index is None:
+            return "the export has not found its position yet"
+        if self._stalled_s > _MAX_STALLED_S:
+            return f"the export has been at log index {self._index} for {self._stalled_s:.0f} s; its output says why"
+        return ""
+
+    async def _keep_polling(self, nodes: str | Sequence[str], tls: str) -> None:
+        while True:
+            try:
+                # A new reader each time, because the export may have moved on to a restored cluster.
+                async with ExchangeReader(nodes, tls=tls, timeout_s=_POLL_S, prefer_nonvoters=False) as reader:
+                    is_up_to_date = await self._poll(reader)
+            except MatchEngineError:
+                is_up_to_date = False  # the nodes may be trading where this process cannot reach them
+            if is_up_to_date:
+                self._stalled_since_s = None
+            elif self._stalled_since_s is None:
+                self._stalled_since_s = time.monotonic()
+            await asyncio.sleep(_POLL_S)
+
+    async def _poll(self, reader: ExchangeReader) -> bool:
+        """Read how far the journal reaches; returns whether the export has all of it."""
+        self._last_index = await last_index(reader)
+        with suppress(MatchEngineError):  # nodes of old versions have no journal
+            statuses = (await reader.journal_status()).values()
+            self._kept_entries = max(status.index - status.dropped for status in statuses)
+        return self._index is not None and self._index >= self._last_index
