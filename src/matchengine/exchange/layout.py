@@ -21,6 +21,8 @@ All numbers are little-endian.  A batch is one log entry's payload::
               of kind 1
     kind 14 : no body (count = 0): the exchange's time becomes the entry's stamp, also if that is earlier; from level 7
               on; the answer is of kind 1
+    kind 15 : an account is frozen or unfrozen, as :mod:`matchengine.exchange.money_codec` has it; from level 8 on; the
+              answer is of the same kind
     change  = u8 action | u8 length | the session's name | session
     session = u64 epoch | u64 next in | u64 next out | u64 answered | u64 reported, as in
               :class:`matchengine.exchange.gateway_sessions.GatewaySession`; from level 7 on, u64 began and u64
@@ -55,9 +57,10 @@ KIND_ASSET: Final = 9
 KIND_INSTRUMENT_ASSETS: Final = 10
 KIND_FUNDING: Final = 11
 KIND_BUST: Final = 12
-MONEY_KINDS: Final = range(KIND_ASSET, KIND_BUST + 1)
 KIND_CALENDAR: Final = 13
 KIND_TIME: Final = 14
+KIND_FREEZE: Final = 15
+MONEY_KINDS: Final = (KIND_ASSET, KIND_INSTRUMENT_ASSETS, KIND_FUNDING, KIND_BUST, KIND_FREEZE)
 
 #: version, kind, reserved, count
 BATCH_HEADER: Final = Struct("<BBHI")

@@ -105,3 +105,6 @@ STOP_AMENDMENTS: Final = 7
 ATTRIBUTE_FLAGS: Final = 7
 #: Market orders take part in auctions.
 MARKET_AUCTIONS: Final = 7
+#: A bust cancels the orders that hold what it needs, lets a cover take over lots, and reports the real state of orders.
+FAIR_BUSTS: Final = 8
+FREEZES: Final = 8

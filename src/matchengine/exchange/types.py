@@ -447,6 +447,11 @@ class Reason(IntEnum):
     INVALID_TRADE = 85
     ALREADY_BUSTED = 86
     TOO_MANY_BUSTS = 87
+    #: An order of the trade has ended since the leader read its state; the bust has to be sent again.
+    ORDER_HAS_ENDED = 88
+    # frozen accounts
+    ACCOUNT_FROZEN = 89
+    TOO_MANY_FREEZES = 90
 
 
 #: What a command may have in ``invalid``.  This is replicated behaviour: reasons of higher levels are not added.
