@@ -87,6 +87,31 @@ def test_a_founder_without_its_data_founds_nothing_and_returns_as_another_member
     assert "ACME" in joiners.run("instrument list").out
 
 
+@pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
+def test_a_removed_member_stays_out_until_its_directory_is_empty(joiners, engine, request):
+    if engine == "hashicorp":
+        request.getfixturevalue("go_programs")
+    joiners.engine, joiners.join = engine, joiners.addresses["a"]
+    joiners.start("a", 503)
+    assert joiners.run("cluster init").code == 0
+    joiners.start("bc", 200)
+    founder, removed, third = joiners.members()
+
+    # It is down meanwhile, so its own log still has it as a voter.
+    joiners.nodes["b"].stop(signal.SIGKILL)
+    joiners.join = ",".join(joiners.addresses.values())
+    until(lambda: joiners.run(f"member remove {removed}").code == 0, "b is removed")
+    joiners.start("b", 503)
+    until(
+        lambda: f"{removed} was removed from the cluster" in joiners.nodes["b"].last_words(), "b says why it stays out"
+    )
+    assert joiners.members() == [founder, third]
+
+    joiners.wipe("b")
+    joiners.start("b", 200)
+    assert len({*joiners.members()} - {founder, removed, third}) == 1
+
+
 def test_founding_needs_an_admin_and_every_node_of_one_list(joiners):
     joiners.start("ab", 503)
     done = joiners.run("cluster init --timeout 5")

@@ -64,9 +64,11 @@ def add(
 
 @app.command
 def remove(id: str, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "") -> int:  # noqa: A002
-    """Remove a member from the cluster.  Stop its process afterwards, and do not start it again.
+    """Remove a member from the cluster.  Stop its process afterwards.
 
     Example: `matchengine member remove nodeB`
+
+    A node with `--join` stays out if it starts again on its directory, and joins as a new member with an empty one.
 
     Exit code 1 if the cluster has no such member, or if it is the last voter.
 

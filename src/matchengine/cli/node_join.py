@@ -3,6 +3,7 @@
 Rules of this file.  The id belongs to the directory: an empty one gets a new id, made of the node's name and a suffix.
 Its Raft port opens only after the earlier member at that address is removed, because HashiCorp Raft would count its
 votes and acknowledgements for that member.  It founds a cluster only when ``matchengine cluster init`` tells it to.
+A directory that has been a member's is never added again by its own node, so a removal lasts.
 """
 
 from __future__ import annotations
@@ -42,6 +43,7 @@ class Join:
 
     def __init__(self, config: NodeConfig, addresses: str, *, is_voter: bool) -> None:
         self._config, self._is_voter = config, is_voter
+        self._was_added = False
         try:
             self._addresses = parse_addresses(addresses)
         except ValueError as error:
@@ -84,6 +86,8 @@ class Join:
         """Make the node a member as soon as it runs; see :data:`host.raft_node.AddServices`."""
 
         async def join() -> None:
+            # Only members are sent entries.  A removed one may not have received the entry that removed it.
+            self._was_added = (await node.status()).last_index > 0
             await self._until_done(partial(self._become_member, node.config.id))
             node.group.is_joining = False
 
@@ -98,7 +102,8 @@ class Join:
                 return await at_leader(",".join(self._addresses), str(self._config.tls), step)
             except (MatchEngineError, ValueError) as error:  # the latter while certificates are being replaced
                 if told != (told := str(error)):
-                    logger.info("node %(node)s cannot join yet: %(why)s", {"node": self._config.id, "why": told})
+                    level = logging.WARNING if isinstance(error, RefusedError) else logging.INFO
+                    logger.log(level, "node %(node)s cannot join yet: %(why)s", {"node": self._config.id, "why": told})
             await asyncio.sleep(_PAUSE_S)
 
     async def _remove_predecessor(self, node_id: str, admin: Admin, leader: str) -> None:
@@ -120,8 +125,14 @@ class Join:
     async def _become_member(self, node_id: str, admin: Admin, leader: str) -> None:
         address = self._config.address
         own = next((each for each in (await admin.configuration(leader)).servers if each.id == node_id), None)
+        if own is None and self._was_added:
+            raise RefusedError(
+                f"{node_id} was removed from the cluster, and stays out; to join as a new member, "
+                f"stop the node and empty {self._config.data_dir}"
+            )
         if own is None or own.address != address:
             await self._remove_predecessor(node_id, admin, leader)
             await admin.add_nonvoter(leader, node_id, address)
+            self._was_added = True
         if self._is_voter and (own is None or own.suffrage != own.VOTER):
             await Joining(admin, leader, node_id, address, logger.info).join()
