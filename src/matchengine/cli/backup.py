@@ -5,15 +5,17 @@ from __future__ import annotations
 import asyncio
 import shlex
 import shutil
+import signal
+import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from io import BytesIO
 from pathlib import Path
-from tempfile import TemporaryDirectory
-from typing import Annotated, BinaryIO, Final
+from typing import Annotated, BinaryIO, Final, TypeAlias
 
 import msgspec
-from cyclopts import Parameter
+from cyclopts import Parameter, Token
 from rich.console import Console
 from rich.progress import Progress
 
@@ -32,8 +34,15 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.keeper import Job
 from matchengine.replication.sessions import SessionMachine
-from matchengine.replication.storage.backup_file import BackupHeader, unpack_files, with_files, write_backup
-from matchengine.replication.storage.files import TEMPORARY_SUFFIX, OsFileSystem
+from matchengine.replication.storage.backup_file import (
+    STANDARD_STREAM,
+    BackupHeader,
+    BackupReader,
+    adding_files,
+    write_backup,
+)
+from matchengine.replication.storage.files import OsFileSystem
+from matchengine.replication.storage.streamed_files import streamed_files
 from matchengine.util.printable import printable
 from matchengine.util.shielding import shield
 from matchengine.v1.journal_pb2 import JournalStatus
@@ -50,8 +59,19 @@ _FRUITLESS_ROUNDS: Final = 3
 _PAUSE_S: Final = 1.0
 
 
+def _parse_file(_type: object, tokens: Sequence[Token]) -> Path:
+    """Only ``-`` itself may begin with a hyphen, so that a misspelt option does not become a file's name."""
+    text = tokens[0].value
+    if text.startswith("-") and text != "-":
+        raise ValueError(f"there is no option {text}; for a file of that name, write ./{text}")
+    return Path(text)
+
+
+_File: TypeAlias = Annotated[Path, Parameter(allow_leading_hyphen=True, converter=_parse_file)]
+
+
 def backup(
-    file: Path,
+    file: _File,
     /,
     *,
     journal: Annotated[bool, Parameter(negative="")] = False,
@@ -68,48 +88,81 @@ def backup(
     Parameters
     ----------
     file
-        The new file.  It has the ids of open sessions, so only its owner can read it.
+        The new file, or `-` for standard output.  A backup has the ids of open sessions, so only its owner may read it.
     journal
-        Also save the journal up to the same entry: all past orders, executions and trades.  For a while that takes
-        twice its size beside the file.  Exit code 4: the file is written, but no node that answers has some entries.
+        Also save the journal up to the same entry: all past orders, executions and trades.  Exit code 4: the backup is
+        written and can be restored, but no node that answers has some entries.
 
     """
     known, cluster = parse_addresses(addresses), ClusterIdentity()
+    header: BackupHeader
     kept: JournalStatus | None = None
 
-    def fetch_state(unfinished: BinaryIO) -> None:
-        run(_fetch_state(known, Channels(tls, cluster=cluster), unfinished))
+    def fill(output: BinaryIO) -> None:
+        nonlocal header, kept
+        # In memory, because the first line has the size of the state, and a node does not wait for a slow reader.
+        with BytesIO() as plain:
+            header = run(_fetch_state(known, Channels(tls, cluster=cluster), plain))
+            if not journal:
+                output.write(plain.getvalue())
+                return
+            with adding_files(plain, output) as add:
+                plain.close()
+                copy = Journal.open(streamed_files(add), Path(DIRECTORY))
+                kept = run(_fetch_journal(known, Channels(tls, UNREAD_BYTES, cluster=cluster), copy, header.index))
 
-    def fetch_both(unfinished: BinaryIO) -> None:
-        nonlocal kept
-        with TemporaryDirectory(TEMPORARY_SUFFIX, f"{file.name}.", file.parent) as folder:
-            state, directory = Path(folder, "state"), Path(folder, DIRECTORY)
-            index = write_backup(state, fetch_state).index
-            kept = run(_fetch_journal(known, Channels(tls, UNREAD_BYTES, cluster=cluster), directory, index))
-            unfinished.writelines(with_files(state, sorted(directory.iterdir())))
-
-    header = write_backup(file, fetch_both if journal else fetch_state)
-    print(printable(f"{file}: {file.stat().st_size:,} bytes from {header.node}, {_state(header)}"))
+    if file == STANDARD_STREAM:
+        _write_to_stdout(fill)
+        saved, report = "the backup is", sys.stderr
+    else:
+        with _interrupted_by_sigterm():
+            write_backup(file, fill)
+        saved, report = f"{file}: {file.stat().st_size:,} bytes", sys.stdout
+    print(printable(f"{saved} from {header.node}, {_state(header)}"), file=report)
     if kept is not None:
-        print(f"its journal is {completeness(kept)}")
+        print(f"its journal is {completeness(kept)}", file=report)
         if kept.missing:
             complain(f"no node that answers has {missing_entries(kept)}")
             return Exit.DEGRADED
     return Exit.OK
 
 
-async def _fetch_state(addresses: tuple[str, ...], channels: Channels, file: BinaryIO) -> None:
+def _write_to_stdout(fill: Callable[[BinaryIO], None]) -> None:
+    if sys.stdout.isatty():
+        raise ValueError("file: '-' would write the backup to a terminal; redirect the output, and use no `exec -t`")
+    # With PYTHONUNBUFFERED, sys.stdout.buffer may take only a part of what it is given.
+    with open(sys.stdout.fileno(), "wb", closefd=False) as output:
+        fill(output)
+
+
+@contextmanager
+def _interrupted_by_sigterm() -> Iterator[None]:
+    """So that an unfinished file is removed, as it is after Ctrl-C."""
+    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, before)
+
+
+async def _fetch_state(addresses: tuple[str, ...], channels: Channels, file: BinaryIO) -> BackupHeader:
     try:
         with waiting(addresses, channels.cluster):
             await learn_cluster(addresses, channels)
             await fetch_backup(Admin(channels), addresses, file)
     finally:
         await channels.close()
+    file.seek(0)
+    try:
+        fetched = BackupReader(file, "what the node has sent")
+        fetched.finish()
+    except ValueError as error:
+        raise StorageError(str(error)) from error
+    return fetched.header
 
 
-async def _fetch_journal(addresses: tuple[str, ...], channels: Channels, directory: Path, index: int) -> JournalStatus:
-    """Make a journal in which all entries up to ``index`` are missing, and repair it as a node would."""
-    journal = Journal.open(OsFileSystem(), directory)
+async def _fetch_journal(addresses: tuple[str, ...], channels: Channels, journal: Journal, index: int) -> JournalStatus:
+    """Fill an empty journal up to ``index``, as a node repairs one in which all these entries are missing."""
     journal.stand_at(index, time.time_ns())
 
     async def write(job: Job) -> None:
@@ -135,7 +188,7 @@ async def _fetch_journal(addresses: tuple[str, ...], channels: Channels, directo
 
 
 @contextmanager
-def progress(text: str) -> Iterator[Callable[[int, int], None]]:
+def progress(text: str) -> Iterator[Callable[[int, int | None], None]]:
     """A function that shows how much is done of how much, if stderr is a terminal."""
     console = Console(stderr=True)
     with Progress(console=console, transient=True, disable=not console.is_terminal) as bar:
@@ -144,7 +197,7 @@ def progress(text: str) -> Iterator[Callable[[int, int], None]]:
 
 
 def restore(
-    file: Path,
+    file: _File,
     /,
     *,
     id: str,  # noqa: A002 - the option's name
@@ -164,7 +217,7 @@ def restore(
     Parameters
     ----------
     file
-        A file that `matchengine backup` has written.
+        A file that `matchengine backup` has written, or `-` for standard input.
     id
         The node's id, which no node of the old cluster had.
     address
@@ -181,12 +234,14 @@ def restore(
     machine, directory = SessionMachine(exchange), data_dir / DIRECTORY
     kept = JournalStatus()
 
-    def add_journal(header: BackupHeader) -> None:
+    def add_journal(backup: BackupReader) -> None:
+        header = backup.header
         if directory.exists():  # from an attempt that has failed
             shutil.rmtree(directory)
         if header.state_bytes is not msgspec.UNSET:
+            size = None if file == STANDARD_STREAM else file.stat().st_size
             with progress("restoring the journal") as show:
-                unpack_files(file, directory, show)
+                backup.unpack_files(directory, lambda done: show(done, size))
         journal = Journal.open(OsFileSystem(), directory, on_damage=complain)
         Owner(id, machine.cluster_id).save(OsFileSystem(), directory)
         journal.stand_at(header.index, exchange.engine.time)
@@ -198,6 +253,8 @@ def restore(
         raise StorageError(f"{data_dir}: {error}; correct that, and restore again") from error
     print(printable(f"{data_dir}: {_state(done.header)} of {done.header.time}; sessions closed: {done.sessions}"))
     print(f"its journal is {completeness(kept)}")
+    if kept.missing and done.header.state_bytes is not msgspec.UNSET:
+        complain(f"the journal of the backup lacks {missing_entries(kept)}")
     print(f"the new cluster has the identity {done.cluster_id}")
     command = ["matchengine", "node", "--id", id, "--address", address, "--data-dir", str(data_dir)]
     if engine != BackendName.MATCHENGINE:

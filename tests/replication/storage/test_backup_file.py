@@ -1,15 +1,18 @@
 """Backup files: whole ones are read, and no others appear or are taken."""
 
+from io import BytesIO
+
 import pytest
 
 from matchengine.errors import RefusedError, StorageError
 from matchengine.replication.storage.backup_file import (
     BackupHeader,
+    BackupReader,
+    adding_files,
     backup_chunks,
     read_header,
     read_state,
     unpack_files,
-    with_files,
     write_backup,
 )
 
@@ -51,7 +54,7 @@ def test_a_file_that_is_overwritten_meanwhile_ends(tmp_path):
     state = read_state(path)
     next(state)
     path.write_bytes(b"")
-    with pytest.raises(ValueError, match="became shorter while it was read"):
+    with pytest.raises(ValueError, match="damaged or incomplete"):
         [next(state) for _ in range(4)]
 
 
@@ -108,12 +111,13 @@ def test_an_unfinished_backup_leaves_nothing(tmp_path):
     assert not list(tmp_path.iterdir())
 
 
-def with_journal(tmp_path, files):
-    for name, data in files.items():
-        (tmp_path / name).write_bytes(data)
-    written(tmp_path / "plain")
-    chunks = with_files(tmp_path / "plain", [tmp_path / name for name in files])
-    return write_backup(tmp_path / "x", lambda file: file.writelines(chunks))
+def with_journal(tmp_path, files, state=STATE):
+    def fill(file):
+        with adding_files(BytesIO(b"".join(backup_chunks(HEADER, state))), file) as add:
+            for name, data in files.items():
+                add(name, data)
+
+    return write_backup(tmp_path / "x", fill)
 
 
 @pytest.mark.parametrize("files", [{}, {"empty": b"", "1-2.segment": b"y" * 2_000_001, "block": bytes(512)}])
@@ -125,6 +129,24 @@ def test_files_come_back_beside_the_state(tmp_path, files):
     assert {each.name: each.read_bytes() for each in (tmp_path / "out").iterdir()} == files
     assert all(each.stat().st_mode & 0o777 == 0o600 for each in (tmp_path / "out").iterdir())
     assert len(steps) == len(files) and steps == sorted(steps)
+
+
+def test_a_backup_that_is_read_in_one_pass_is_refused_wherever_it_is_cut_or_changed(tmp_path):
+    with_journal(tmp_path, {"1-2.segment": b"trades"}, [b"some orders"])
+    data = (tmp_path / "x").read_bytes()
+    places = [*range(0, len(data), 29), len(data) - 32, len(data) - 1]
+    changed = [data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :] for at in places]
+    for damaged in (*changed, *(data[:end] for end in places)):
+        with pytest.raises(ValueError, match=r"^the pipe: "):
+            BackupReader(BytesIO(damaged), "the pipe").unpack_files(tmp_path / "out", int)
+
+
+def test_a_backup_whose_files_did_not_all_come_has_no_checksum():
+    output = BytesIO()
+    with pytest.raises(RefusedError), adding_files(BytesIO(b"".join(backup_chunks(HEADER, []))), output):
+        raise RefusedError("no node gives its journal")
+    with pytest.raises(ValueError, match="damaged or incomplete"):
+        BackupReader(BytesIO(output.getvalue()), "the pipe").finish()
 
 
 def test_a_file_without_a_plain_name_is_refused(tmp_path):

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 
 import msgspec
@@ -15,7 +16,14 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.types import Configuration, HardState, Server, SnapshotMeta
 from matchengine.replication.replica.applier import write_snapshot
 from matchengine.replication.sessions import SessionMachine
-from matchengine.replication.storage.backup_file import BackupHeader, read_header, read_state
+from matchengine.replication.storage.backup_file import (
+    STANDARD_STREAM,
+    BackupHeader,
+    BackupReader,
+    open_backup,
+    read_header,
+)
+from matchengine.replication.storage.data_dir import is_used
 
 #: Index of the first configuration of a cluster.
 _CONFIGURATION_INDEX = 1
@@ -33,31 +41,62 @@ def restore_backup(
     path: Path,
     config: NodeConfig,
     machine: SessionMachine,
-    add_files: Callable[[BackupHeader], object] = lambda _: None,
+    add_files: Callable[[BackupReader], object] = lambda _: None,
 ) -> RestoredBackup:
     """Write the state in the backup ``path`` into the directory of a new node, which is then the only voter.
 
-    ``machine`` must be new; afterwards it has the state.  Nothing is written before the whole file was checked and the
-    hash of the state compared.  Raises ValueError for a file or an id that cannot be used, NewerVersionError for the
-    state of a newer version, and DataDirError for a directory that a node has used.  ``add_files`` is called while the
-    directory is locked, and before the state is in it.
+    ``machine`` must be new; afterwards it has the state.  Raises ValueError for a file or an id that cannot be used,
+    NewerVersionError for the state of a newer version, and DataDirError for a directory that a node has used.
+    ``add_files`` is called while the directory is locked, and before the state is in it.
+
+    A file is checked before anything is written.  Standard input (``-``) can be checked only at its end, so a new
+    directory is emptied again after a failure.
     """
-    header = read_header(path)
-    if config.id in header.members:
-        # A node of the old cluster may still run.  Others would take the two for one, and their votes, too.
-        raise ValueError(f"id: {config.id!r} was a member of the cluster in the backup; a new cluster needs new ids")
-    machine.restore(read_state(path))
-    found = machine.state_hash().hex()
-    if found != header.state_hash:
-        raise ValueError(f"{path}: the state has the hash {found}, not {header.state_hash}; use another backup")
-    machine.renew_identity(header.index, new_identity())
-    ended = machine.end_sessions(header.index)
+    if path != STANDARD_STREAM and path.is_file():
+        read_header(path)
+    with open_backup(path) as backup:
+        header = backup.header
+        if config.id in header.members:
+            # A node of the old cluster may still run.  Others would take the two for one, and their votes, too.
+            raise ValueError(
+                f"id: {config.id!r} was a member of the cluster in the backup; a new cluster needs new ids"
+            )
+        machine.restore(backup.state())
+        found = machine.state_hash().hex()
+        if found != header.state_hash:
+            raise ValueError(f"{path}: the state has the hash {found}, not {header.state_hash}; use another backup")
+        machine.renew_identity(header.index, new_identity())
+        ended = machine.end_sessions(header.index)
+        _write_directory(backup, config, machine, add_files)
+    return RestoredBackup(header, ended, machine.cluster_id)
+
+
+def _write_directory(
+    backup: BackupReader, config: NodeConfig, machine: SessionMachine, add_files: Callable[[BackupReader], object]
+) -> None:
+    directory = Path(config.data_dir)
+    is_new = not is_used(directory)
     with closing(open_files(config)) as files:
         if files.state_if_empty() != HardState():
-            raise DataDirError(f"{config.data_dir}: already holds a node's state; restore into an empty directory only")
-        files.data_dir.keep_cluster_id(machine.cluster_id)
-        add_files(header)
-        members = Configuration((Server(config.id, config.address),))
-        meta = SnapshotMeta(header.index, header.term, members, _CONFIGURATION_INDEX)
-        write_snapshot(files.snapshots, meta, machine.snapshot())
-    return RestoredBackup(header, ended, machine.cluster_id)
+            raise DataDirError(f"{directory}: already holds a node's state; restore into an empty directory only")
+        try:
+            files.data_dir.keep_cluster_id(machine.cluster_id)
+            add_files(backup)
+            backup.finish()
+            members = Configuration((Server(config.id, config.address),))
+            meta = SnapshotMeta(backup.header.index, backup.header.term, members, _CONFIGURATION_INDEX)
+            write_snapshot(files.snapshots, meta, machine.snapshot())
+        except BaseException:
+            if is_new:
+                _empty(directory)
+            raise
+
+
+def _empty(directory: Path) -> None:
+    """The directory itself stays: it may be a mount point, or have been prepared for another user."""
+    with suppress(OSError):
+        for each in directory.iterdir():
+            if each.is_dir():
+                shutil.rmtree(each)
+            else:
+                each.unlink()

@@ -1,8 +1,10 @@
 """The bytes of a backup file: a line of JSON about it, the state machine's snapshot, and a SHA-256 of all this.
 
 In format 2, files of the machine's own follow the snapshot, as a tar archive.
-``docs/files.md`` describes the format.  Nothing in a file is to be used before :func:`read_header` has returned: it
-reads the whole file and compares the checksum.
+``docs/files.md`` describes the format.
+
+Rules of this file.  A backup is written and read in one pass, so it can go through a pipe.  The checksum is written
+last, and only if all went well.  Nothing from a backup may be kept before the checksum has been compared.
 """
 
 from __future__ import annotations
@@ -10,12 +12,14 @@ from __future__ import annotations
 import hashlib
 import os
 import re
+import sys
 import tarfile
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import chain
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from tempfile import mkstemp
-from typing import BinaryIO, Final
+from typing import BinaryIO, Final, cast
 
 import msgspec
 
@@ -24,6 +28,8 @@ from matchengine.replication.storage.files import TEMPORARY_SUFFIX, OsFileSystem
 
 FORMAT: Final = "matchengine backup 1"
 FORMAT_WITH_FILES: Final = "matchengine backup 2"
+#: In the place of a file: standard input or output.
+STANDARD_STREAM: Final = Path("-")
 DIGEST_BYTES: Final = hashlib.sha256().digest_size
 #: The most members that a cluster may reasonably have fit in a line of this length.
 _MAX_LINE_BYTES: Final = 64 * 1024
@@ -61,6 +67,39 @@ def backup_chunks(header: BackupHeader, state: Iterable[bytes]) -> Iterator[byte
     yield digest.digest()
 
 
+@contextmanager
+def adding_files(plain: BinaryIO, file: BinaryIO) -> Iterator[Callable[[str, bytes], None]]:
+    """Write a backup in format 2 to ``file``, with the state of ``plain``, a seekable backup in format 1.
+
+    The block gets ``add(name, content)``.  A file replaces an earlier one of the same name.  If the block fails, the
+    backup has no checksum.
+    """
+    digest = hashlib.sha256()
+
+    def write(data: bytes) -> None:
+        digest.update(data)
+        file.write(data)
+
+    def add(name: str, content: bytes) -> None:
+        member = tarfile.TarInfo(name)
+        member.size, member.mode = len(content), 0o600
+        for data in (member.tobuf(), content, bytes(-member.size % tarfile.BLOCKSIZE)):
+            write(data)
+
+    end = plain.seek(0, os.SEEK_END)
+    plain.seek(0)
+    size = end - len(plain.readline(_MAX_LINE_BYTES)) - DIGEST_BYTES
+    plain.seek(0)
+    backup = BackupReader(plain, "the state")
+    header = msgspec.structs.replace(backup.header, format=FORMAT_WITH_FILES, state_bytes=size)
+    write(msgspec.json.encode(header) + b"\n")
+    for chunk in backup.state():
+        write(chunk)
+    yield add
+    write(bytes(2 * tarfile.BLOCKSIZE))
+    file.write(digest.digest())
+
+
 def write_backup(path: Path, fill: Callable[[BinaryIO], object]) -> BackupHeader:
     """Have ``fill`` write a backup to a new file, which appears as ``path`` when it is complete and on the disk.
 
@@ -95,101 +134,122 @@ def _require_new(path: Path) -> None:
         raise RefusedError(f"{path}: the file exists already; give another name")
 
 
+# --- reading -------------------------------------------------------------------------------
+
+
+class BackupReader:
+    """Reads the backup in ``file`` once: ``header``, :meth:`state`, :meth:`unpack_files`, and then :meth:`finish`.
+
+    Raises ValueError, which begins with ``name``, for anything but a whole backup.
+    """
+
+    def __init__(self, file: BinaryIO, name: str) -> None:
+        self._file, self._name = file, name
+        line = file.readline(_MAX_LINE_BYTES)
+        self.header = _header_in(name, line)
+        self._digest = hashlib.sha256(line)
+        #: The newest bytes are held back, because the last ones are the checksum.
+        self._tail = file.read(DIGEST_BYTES)
+        self._bytes_read = len(line) + len(self._tail)
+        self._state_left = self.header.state_bytes
+
+    def read(self, size: int) -> bytes:
+        """Up to ``size`` bytes, which must be above 0.  The end is reported only if the checksum is right."""
+        data = self._tail + self._file.read(size)
+        data, self._tail = data[:-DIGEST_BYTES], data[-DIGEST_BYTES:]
+        self._digest.update(data)
+        self._bytes_read += len(data)
+        if not data and self._tail != self._digest.digest():
+            raise ValueError(
+                f"{self._name}: the backup is damaged or incomplete: its SHA-256 does not match; use another backup"
+            )
+        return data
+
+    def state(self) -> Iterator[bytes]:
+        """What has not been read yet of the machine's snapshot."""
+        if self._state_left is msgspec.UNSET:
+            yield from iter(partial(self.read, _READ_BYTES), b"")
+            return
+        while self._state_left > 0:
+            if not (chunk := self.read(min(self._state_left, _READ_BYTES))):
+                raise ValueError(f"{self._name}: not a backup: it ends inside the state")
+            self._state_left -= len(chunk)
+            yield chunk
+
+    def unpack_files(self, directory: Path, on_progress: Callable[[int], object]) -> None:
+        """Write the files of a backup in format 2 into ``directory``, durably and for this user only.
+
+        ``on_progress`` gets the number of bytes read.  Only plain files with plain names are accepted.
+        """
+        for _ in self.state():
+            pass
+        fs = OsFileSystem()
+        make_directory(fs, directory)
+        try:
+            # As a stream, tarfile needs only ``read``.
+            with tarfile.open(fileobj=cast("BinaryIO", self), mode="r|", bufsize=_READ_BYTES) as archive:
+                for member in archive:
+                    content = archive.extractfile(member) if member.isreg() else None
+                    if content is None or not _FILE_NAME.fullmatch(member.name):
+                        raise tarfile.TarError(f"{member.name!r} is not a plain file")
+                    _write_file(fs, directory / member.name, iter(partial(content.read, _READ_BYTES), b""))
+                    on_progress(self._bytes_read)
+        except tarfile.TarError as error:
+            raise ValueError(f"{self._name}: not a backup: {error}") from error
+        self.finish()
+        fs.fsync_dir(directory)
+
+    def finish(self) -> None:
+        """Read the rest, and compare the checksum."""
+        while self.read(_READ_BYTES):
+            pass
+
+
+@contextmanager
+def open_backup(path: Path) -> Iterator[BackupReader]:
+    """A reader of the file, or of standard input for ``-``; raises ValueError if it cannot be opened."""
+    with ExitStack() as opened:
+        try:
+            if path == STANDARD_STREAM:
+                backup = BackupReader(sys.stdin.buffer, "standard input")
+            else:
+                backup = BackupReader(opened.enter_context(path.open("rb")), str(path))
+        except OSError as error:
+            raise ValueError(f"{path}: cannot be read: {error.strerror}") from error
+        yield backup
+
+
 def read_header(path: Path) -> BackupHeader:
     """The first line of a backup file, whose checksum holds; raises ValueError, which names the file, for any other."""
-    try:
-        with path.open("rb") as file:
-            line = file.readline(_MAX_LINE_BYTES)
-            header = _header_in(path, line)
-            digest, tail = hashlib.sha256(line), b""
-            while chunk := file.read(_READ_BYTES):
-                tail += chunk
-                digest.update(tail[:-DIGEST_BYTES])
-                tail = tail[-DIGEST_BYTES:]
-    except OSError as error:
-        raise ValueError(f"{path}: cannot be read: {error.strerror}") from error
-    if tail != digest.digest():
-        raise ValueError(f"{path}: the file is damaged or incomplete: its SHA-256 does not match; use another backup")
-    return header
+    with open_backup(path) as backup:
+        try:
+            backup.finish()
+        except OSError as error:
+            raise ValueError(f"{path}: cannot be read: {error.strerror}") from error
+        return backup.header
 
 
 def read_state(path: Path) -> Iterator[bytes]:
-    """The machine's snapshot in a file for which :func:`read_header` has returned.
-
-    Raises ValueError if the file has become shorter since.
-    """
-    with path.open("rb") as file:
-        yield from _chunks(path, file, _seek_state(path, file))
-
-
-def _seek_state(path: Path, file: BinaryIO) -> int:
-    """Read the first line; returns the size of the snapshot behind it."""
-    size = _header_in(path, file.readline(_MAX_LINE_BYTES)).state_bytes
-    return path.stat().st_size - DIGEST_BYTES - file.tell() if size is msgspec.UNSET else size
-
-
-def _chunks(path: Path, file: BinaryIO, left: int) -> Iterator[bytes]:
-    while left > 0:
-        chunk = file.read(min(left, _READ_BYTES))
-        if not chunk:
-            raise ValueError(f"{path}: the file became shorter while it was read; use another backup")
-        left -= len(chunk)
-        yield chunk
-
-
-def _header_in(path: Path, line: bytes) -> BackupHeader:
-    try:
-        header = msgspec.json.decode(line, type=BackupHeader)
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise ValueError(f"{path}: not a backup: {error}") from error
-    expected = FORMAT if header.state_bytes is msgspec.UNSET else FORMAT_WITH_FILES
-    if header.format != expected or min(header.index, header.term) < 1:
-        raise ValueError(f"{path}: not a backup that this version reads: its format is {header.format!r}")
-    return header
-
-
-# --- files of the machine ------------------------------------------------------------------
-
-
-def with_files(path: Path, files: Sequence[Path]) -> Iterator[bytes]:
-    """The bytes of a backup in format 2, with the state in the backup ``path`` and with ``files``."""
-    header = read_header(path)
-    with path.open("rb") as file:
-        size = _seek_state(path, file)
-    header = msgspec.structs.replace(header, format=FORMAT_WITH_FILES, state_bytes=size)
-    return backup_chunks(header, chain(read_state(path), *map(_archived, files), [bytes(2 * tarfile.BLOCKSIZE)]))
-
-
-def _archived(path: Path) -> Iterator[bytes]:
-    member = tarfile.TarInfo(path.name)
-    member.size, member.mode = path.stat().st_size, 0o600
-    yield member.tobuf()
-    with path.open("rb") as file:
-        yield from _chunks(path, file, member.size)
-    yield bytes(-member.size % tarfile.BLOCKSIZE)
+    """The machine's snapshot in a file for which :func:`read_header` has returned."""
+    with open_backup(path) as backup:
+        yield from backup.state()
 
 
 def unpack_files(path: Path, directory: Path, on_progress: Callable[[int, int], object]) -> None:
-    """Write the files of a checked backup in format 2 into ``directory``, durably and for this user only.
+    """See :meth:`BackupReader.unpack_files`; ``on_progress`` also gets the size of the backup."""
+    with open_backup(path) as backup:
+        backup.unpack_files(directory, lambda done: on_progress(done, path.stat().st_size))
 
-    ``on_progress`` gets the bytes that are done, and those of the backup.  Raises ValueError for anything but plain
-    files with plain names.
-    """
-    fs, size = OsFileSystem(), path.stat().st_size
-    make_directory(fs, directory)
+
+def _header_in(name: str, line: bytes) -> BackupHeader:
     try:
-        with path.open("rb") as file:
-            file.seek(_seek_state(path, file), os.SEEK_CUR)
-            with tarfile.open(fileobj=file, mode="r:") as archive:
-                for member in archive:
-                    if not (member.isreg() and _FILE_NAME.fullmatch(member.name)):
-                        raise tarfile.TarError(f"{member.name!r} is not a plain file")
-                    file.seek(member.offset_data)
-                    _write_file(fs, directory / member.name, _chunks(path, file, member.size))
-                    on_progress(file.tell(), size)
-    except tarfile.TarError as error:
-        raise ValueError(f"{path}: not a backup: {error}") from error
-    fs.fsync_dir(directory)
+        header = msgspec.json.decode(line, type=BackupHeader)
+    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
+        raise ValueError(f"{name}: not a backup: {error}") from error
+    expected = FORMAT if header.state_bytes is msgspec.UNSET else FORMAT_WITH_FILES
+    if header.format != expected or min(header.index, header.term) < 1:
+        raise ValueError(f"{name}: not a backup that this version reads: its format is {header.format!r}")
+    return header
 
 
 def _write_file(fs: OsFileSystem, path: Path, chunks: Iterable[bytes]) -> None:
