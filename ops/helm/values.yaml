@@ -12,15 +12,19 @@ engine: matchengine
 tls: true
 # Whether `helm install` founds a cluster. Set it to false for a restore.
 init: true
+# After a restore or a recovery: the identity of the cluster with which the exporters continue. Set it for one upgrade only.
+acceptCluster: ""
 
 voters:
   replicas: 3
   # Each on a machine of its own. Set it to false to try the chart on fewer machines.
   spread: true
+  # For the journal (--journal-size, 4 GiB), the log and four snapshots. On a smaller volume, lower --journal-size in `args`.
   storage: 10Gi
   storageClass: ""
   args: []
-  # No limit for the processor: a throttled leader looks dead. The limit for memory is above the node's own, --memory.
+  # No limit for the processor: a throttled leader looks dead. The limit for memory is 1 GiB above the node's own
+  # (--memory, 4 GiB), which leaves room for commands in the pod. If you lower it, lower --memory in `args` too.
   resources: {requests: {cpu: "1", memory: 1Gi}, limits: {memory: 5Gi}}
   nodeSelector: {}
   tolerations: []

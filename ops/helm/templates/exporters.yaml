@@ -28,9 +28,15 @@ spec:
             - export
             - {{ $name }}
             - {{ quote .values.target }}
+            - --probes=0.0.0.0:9101
+            {{- with $.Values.acceptCluster }}
+            - --accept-cluster={{ . }}
+            {{- end }}
             {{- range .values.args }}
             - {{ quote . }}
             {{- end }}
+          ports: [{name: monitoring, containerPort: 9101}]
+          {{- include "matchengine.probes" . | nindent 10 }}
           volumeMounts: {{- include "matchengine.mounts" $secrets | indent 12 }}
       volumes: {{- include "matchengine.volumes" $secrets | indent 8 }}
 {{- end }}

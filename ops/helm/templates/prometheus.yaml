@@ -16,6 +16,21 @@ spec:
         # The rules and the dashboard take a job for a cluster, and an instance for a node, whatever its IP address.
         - {targetLabel: job, replacement: matchengine/{{ .Release.Namespace }}/{{ .Release.Name }}}
         - {targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata: {{- merge (dict "name" (printf "%s-export" .Release.Name)) $metadata | toYaml | nindent 2 }}
+spec:
+  selector:
+    matchLabels: {{- include "matchengine.release" . | nindent 6 }}
+    matchExpressions: [{key: app.kubernetes.io/component, operator: In, values: [export-postgres, export-kafka]}]
+  podMetricsEndpoints:
+    - port: monitoring
+      interval: 15s
+      relabelings:
+        # The rules tell exporters from nodes by the job. An instance keeps its name when its pod is replaced.
+        - {targetLabel: job, replacement: matchengine-export/{{ .Release.Namespace }}/{{ .Release.Name }}}
+        - {targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_component]}
 {{- end }}
 {{- if .Values.prometheus.rules }}
 ---

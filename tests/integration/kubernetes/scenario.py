@@ -19,7 +19,9 @@ from matchengine import ExchangeClient, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from postgres_server import query
 
-SECRETS, VALUES, INSTALL, UPGRADE, REPLACE, RECOVER, BACK_UP, RESTORE = run_by(__file__, "docs/kubernetes.md")
+SECRETS, VALUES, INSTALL, UPGRADE, SHRINK, REPLACE, RECOVER, BACK_UP, RESTORE, CONTINUE = run_by(
+    __file__, "docs/kubernetes.md"
+)
 VOTERS = [f"venue-voter-{number}" for number in range(3)]
 NODES = [*VOTERS, "venue-nonvoter-0"]
 ADDRESSES = ",".join(f"{name}.venue-nodes.default.svc.cluster.local:50051" for name in VOTERS)
@@ -66,6 +68,12 @@ async def orders_on_record():
         return sum([len(page.reports) async for page in reader.pages(reader.past_orders, since=1)])
 
 
+def change_values(old, new):
+    text = Path("venue.yaml").read_text()
+    assert old in text
+    Path("venue.yaml").write_text(text.replace(old, new))
+
+
 class Scenario:
     def __init__(self, api, engine, database):
         self.engine, self.database = engine, database
@@ -96,6 +104,7 @@ class Scenario:
         changes = {
             "engine: matchengine": f"engine: {self.engine}",
             "postgresql://exporter@database/venue": self.database,
+            "kafka:": "#kafka:",  # without a broker, its pod is never ready
         }
         Path("venue.yaml").write_text(VALUES.changed(changes).text)
         self.shell(SECRETS.text + INSTALL.text)
@@ -113,8 +122,15 @@ class Scenario:
         return [name for name in NODES if before[name]["id"] != after[name]["id"]]
 
     def upgrade(self, _):
+        change_values("matchengine:1", "matchengine:2")
         self.shell(UPGRADE.text)
         assert all(self.pods[name].container["image"].endswith(":2") for name in NODES)
+
+    def shrink_and_grow(self, _):
+        change_values("nonvoters: {replicas: 1}", "nonvoters: {replicas: 0}")
+        self.shell(SHRINK.text)
+        change_values("nonvoters: {replicas: 0}", "nonvoters: {replicas: 1}")
+        self.shell("helm upgrade venue ops/helm --values venue.yaml --wait")
 
     def lose_machine(self, members):
         (leader,) = (name for name in VOTERS if members[name]["role"] == "leader")
@@ -144,6 +160,7 @@ class Scenario:
         assert self.replacing(self.upgrade, "the upgrade") == []
         assert self.replacing(lambda _: self.shell(REPLACE.text), "the founder's new volume") == ["venue-voter-0"]
         assert self.replacing(self.lose_machine, "its return at another address") == []
+        assert self.replacing(self.shrink_and_grow, "shrinking and growing") == ["venue-nonvoter-0"]
         self.trader.must_stop = True
         self.trader.join()
         orders = self.trader.orders
@@ -161,8 +178,16 @@ class Scenario:
 
         self.wipe(NODES)
         self.shell(RESTORE.changed({"--engine matchengine": f"--engine {self.engine}"}).text)
-        assert self.members()["venue-voter-2"]["cluster_id"] != identity
-        assert asyncio.run(orders_on_record()) == orders
+        restored = self.members()["venue-voter-2"]["cluster_id"]
+        assert restored != identity and asyncio.run(orders_on_record()) == orders
+        self.shell(CONTINUE.changed({"IDENTITY": restored}).text)
+        assert query(self.database, "SELECT count(*) FROM matchengine.export_breaks") == [(1,)]
+        assert self.pod("venue-export-postgres").is_ready
+
+        change_values("#kafka:", "kafka:")
+        self.shell("helm upgrade venue ops/helm --values venue.yaml")
+        until(lambda: (pod := self.pod("venue-export-kafka")) and pod.probe("livenessProbe") == 200, "Kafka's exporter")
+        assert self.pod("venue-export-kafka").probe("readinessProbe") == 503
 
 
 def end_with(failure):

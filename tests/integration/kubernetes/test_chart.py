@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import shutil
 import subprocess
 import sys
@@ -10,6 +11,7 @@ import pytest
 import yaml
 from tests.integration.kubernetes.control_plane import PATH, PROGRAMS, ROOT, ControlPlane, operator_definitions
 
+from matchengine.cli.node import node
 from matchengine.tools.chaos.sandbox import run_inside
 from postgres_server import postgres_server
 
@@ -19,7 +21,8 @@ EVERYTHING = (
     "image=test,nonvoters.replicas=2,voters.storageClass=fast,voters.args={--journal-days,7},"
     "web.replicas=2,web.secret=keys,web.clientTlsSecret=https,web.service.type=LoadBalancer,"
     "fix.replicas=1,fix.secret=sessions,fix.insecure=true,postgres.target=postgresql://a/b,postgres.secret=database,"
-    "kafka.target=a:1,kafka.secret=broker,prometheus.podMonitor=true,prometheus.rules=true,prometheus.labels.team=a"
+    "kafka.target=a:1,kafka.secret=broker,prometheus.podMonitor=true,prometheus.rules=true,prometheus.labels.team=a,"
+    "acceptCluster=00000000000000ab"
 )
 SETTINGS = ("image=test", EVERYTHING, f"{EVERYTHING},tls=false,engine=hashicorp,voters.spread=false")
 
@@ -61,6 +64,7 @@ def test_helm_finds_no_fault(settings):
         ("voters.replica=5", "replica"),
         ("voters.replicas=0", "replicas"),
         ("engine=etcd", "hashicorp"),
+        ("acceptCluster=IDENTITY", "acceptCluster"),
         ("web.replicas=1", "web.insecure=true"),
         ("fix.replicas=1,fix.insecure=true", "sessions.toml"),
     ],
@@ -78,6 +82,36 @@ def test_the_rules_are_the_alerts():
     (rules,) = of_kind("PrometheusRule", EVERYTHING)
     assert rules["spec"] == yaml.safe_load((ROOT / "ops/alerts.yml").read_text())
     assert rules["metadata"]["labels"]["team"] == "a"
+
+
+def test_a_node_with_its_defaults_fits_its_volume_and_memory():
+    defaults = {name: each.default for name, each in inspect.signature(node).parameters.items()}
+    for each in of_kind("StatefulSet", EVERYTHING):
+        (claim,), (container,) = each["spec"]["volumeClaimTemplates"], each["spec"]["template"]["spec"]["containers"]
+        sizes = claim["spec"]["resources"]["requests"]["storage"], container["resources"]["limits"]["memory"]
+        volume_mib, memory_mib = (1024 * int(size.removesuffix("Gi")) for size in sizes)
+        # A node warns unless it has 2 GB beside the journal; its snapshots take more as the books grow.
+        assert volume_mib >= defaults["journal_size"] + 2048 + defaults["memory"]
+        assert memory_mib >= defaults["memory"] + 1024
+
+
+def test_nodes_and_exporters_are_scraped_as_different_jobs():
+    def selects(selector, labels):
+        is_listed = all(labels[each["key"]] in each["values"] for each in selector.get("matchExpressions", ()))
+        return is_listed and selector["matchLabels"].items() <= labels.items()
+
+    objects = [*filter(None, yaml.safe_load_all(rendered(EVERYTHING)))]
+    jobs = {
+        workload["metadata"]["name"]: monitor["spec"]["podMetricsEndpoints"][0]["relabelings"][0]["replacement"]
+        for workload in objects
+        for monitor in objects
+        if workload["kind"] in ("Deployment", "StatefulSet") and monitor["kind"] == "PodMonitor"
+        if selects(monitor["spec"]["selector"], workload["spec"]["template"]["metadata"]["labels"])
+    }
+    assert jobs == {
+        **dict.fromkeys(("venue-voter", "venue-nonvoter"), "matchengine/default/venue"),
+        **dict.fromkeys(("venue-export-postgres", "venue-export-kafka"), "matchengine-export/default/venue"),
+    }
 
 
 def test_an_api_server_accepts_the_chart_and_refuses_mistakes(tmp_path):
