@@ -30,7 +30,7 @@ from matchengine.exchange.layout import (
     VERSION,
 )
 from matchengine.exchange.levels import EVERY_ROUTE_LEVEL, UNLIMITED_REVOCATIONS
-from matchengine.exchange.types import Reason
+from matchengine.exchange.types import CommandType, Reason
 
 #: The first and the last account.
 AccountRange: TypeAlias = tuple[int, int]
@@ -99,6 +99,19 @@ def unpack_traders(batch: bytes) -> tuple[list[tuple[str, int]], bytes]:
     if not has_orders or header.count != sum(count for _, count in shares):
         raise ValueError("the traders are not followed by as many orders as they have")
     return shares, batch[at:]
+
+
+def first_account(batch: bytes) -> int | None:
+    """The account of the first command in a batch of orders, with or without traders; None if it has no command."""
+    try:
+        orders = unpack_traders(batch)[1] if batch.startswith(_FOR_TRADERS) else batch
+        end = min(len(orders), BATCH_HEADER_BYTES + batch_header(orders).count * COMMAND_BYTES)
+    except ValueError:
+        return None
+    for at in range(BATCH_HEADER_BYTES, end - COMMAND_BYTES + 1, COMMAND_BYTES):
+        if orders[at] != CommandType.TERMS:
+            return command_accounts(orders[at : at + COMMAND_BYTES]).pop()
+    return None
 
 
 class Grants:

@@ -7,6 +7,7 @@ from typing import Final, final
 
 from matchengine import compat
 from matchengine.errors import NewerVersionError
+from matchengine.exchange.grants import first_account
 from matchengine.exchange.layout import NewerLayoutError, few_orders
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import BatchExecution, MatchingEngine
@@ -54,6 +55,10 @@ class ExchangeStateMachine:
     def _screened(self, entry: Entry) -> bytes:
         """The batch of an entry, whose sender may not act for every account from level 2 on."""
         return self.engine.grants.screened(entry.data, entry.client, entry.level) if entry.level > 1 else entry.data
+
+    def owner_of(self, command: bytes) -> int | None:
+        """See :class:`matchengine.replication.contracts.state_machine.Owning`."""
+        return first_account(command)
 
     def snapshot(self) -> Iterator[bytes]:
         """See :meth:`MatchingEngine.snapshot`."""

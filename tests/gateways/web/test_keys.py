@@ -26,6 +26,15 @@ def test_a_new_key_is_valid_at_once_and_a_deleted_one_no_more(tmp_path):
     assert file.find(first.key) is None
 
 
+def test_a_secret_or_public_key_is_shared_only_between_accounts(tmp_path):
+    file = KeyFile(tmp_path / "keys")
+    keys = [ApiKey("a", "own", 1), ApiKey("b", "own", 1, "bot"), ApiKey("c", "both", 1), ApiKey("d", "both", 2)]
+    keys += [ApiKey("e", "", 1, public_key="X"), ApiKey("f", "", 2, public_key="X"), ApiKey("g", "", 3, public_key="Y")]
+    for key in keys:
+        put_key(file.path, key)
+    assert [key.key for key in keys if file.is_shared(file.find(key.key))] == ["c", "d", "e", "f"]
+
+
 def test_only_the_owner_can_read_the_secrets(tmp_path):
     path = tmp_path / "keys"
     issue_key(path, 7)
@@ -86,6 +95,16 @@ def test_a_full_disk_leaves_the_keys_as_they_were_and_no_other_file(tmp_path, mo
         issue_key(path, 8)
     assert read_keys(path) == [key]
     assert [*tmp_path.iterdir()] == [path]
+
+
+def test_new_and_revoked_keys_survive_a_loss_of_power(tmp_path, monkeypatch):
+    path, synced = tmp_path / "new" / "keys", []
+    monkeypatch.setattr(os, "fsync", lambda handle: synced.append((os.fstat(handle).st_ino, len(read_keys(path)))))
+    key = issue_key(path, 7)
+    above, directory = tmp_path.stat().st_ino, path.parent.stat().st_ino
+    assert synced == [(above, 0), (path.stat().st_ino, 0), (directory, 1)]
+    remove_key(path, key.key)
+    assert synced[3:] == [(path.stat().st_ino, 1), (directory, 0)], "the content before the rename, the name after it"
 
 
 @pytest.mark.parametrize("call", ["os.stat", "os.fstat"])

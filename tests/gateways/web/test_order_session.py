@@ -58,7 +58,10 @@ async def test_no_order_is_sent_after_its_caller_has_given_up(monkeypatch):
 
 @pytest.mark.parametrize(
     ("reports", "code"),
-    [([pb.Report(exec_type="9", reason="ACCOUNT_NOT_GRANTED")], -2015), ([pb.Report(exec_type="r")], -2011)],
+    [
+        ([pb.Report(exec_type="9", account=7, reason="ACCOUNT_NOT_GRANTED")], -2015),
+        ([pb.Report(exec_type="r", account=7)], -2011),
+    ],
 )
 async def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
     async def send(_batch, _deadline_s):

@@ -6,13 +6,27 @@ import shutil
 import time
 from functools import partial
 
+import msgspec
 import pytest
-from running_gateway import RunningGateway, acme_trader, another_gateway, kill_leader, running_market, signed_request
+from running_gateway import (
+    KEYS,
+    RunningGateway,
+    acme_trader,
+    another_gateway,
+    kill_leader,
+    running_market,
+    signed_request,
+)
 from websockets.asyncio.client import connect
 
+from matchengine import Levels
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import ChildProcess, node_command
-from matchengine.gateways.web.signatures import payloads_of, sign
+from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.keys import put_key
+from matchengine.gateways.web.parameters import Parameters
+from matchengine.gateways.web.signatures import ApiKey, payloads_of, sign
+from matchengine.tools.up import past
 from matchengine.venue.client.exchange import SELL, ExchangeClient
 
 MARKET = {"symbol": "ACME", "side": "BUY", "type": "MARKET", "quantity": "3"}
@@ -139,6 +153,46 @@ async def delist(trader, other):
         assert not (await operator.delist_instrument("ACME")).reason
     await asyncio.to_thread(other.get, "/api/v3/exchangeInfo")
     assert await order(other) == first
+
+
+@pytest.mark.parametrize("levels", [Levels(4, 7), Levels(5, 8)], ids=str)
+async def test_accounts_with_one_secret_get_their_own_answers(levels, monkeypatch):
+    new_node = past.RaftNode
+    monkeypatch.setattr(
+        past, "RaftNode", lambda config, *rest: new_node(msgspec.structs.replace(config, feature_level=levels), *rest)
+    )
+    async with acme_trader(rules="") as gateway:
+        keys = {account: ApiKey(f"key-{account}", "shared", account) for account in (1, 2, 3)}
+        for key in keys.values():
+            put_key(gateway.directory / KEYS, key)
+
+        async def ask(accounts, method, path, **values):
+            """The answers to the same signed bytes with the key of each account; repetitions get them again."""
+            request = signed_request(method, f"/api/v3/{path}", keys[1], recvWindow=60_000, **values)(gateway.base)
+            answers = []
+            for account in accounts * 2:
+                request.add_header("X-MBX-APIKEY", keys[account].key)
+                answers.append(without_detail(await asyncio.to_thread(gateway.request, request)))
+            assert answers[: len(accounts)] == answers[len(accounts) :]
+            return answers[: len(accounts)]
+
+        placed = [each["orderId"] for each in await ask([2, 3], "POST", "order", **LIMIT, newClientOrderId="a")]
+        assert placed == [1, 2]
+        # The first account has no such order, so its batch has no command that would name it.
+        answers = await ask([1, 2, 3], "DELETE", "order", symbol="ACME", origClientOrderId="a")
+        assert [each.get("orderId") or each["code"] for each in answers] == [-2011, 1, 2]
+        await ask([1, 2], "POST", "order", **LIMIT, newClientOrderId="b")
+        first, second, third = await ask([1, 2, 3], "DELETE", "openOrders", symbol="ACME")
+        assert ([[row["orderId"] for row in rows] for rows in (first, second)], third["code"]) == ([[3], [4]], -2011)
+
+
+def test_keys_and_client_ids_are_those_of_earlier_gateways():
+    """A repetition may reach a gateway of another version."""
+    call = Call(Parameters({}), 7, name=b"signature")
+    assert (call.idempotency_key("order").name.hex(), call.client_id("order")) == (
+        "026050189bd6efcbf3788bd4c69b4d7d",
+        "web-d4e41a1eceba7747211496",
+    )
 
 
 @pytest.mark.ci

@@ -23,7 +23,7 @@ def directory(authority_module, tmp_path):
 #: `ca.crt` of the authority and of the node, then `ca.key`.
 @pytest.mark.parametrize("written", range(3))
 def test_after_an_interrupted_renewal_the_earlier_authority_signs(authority_module, directory, monkeypatch, written):
-    write, left = authority_module._write, iter(range(written))
+    write, left = authority_module.replace_file, iter(range(written))
 
     def interrupted(*file, **mode):
         if next(left, None) is None:
@@ -31,7 +31,7 @@ def test_after_an_interrupted_renewal_the_earlier_authority_signs(authority_modu
         write(*file, **mode)
 
     before = authority_module.Authority(directory)
-    monkeypatch.setattr(authority_module, "_write", interrupted)
+    monkeypatch.setattr(authority_module, "replace_file", interrupted)
     with pytest.raises(KeyboardInterrupt):
         authority_module.found_authority(directory, 30, renew=True)
     monkeypatch.undo()

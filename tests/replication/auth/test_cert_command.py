@@ -51,16 +51,16 @@ def test_a_cluster_gets_its_certificates(cert, tmp_path):
 
 @pytest.mark.parametrize("missing", ["ca.crt", "ca.key"])
 def test_an_authority_that_a_full_disk_has_prevented_can_be_made_later(cert, authority_module, monkeypatch, missing):
-    write = authority_module._write
+    write = authority_module.replace_file
 
     def fail(path, *arguments, **options):
         if path.name == missing:
             raise OSError(errno.ENOSPC, "No space left on device")
         write(path, *arguments, **options)
 
-    monkeypatch.setattr(authority_module, "_write", fail)
+    monkeypatch.setattr(authority_module, "replace_file", fail)
     assert cert("ca")[0] == 3
-    monkeypatch.setattr(authority_module, "_write", write)
+    monkeypatch.setattr(authority_module, "replace_file", write)
     assert cert("ca")[0] == 0
     assert cert("node nodeA")[0] == 0
 

@@ -1,20 +1,22 @@
 """Commands with an idempotency key take effect once, in whichever session, and however much has been forgotten."""
 
+import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from journal import GatheringLog, Journal
 
-from matchengine.replication.contracts.levels import KEYED_COMMANDS
+from matchengine.replication.contracts.levels import KEYED_COMMANDS, OWNED_KEYS, Levels
 from matchengine.replication.sessions import (
     SessionCommand,
     SessionLimits,
     SessionMachine,
     SessionStatus,
     compressed_envelope,
+    raise_levels_envelope,
 )
-from matchengine.replication.sessions.envelopes import repair_time_envelope
-from matchengine.replication.sessions.keyed import KEPT_NS, KEY_BYTES, IdempotencyKey, with_key
+from matchengine.replication.sessions.envelopes import encode_answer, repair_time_envelope
+from matchengine.replication.sessions.keyed import KEPT_NS, KEY_BYTES, IdempotencyKey, second_name, with_key
 
 SECOND = 10**9
 NOON = 1_800_000_000 * SECOND
@@ -33,6 +35,31 @@ class Gateways(GatheringLog):
 
     def send(self, request, made_ns=NOON, at=NOON):
         return self.put(self.keyed(request, made_ns).envelope(), at)
+
+
+class OwnedJournal(Journal):
+    def owner_of(self, command):
+        return int(command[:1]) if command else None
+
+
+class Owners(GatheringLog):
+    """Commands begin with the digit of their owner, and by default all have the same key."""
+
+    level = KEYED_COMMANDS
+
+    def __init__(self, level=OWNED_KEYS, limits=None):
+        super().__init__(limits)
+        self.put(raise_levels_envelope(Levels(level, 0)))
+        self.restart()
+
+    def restart(self):
+        snapshot, self.journal = self.machine.snapshot(), OwnedJournal()
+        self.machine = SessionMachine(self.journal, self.limits)
+        self.machine.restore(snapshot)
+
+    def send(self, command, name=bytes(KEY_BYTES), made_ns=NOON, at=NOON):
+        keyed = with_key(SessionCommand(self.open(), 1, 0, command), IdempotencyKey(name, made_ns))
+        return self.put(keyed.envelope(), at)
 
 
 class InSteps(Journal):
@@ -124,3 +151,42 @@ def test_keys_of_a_clock_that_was_ahead_refuse_nothing_after_the_repair():
     for number in (1, 2, 3):
         now = NOON + 2 * number * KEPT_NS
         assert log.send(b"%d" % number, now, at=now).status is SessionStatus.OK
+
+
+def test_each_owner_of_a_key_gets_its_own_first_answer():
+    log, commands = Owners(), [b"0 buy", b"1 buy", b"2 buy"]
+    firsts = [log.send(command) for command in commands]
+    log.put(repair_time_envelope(), NOON - SECOND)
+    log.restart()
+    assert [log.send(command[:1] + b" sell") for command in commands] == firsts
+    assert log.journal.seen == commands
+    assert [log.send(b""), log.send(b"", second_name(bytes(KEY_BYTES), 1))] == firsts[:2], "asked without a command"
+
+
+def test_a_second_name_that_another_owner_has_taken_tells_nothing():
+    log = Owners()
+    log.send(b"1 buy")
+    log.send(b"3 buy", second_name(bytes(KEY_BYTES), 2))
+    assert log.send(b"2 buy").status is SessionStatus.FORGOTTEN
+
+
+def test_keys_from_below_the_level_of_owners_keep_their_answers_and_their_bytes():
+    log = Owners(KEYED_COMMANDS)
+    first, second = log.send(b"1 buy"), log.send(b"2 buy", second_name(bytes(KEY_BYTES), 2))
+    assert log.send(b"2 buy") == first
+    record = [bytes(KEY_BYTES), NOON, NOON, encode_answer(first.status, first.value, first.payload)]
+    assert msgspec.msgpack.encode(record) in b"".join(log.machine.snapshot())
+    log.put(raise_levels_envelope(Levels(OWNED_KEYS, 0)))
+    assert [log.send(b"1 buy"), log.send(b"2 buy")] == [first, second]
+
+
+@settings(max_examples=100)
+@given(st.lists(st.tuples(st.integers(0, 2), st.integers(0, 1), st.sampled_from([0, 1, 50])), max_size=20))
+def test_no_owner_is_served_twice_or_gets_the_answer_of_another(steps):
+    log, now_ns, made = Owners(limits=SMALL), NOON, {}
+    for owner, key, seconds in steps:
+        now_ns += seconds * SECOND
+        command = b"%d %d" % (owner, key)
+        answer = log.send(command, bytes([key]) * KEY_BYTES, made.setdefault(command, now_ns), now_ns)
+        assert answer.status is SessionStatus.FORGOTTEN or answer.payload.endswith(command)
+        assert log.journal.seen.count(command) <= 1

@@ -124,6 +124,17 @@ async def test_an_outdated_batch_leaves_its_key_free(venue):
             assert (await gateway.apply(KeyedBatch(commands, key))).reports == first.reports
 
 
+@pytest.mark.parametrize(("levels", "accounts"), [(Levels(4, 7), [1, 1, 1]), (Levels(5, 8), [1, 0, 2])])
+async def test_a_key_belongs_to_the_account_of_the_first_command(venue, levels, accounts):
+    key, commands = pb.IdempotencyKey(name=bytes(16), made_time=time.time_ns()), [order("a") for _ in accounts]
+    for command, account in zip(commands, (1, 0, 2), strict=True):
+        command.account, command.new_order.display_quantity = account, "1"  # its attributes precede it in the batch
+    async with venue(levels) as (operator, gateway, _):
+        firsts = [(await gateway.apply(KeyedBatch([command], key))).reports for command in commands]
+        assert [reports[0].account for reports in firsts] == accounts
+        assert [(await operator.apply(KeyedBatch([command], key))).reports for command in commands] == firsts
+
+
 async def test_a_retry_gets_its_first_answer_although_the_listing_has_changed(venue, exchange_node):
     async with venue() as (operator, gateway, stub):
         engine, level = exchange_node.machine.inner.engine, exchange_node.machine.levels.machine

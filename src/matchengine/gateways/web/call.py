@@ -21,7 +21,8 @@ class Call(NamedTuple):
 
     From ``deadline_s`` on, a time of the event loop, nothing more must be sent to the exchange for it.
     ``client`` is the name under which it counts for the limits, and ``key`` has signed it.  ``name`` is the same
-    in all repetitions of a signed request, and in no other one.
+    in all repetitions of a signed request, and in no other request of the account.  Accounts with the same secret can
+    have the same name.  It must not change between versions, because a repetition may reach an older gateway.
     """
 
     parameters: Parameters
@@ -32,6 +33,8 @@ class Call(NamedTuple):
     name: bytes = b""
     #: Whether the detail of a rejection is to have the figures of its rule.
     wants_figures: bool = False
+    #: Whether the key file has another account for which the same request would have the same name.
+    is_name_shared: bool = False
 
     @property
     def trader(self) -> str:

@@ -11,9 +11,9 @@ import logging
 import os
 import re
 import secrets
-import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -24,6 +24,7 @@ from msgspec import UNSET, UnsetType
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.util.durable_files import make_directory, replace_file
 from matchengine.util.user_files import decode_text
 
 logger = logging.getLogger(__name__)
@@ -93,6 +94,8 @@ class KeyFile:
     def __init__(self, path: Path) -> None:
         self.path = path
         self._keys: dict[str, ApiKey] = {}
+        #: How many accounts have each secret or public key.
+        self._accounts: Counter[str] = Counter()
         self._version: tuple[int, ...] | None = None
         self._failure = ""
 
@@ -108,6 +111,10 @@ class KeyFile:
             self._failure = ""
         return self._keys.get(key)
 
+    def is_shared(self, key: ApiKey) -> bool:
+        """Whether another account has the same secret or public key, and so the same signatures."""
+        return self._accounts[key.secret or key.public_key] > 1
+
     def _read_if_changed(self) -> None:
         try:
             found = os.stat(self.path)
@@ -117,6 +124,8 @@ class KeyFile:
         version = (found.st_ctime_ns, found.st_size, found.st_ino, found.st_mode)
         if version != self._version:
             self._keys = {each.key: each for each in read_keys(self.path)}
+            signers = {(each.secret or each.public_key, each.account) for each in self._keys.values()}
+            self._accounts = Counter(signer for signer, _ in signers)
             # Only now: after a failure that passes, a revoked key would stay valid until the next change.
             self._version = version
 
@@ -157,11 +166,11 @@ def put_key(path: Path, key: ApiKey) -> bool:
     """Add a key to the file, or replace the one of its name; whether that has changed the file."""
     check_key(key)
     path = path.resolve()  # not to replace a link
-    path.parent.mkdir(parents=True, exist_ok=True)
+    make_directory(path.parent, 0o777)
     with _locked(path.parent):
         keys = {each.key: each for each in read_keys(path)}
         if is_new := keys.get(key.key) != key:
-            _replace(path, list((keys | {key.key: key}).values()))
+            _write_keys(path, (keys | {key.key: key}).values())
     return is_new
 
 
@@ -186,7 +195,7 @@ def remove_key(path: Path, name: str) -> ApiKey:
             # Not all of it: it may be a secret, given by mistake.
             raise RefusedError(f"{path}: the API key that begins with {name[:8]!r} is not in this file")
         removed = keys.pop(name)
-        _replace(path, list(keys.values()))
+        _write_keys(path, keys.values())
     return removed
 
 
@@ -201,18 +210,5 @@ def _locked(directory: Path) -> Iterator[None]:
         os.close(handle)
 
 
-def _replace(path: Path, keys: list[ApiKey]) -> None:
-    """Replace the file at once, so that neither a gateway nor a power failure finds half of it."""
-    handle, name = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")  # only its owner may read it
-    try:
-        with os.fdopen(handle, "wb") as file:
-            # A gateway could not read a file of root's, and would keep the old keys.
-            with suppress(FileNotFoundError):
-                os.fchown(handle, path.stat().st_uid, -1)
-            file.write(msgspec.json.format(msgspec.json.encode([_Record.of(key) for key in keys])) + b"\n")
-            file.flush()
-            os.fsync(file.fileno())
-        os.replace(name, path)
-    except BaseException:
-        os.unlink(name)  # it has the secrets
-        raise
+def _write_keys(path: Path, keys: Iterable[ApiKey]) -> None:
+    replace_file(path, msgspec.json.format(msgspec.json.encode([_Record.of(key) for key in keys])) + b"\n")

@@ -114,7 +114,8 @@ def signed_call(keys: KeyFile, key: str, payloads: Sequence[str], values: Mappin
     parameters = Parameters(values)
     found = authenticate(keys.find(key), payloads, parameters, now_ms())
     signature = parameters.text("signature")
-    return _call_of(found, parameters, base64.b64decode(signature) if found.public_key else bytes.fromhex(signature))
+    name = base64.b64decode(signature) if found.public_key else bytes.fromhex(signature)
+    return _call_of(found, parameters, name)._replace(is_name_shared=keys.is_shared(found))
 
 
 def logged_on_call(key: ApiKey, values: Mapping[str, str]) -> Call:

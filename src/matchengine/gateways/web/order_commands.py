@@ -23,6 +23,7 @@ from matchengine.gateways.web.order_answers import OrderList
 from matchengine.gateways.web.order_lists import read_lists
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.outcome import api_error_of
+from matchengine.replication.sessions.keyed import second_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import KeyedBatch
 from matchengine.venue.client.order_checks import broken_rule
@@ -91,7 +92,16 @@ def filter_failure(order: pb.NewOrder, market: pb.InstrumentStatusResponse) -> A
 async def send(gateway: WebGateway, call: Call, step: str, commands: Sequence[pb.Command]) -> pb.SubmitResponse:
     """The first answer to a step of the call; it has no reports if that was to no commands."""
     call.parameters.require_all_read()
-    return await gateway.orders.send(KeyedBatch(commands, call.idempotency_key(step)), call.deadline_s)
+    key = call.idempotency_key(step)
+    answer = await gateway.orders.send(KeyedBatch(commands, key), call.deadline_s)
+    # The answer to a batch without commands does not say whose it is.
+    is_own = any(each.account == call.account for each in answer.reports) if answer.reports else not call.is_name_shared
+    if is_own:
+        return answer
+    # An account with the same secret may have used the key first.  The cluster itself tells the two apart only from
+    # library level 5 on, and only if both batches have commands.
+    own_key = pb.IdempotencyKey(name=second_name(key.name, call.account), made_time=key.made_time)
+    return await gateway.orders.send(KeyedBatch(commands, own_key), call.deadline_s)
 
 
 async def execute(

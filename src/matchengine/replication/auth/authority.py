@@ -6,7 +6,6 @@ Of the library, only this file needs the package ``cryptography``.
 from __future__ import annotations
 
 import ipaddress
-import os
 import secrets
 from collections.abc import Sequence
 from contextlib import suppress
@@ -28,10 +27,13 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from matchengine.errors import RefusedError
 from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY, day
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole, Identity, host_of, parse_identity
+from matchengine.util.durable_files import make_directory, replace_file
 
 AUTHORITY_KEY: Final = "ca.key"
 #: Clocks of other machines may be behind.
 _EARLIER: Final = timedelta(hours=1)
+#: The mode of a certificate.
+_PUBLIC: Final = 0o644
 
 
 class Authority:
@@ -69,10 +71,10 @@ class Authority:
         given = hosts or (known[1] if known is not None else ())
         key = ec.generate_private_key(ec.SECP256R1())
         certificate = self._sign(identity, key, given, days)
-        _make_directory(directory)
-        _write(directory / AUTHORITIES, _pem(self.certificates))
-        _write(directory / KEY, _secret(key), mode=0o600)
-        _write(directory / CERTIFICATE, _pem([certificate]))
+        make_directory(directory)
+        replace_file(directory / AUTHORITIES, _pem(self.certificates), _PUBLIC)
+        replace_file(directory / KEY, _secret(key))
+        replace_file(directory / CERTIFICATE, _pem([certificate]), _PUBLIC)
         return directory
 
     def _sign(
@@ -142,11 +144,11 @@ def found_authority(directory: Path, days: int, *, renew: bool = False) -> Autho
         .add_extension(_usage(signs=True), critical=True)
         .sign(key, hashes.SHA256())
     )
-    _make_directory(directory)
+    make_directory(directory)
     # The key comes last: if this is interrupted, the earlier authority still signs, and can be renewed again.  Without
     # an earlier one the directory has no authority yet, and can be given one.
     _distribute(directory, [certificate, *before])
-    _write(directory / AUTHORITY_KEY, _secret(key), mode=0o600)
+    replace_file(directory / AUTHORITY_KEY, _secret(key))
     return Authority(directory)
 
 
@@ -166,7 +168,7 @@ def _read(directory: Path, name: str) -> bytes:
 def _distribute(directory: Path, certificates: Sequence[x509.Certificate]) -> None:
     """Have these trusted by all whose directories are here."""
     for place in (directory, *(path.parent for path in directory.glob(f"*/{CERTIFICATE}"))):
-        _write(place / AUTHORITIES, _pem(certificates))
+        replace_file(place / AUTHORITIES, _pem(certificates), _PUBLIC)
 
 
 def _known(directory: Path) -> tuple[Identity, tuple[str, ...]] | None:
@@ -240,33 +242,3 @@ def _pem(certificates: Sequence[x509.Certificate]) -> bytes:
 
 def _secret(key: ec.EllipticCurvePrivateKey) -> bytes:
     return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
-
-
-def _write(path: Path, data: bytes, mode: int = 0o644) -> None:
-    """Replace a file at once, so that a node that reads it meanwhile gets the old or the new one.
-
-    It is durable on return, so that a loss of power keeps the order in which files are written.
-    """
-    new = path.with_name(f".{path.name}.new")
-    new.unlink(missing_ok=True)
-    with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
-        file.write(data)
-    _sync(new)
-    new.replace(path)
-    _sync(path.parent)
-
-
-def _make_directory(directory: Path) -> None:
-    """Make a durable directory for its owner alone, unless it is there."""
-    missing = [each for each in (directory, *directory.parents) if not each.exists()]
-    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    for each in missing:
-        _sync(each.parent)
-
-
-def _sync(path: Path) -> None:
-    handle = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(handle)
-    finally:
-        os.close(handle)

@@ -29,6 +29,8 @@ KEYED_COMMANDS: Final = 4
 CLUSTER_IDENTITY: Final = 4
 #: An operator can set the time of the sessions back.
 TIME_REPAIR: Final = 4
+#: An idempotency key belongs to the owner of its command.
+OWNED_KEYS: Final = 5
 #: The highest library level that this version can execute.
 NEWEST_LIBRARY_LEVEL: Final = 5
 #: A snapshot has two bytes for a level.

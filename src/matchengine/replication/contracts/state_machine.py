@@ -117,6 +117,15 @@ class Leveled(Protocol):
 
 
 @runtime_checkable
+class Owning(Protocol):
+    """A state machine whose commands have owners, such as accounts.  Two owners may use the same idempotency key."""
+
+    def owner_of(self, command: bytes) -> int | None:
+        """The owner that the command names, or None.  It depends only on these bytes, and never raises."""
+        ...
+
+
+@runtime_checkable
 class Queryable(Protocol):
     """A state machine that also answers reads.  A query must not change the state."""
 

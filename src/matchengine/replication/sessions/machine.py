@@ -18,6 +18,7 @@ from matchengine.replication.contracts.levels import (
     GROUPED_COMMANDS,
     KEYED_COMMANDS,
     MAX_LEVEL,
+    OWNED_KEYS,
     SESSION_RULES,
     TIME_REPAIR,
     Levels,
@@ -26,6 +27,7 @@ from matchengine.replication.contracts.levels import (
 from matchengine.replication.contracts.state_machine import (
     Execution,
     Interruptible,
+    Owning,
     Prompt,
     StateMachine,
     answers_of,
@@ -78,6 +80,7 @@ class SessionMachine:
         self.inner: Final = inner
         self.keeper: Final = keeper_of(inner)
         self._begin_inner = _beginning_of(inner)
+        self._owning = inner if isinstance(inner, Owning) else None
         self._limits = limits
         self._table = self._new_table(0)
         self._first_answers = FirstAnswers(self.limits)
@@ -351,10 +354,14 @@ class SessionMachine:
     def _execute_once(
         self, entry: Entry, session: Session, payload: bytes, place: int, key: IdempotencyKey
     ) -> Answer | Execution:
-        first = self._first_answers.find(key, entry.index, place)
+        owner = None
+        if self._owning is not None and self.levels.library >= OWNED_KEYS:
+            owner = self._owning.owner_of(payload)
+        key = self._first_answers.key_of(key, owner)
+        first = self._first_answers.find(key, owner, entry.index, place)
         if first is not None:
             return self._table.keep(session, first)
-        remember = partial(self._first_answers.remember, key, self._table.now)
+        remember = partial(self._first_answers.remember, key, owner, self._table.now)
         begun = self._execute(entry, session, payload, place)
         if not isinstance(begun, ANSWER_TYPES):
             return _Remembered(begun, remember)

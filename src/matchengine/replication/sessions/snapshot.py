@@ -149,7 +149,9 @@ def _frames(
             for piece in pieces(answer, CHUNK_BYTES):
                 yield _frame(_FRAME_ANSWER, _U64.pack(sequence) + piece)
     for first in first_answers:
-        yield _frame(_FRAME_FIRST_ANSWER, msgspec.msgpack.encode(first))
+        fields = msgspec.structs.astuple(first)
+        # At library level 4 there are no owners, and the record has no such field.
+        yield _frame(_FRAME_FIRST_ANSWER, msgspec.msgpack.encode(fields[:-1] if first.owner is None else fields))
     for chunk in inner:
         for piece in pieces(chunk, CHUNK_BYTES):
             yield _frame(_FRAME_INNER, piece)

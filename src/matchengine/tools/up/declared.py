@@ -9,13 +9,14 @@ from urllib.parse import quote
 
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.replication.config import NodeConfig
-from matchengine.tools.up.directory import VenueAddresses, key_table, write_private
+from matchengine.tools.up.directory import VenueAddresses, key_table
 from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.up.flows import InstrumentFlow, RecordedOrders, SimulatedTraders
 from matchengine.tools.up.past import found_in_the_past
 from matchengine.tools.up.recording import read_recorded_flow
 from matchengine.tools.venue_file.model import RecordedFlow, SimulatedFlow, VenueFile
 from matchengine.tools.venue_file.plan import apply, keys_of, plan
+from matchengine.util.durable_files import replace_file
 
 
 class DeclaredVenue:
@@ -70,7 +71,7 @@ class DeclaredVenue:
         """Apply the file to the nodes, hand out its keys, and start its flows."""
         await self._apply(addresses)
         self.keys = {key.operator or key.trader: key for key in keys_of(self.file, self.file.up.keys)}
-        write_private(self.key_table, key_table(self.keys))
+        replace_file(self.key_table, key_table(self.keys).encode())
         self._tasks += [asyncio.create_task(flow.run(addresses)) for flow in self._flows.values()]
 
     async def _apply(self, addresses: Sequence[str]) -> None:

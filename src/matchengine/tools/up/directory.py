@@ -6,7 +6,6 @@ import asyncio
 import csv
 import fcntl
 import io
-import os
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
@@ -23,6 +22,7 @@ from matchengine.replication.storage.files import OsFileSystem
 from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.venue_file.model import UpSettings, VenueFile
 from matchengine.util.bind_errors import reserve
+from matchengine.util.durable_files import make_directory, replace_file
 
 _POLL_S: Final = 0.1
 _CHILDREN_LOCK: Final = "children.lock"
@@ -43,7 +43,7 @@ async def locked(directory: Path, on_event: OnEvent) -> AsyncIterator[int]:
 
     The children of an ``up`` that was killed need a moment to stop.  Until then they hold that second lock.
     """
-    directory.mkdir(mode=0o700, parents=True, exist_ok=True)  # noqa: ASYNC240 - nothing else runs yet
+    make_directory(directory)
     with (directory / "up.lock").open("a") as own, (directory / _CHILDREN_LOCK).open("a") as children:
         if not _lock(own):
             raise RefusedError(
@@ -100,7 +100,7 @@ def settle_addresses(file: VenueFile, find_free: Callable[[int], list[str]] = fr
         reserve({field: address for field, address in fields.items() if address}).close()
     except OSError as error:
         raise RefusedError(str(error)) from None
-    write_private(path, msgspec.json.encode(chosen).decode())
+    replace_file(path, msgspec.json.encode(chosen))
     return chosen
 
 
@@ -126,13 +126,3 @@ def key_table(keys: Mapping[str, ApiKey]) -> str:
     rows = ((name, "" if each.operator else each.account, each.key, each.secret) for name, each in keys.items())
     csv.writer(text, lineterminator="\n").writerows([("name", "account", "key", "secret"), *rows])
     return text.getvalue()
-
-
-def write_private(path: Path, text: str) -> None:
-    """Replace a file at once by one that only its owner may read."""
-    new = path.with_suffix(".new")
-    with open(new, "w", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-        file.write(text)
-        file.flush()
-        os.fsync(file.fileno())
-    new.replace(path)

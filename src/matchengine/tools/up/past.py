@@ -23,6 +23,7 @@ from matchengine.replication.server import serve
 from matchengine.replication.sessions import SessionMachine
 from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.up.flows import SimulatedTraders
+from matchengine.util.durable_files import sync_directory
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.journal.retention import Retention
@@ -86,3 +87,4 @@ async def found_in_the_past(
     finally:
         await node.stop()
     unfinished.rename(founder.data_dir)
+    sync_directory(unfinished.parent)

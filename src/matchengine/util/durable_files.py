@@ -1,0 +1,46 @@
+"""Write the files of keys, certificates and settings so that a loss of power undoes nothing that has been reported.
+
+A node writes its data through :mod:`replication.storage.files`, whose file system the simulator can replace.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+from contextlib import suppress
+from pathlib import Path
+
+
+def replace_file(path: Path, data: bytes, mode: int = 0o600) -> None:
+    """Create or replace a file, which is durable on return.  A reader finds either the old or the new content."""
+    temporary = path.with_name(f".{path.name}.{secrets.token_hex(8)}")
+    handle = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
+    try:
+        with open(handle, "wb") as file:
+            # If root took the file over, a service that reads it would keep the old content.
+            with suppress(FileNotFoundError, PermissionError):
+                os.fchown(handle, path.stat().st_uid, -1)
+            file.write(data)
+            file.flush()
+            os.fsync(handle)
+        temporary.replace(path)
+    finally:
+        temporary.unlink(missing_ok=True)  # it may contain secrets
+    sync_directory(path.parent)
+
+
+def make_directory(directory: Path, mode: int = 0o700) -> None:
+    """Create a directory and its parents, unless they exist.  They are durable on return."""
+    missing = [each for each in (directory, *directory.parents) if not each.exists()]
+    directory.mkdir(mode, parents=True, exist_ok=True)
+    for each in missing:
+        sync_directory(each.parent)
+
+
+def sync_directory(directory: Path) -> None:
+    """Make the names in a directory durable."""
+    handle = os.open(directory, os.O_RDONLY)
+    try:
+        os.fsync(handle)
+    finally:
+        os.close(handle)
