@@ -117,6 +117,13 @@ class Books(Protocol):
     def raise_level(self, level: int, time: int) -> None:
         """Put a higher feature level in force."""
 
+    def end_day_at(self, instrument: int, time: int, *, is_close: bool) -> None:
+        """Make the end of the day due for an instrument with a calendar, since a time that has come.
+
+        A batch has to follow at once, because no snapshot holds this.  It ends the day, or closes the instrument,
+        before anything else that is due can trade.
+        """
+
     def turn_back(self, time: int, by: int) -> Iterator[None]:
         """Exchange time has fallen by ``by`` to ``time``: move timers and the ends of auctions, and plan anew.
 
@@ -196,6 +203,9 @@ class Books(Protocol):
 
     def has_orders(self, instrument: int) -> bool:
         """Whether any order of an instrument is open."""
+
+    def may_trade_at_opening(self, instrument: int) -> bool:
+        """Whether the book is crossed, or has hidden orders or a stop that the last price has reached."""
 
     def book_sequence(self, instrument: int) -> int:
         """The number of the last report about an instrument."""

@@ -2,7 +2,9 @@
 
 Rules of this file.  A definition is a text that nothing here interprets.  The leader turns it into instants and sends
 them through the log, so no replica consults a time zone database.  Between two batches, all instants that are kept lie
-behind the exchange's time.  A calendar acts only by settings, as an operator would, and never ends a halt.
+behind the exchange's time.  A calendar never ends a halt.  It begins phases by settings, as an operator would.  From
+SCHEDULED_UNCROSSINGS on, it leaves the end of a day to the books, which have to know of it before they let time pass,
+and a change of a calendar makes no trade.
 
 ::
 
@@ -26,8 +28,10 @@ from typing import Final, NamedTuple, TypeAlias
 import msgspec
 from msgspec.structs import replace
 
+from matchengine.exchange.books import Books
 from matchengine.exchange.codec import BATCH_HEADER_BYTES, pack_batch_header
 from matchengine.exchange.layout import KIND_CALENDAR
+from matchengine.exchange.levels import SCHEDULED_UNCROSSINGS
 from matchengine.exchange.types import MAX_INT64, Phase, Reason, Rule
 from matchengine.util.chunk_reader import ChunkReader
 
@@ -46,11 +50,31 @@ _TIMETABLE: Final = Struct("<qqBHH")
 _INSTANT: Final = Struct("<qB")
 _DAILY: Final = tuple(rule for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT)
 
-#: instrument, rule, value
-RuleChange: TypeAlias = tuple[int, Rule, int]
-#: The present phase of an instrument.  Settings are made on demand, and each has to be executed before the next.
-PhaseOf: TypeAlias = Callable[[int], int]
 _Take: TypeAlias = Callable[[int], bytes]
+#: They are made on demand, and each has to be executed before the next.  None stands for a batch without commands.
+_Settings: TypeAlias = Iterator["RuleChange | None"]
+
+
+class RuleChange(NamedTuple):
+    """A setting of a rule of an instrument."""
+
+    instrument: int
+    rule: Rule
+    value: int
+
+
+class Market(NamedTuple):
+    """What calendars act on.  ``phase_of`` raises KeyError for an unknown instrument."""
+
+    level: int
+    time: int
+    books: Books
+    phase_of: Callable[[int], int]
+
+    @property
+    def is_strict(self) -> bool:
+        """Whether only an uncrossing that is scheduled or commanded may trade."""
+        return self.level >= SCHEDULED_UNCROSSINGS
 
 
 class CalendarAction(IntEnum):
@@ -125,16 +149,29 @@ class Calendars:
 
     # --- time ------------------------------------------------------------------------------
 
-    def pass_time(self, time: int, phase_of: PhaseOf) -> Iterator[RuleChange]:
-        """What the instants up to a time bring about.  Of several, only one end of a day and the last phase count."""
-        for name in sorted(self.timetables):
-            passed, rest = self.timetables[name].split(time)
-            self.timetables[name], events = rest, [event for _, event in passed]
-            wanted = [event for event in events if event in (Phase.CLOSED, DAY_END)][:1]
-            if any(event != DAY_END for event in events) and wanted != [rest.phase]:
-                wanted.append(rest.phase)
-            yield from _settings(self.instruments(name) if wanted else (), wanted, phase_of)
+    def pass_time(self, market: Market) -> _Settings:
+        """What the instants up to now bring about.  Of several, only one end of a day and the last phase count."""
+        wanted: dict[str, list[int]] = {}
+        for name, timetable in sorted(self.timetables.items()):
+            passed, rest = timetable.split(market.time)
+            events = [event for _, event in passed]
+            endings = [event for event in events if event in (Phase.CLOSED, DAY_END)][:1]
+            phases = [rest.phase] if any(event != DAY_END for event in events) else []
+            if not market.is_strict:
+                wanted[name] = endings + phases if endings != phases else phases
+            elif market.time > timetable.until:
+                # The phase of now is unknown until the leader has sent more instants.
+                rest = replace(rest, phase=Phase.CLOSED if Phase.CLOSED in events else timetable.phase)
+            elif phases != [Phase.CLOSED]:
+                wanted[name] = phases
+            for number in self.instruments(name) if market.is_strict and endings else ():
+                market.books.end_day_at(number, passed[0].time, is_close=Phase.CLOSED in events)
+            self.timetables[name] = rest
         self._note_due()
+        if market.is_strict:
+            yield None
+        for name, events in wanted.items():
+            yield from _settings(self.instruments(name) if events else (), events, market)
 
     def turn_back(self) -> None:
         """Forget all instants, which are those of a wrong time; the leader sends the right ones."""
@@ -146,11 +183,8 @@ class Calendars:
 
     # --- changes ---------------------------------------------------------------------------
 
-    def execute(self, batch: bytes, count: int, time: int, phase_of: PhaseOf) -> Reason | Iterable[RuleChange]:
-        """The settings that a batch brings about, or the reason of a refusal, which changes nothing.
-
-        ``phase_of`` raises KeyError for an unknown instrument.
-        """
+    def execute(self, batch: bytes, count: int, market: Market) -> Reason | Iterable[RuleChange | None]:
+        """The settings that a batch brings about, or the reason of a refusal, which changes nothing."""
         reader = ChunkReader((batch[BATCH_HEADER_BYTES:],), "batch")
         try:
             action, name = CalendarAction(reader.take(1)[0]), _read_name(reader.take)
@@ -160,9 +194,9 @@ class Calendars:
         except ValueError:
             return Reason.MALFORMED_BATCH
         if dated is not None:
-            return self._set(action, name, *dated, time=time, phase_of=phase_of)
+            return self._set(action, name, *dated, market)
         if action == CalendarAction.ASSIGN:
-            return self._assign(name, numbers, phase_of)
+            return self._assign(name, numbers, market)
         if self.instruments(name):
             return Reason.INVALID_RULE
         self.timetables.pop(name, None)
@@ -170,46 +204,51 @@ class Calendars:
         return ()
 
     def _set(
-        self, action: CalendarAction, name: str, since: int, timetable: Timetable, *, time: int, phase_of: PhaseOf
-    ) -> Reason | Iterable[RuleChange]:
+        self, action: CalendarAction, name: str, since: int, timetable: Timetable, market: Market
+    ) -> Reason | Iterable[RuleChange | None]:
         old = self.timetables.get(name)
         is_same = old is not None and old.definition == timetable.definition
         if not name:
             return Reason.MALFORMED_BATCH
         # The exchange's time may have been set back since the instants were computed.
-        if since > time or (action == CalendarAction.EXTEND and not is_same):
+        if since > market.time or (action == CalendarAction.EXTEND and not is_same):
             return Reason.INVALID_RULE
         if old is None and len(self.timetables) >= MAX_CALENDARS:
             return Reason.INVALID_RULE
-        new = self.timetables[name] = timetable.split(time)[1]
+        new = self.timetables[name] = timetable.split(market.time)[1]
         self._note_due()
         # A phase that an operator has begun stays until the calendar says something new.
-        if old is not None and is_same and old.phase == new.phase:
+        if old is not None and (is_same or market.is_strict) and old.phase == new.phase:
             return ()
-        return _settings(self.instruments(name), [new.phase], phase_of, is_passing=False)
+        # After a long outage or a repair of time, the opening of today is a scheduled one.
+        if action == CalendarAction.EXTEND and new.phase != Phase.CLOSED:
+            return _settings(self.instruments(name), [new.phase], market)
+        return _adopt(self.instruments(name), new.phase, market)
 
-    def _assign(self, name: str, numbers: list[int], phase_of: PhaseOf) -> Reason | Iterable[RuleChange]:
+    def _assign(self, name: str, numbers: list[int], market: Market) -> Reason | _Settings:
         if name and name not in self.timetables:
             return Reason.INVALID_RULE
         try:
-            if Phase.DELISTED in [phase_of(number) for number in numbers]:
+            if Phase.DELISTED in [market.phase_of(number) for number in numbers]:
                 return Reason.INSTRUMENT_DELISTED
         except KeyError:
             return Reason.UNKNOWN_INSTRUMENT
-        return self._follow(name, numbers, phase_of)
+        return self._follow(name, numbers, market)
 
-    def _follow(self, name: str, numbers: list[int], phase_of: PhaseOf) -> Iterator[RuleChange]:
+    def _follow(self, name: str, numbers: list[int], market: Market) -> _Settings:
         for number in numbers:
-            if self._followed.get(number, "") == name:
+            if (before := self._followed.get(number, "")) == name:
                 continue
             if not name:
                 del self._followed[number]
-                yield number, Rule.CALENDAR, 0
+                yield RuleChange(number, Rule.CALENDAR, 0)
                 continue
             self._followed[number] = name
-            yield number, Rule.CALENDAR, 1
-            yield from ((number, rule, 0) for rule in _DAILY)
-            yield from _settings([number], [self.timetables[name].phase], phase_of, is_passing=False)
+            yield RuleChange(number, Rule.CALENDAR, 1)
+            yield from (RuleChange(number, rule, 0) for rule in _DAILY)
+            phase = self.timetables[name].phase
+            if not (market.is_strict and before and self.timetables[before].phase == phase):
+                yield from _adopt([number], phase, market)
 
     def relist(self, instrument: int, successor: int) -> None:
         """An instrument is delisted; ``successor`` follows its calendar, unless that is 0."""
@@ -241,18 +280,36 @@ class Calendars:
         self._note_due()
 
 
+def _adopt(instruments: Iterable[int], phase: int, market: Market) -> _Settings:
+    """Those that bring instruments into the phase of now, after their calendar has changed."""
+    if not market.is_strict:
+        yield from _settings(instruments, [phase], market, is_passing=False)
+    elif phase == Phase.CLOSED:
+        for number in instruments:
+            # As a close that is long overdue, which has no uncrossing.
+            market.books.end_day_at(number, min(market.time, 1), is_close=True)
+        yield None
+    else:
+        for number in instruments:
+            if phase != Phase.CONTINUOUS or not market.books.may_trade_at_opening(number):
+                yield from _settings([number], [phase], market)
+            # It collects orders until the next scheduled phase, or until an operator opens it.
+            elif market.phase_of(number) == Phase.CLOSED:
+                yield RuleChange(number, Rule.PHASE, Phase.PRE_OPEN)
+
+
 def _settings(
-    instruments: Iterable[int], events: Sequence[int], phase_of: PhaseOf, *, is_passing: bool = True
-) -> Iterator[RuleChange]:
+    instruments: Iterable[int], events: Sequence[int], market: Market, *, is_passing: bool = True
+) -> _Settings:
     """Those that bring events about.  The day of a halted instrument ends as well, when its end ``is_passing``."""
     for number in instruments:
         for event in events:
-            phase = phase_of(number)
+            phase = market.phase_of(number)
             if event == DAY_END or (event == Phase.CLOSED and phase == Phase.HALTED and is_passing):
-                yield number, Rule.END_DAY, 1
+                yield RuleChange(number, Rule.END_DAY, 1)
             # A volatility auction is a part of continuous trading, and ends by itself.
             elif phase not in (event, Phase.HALTED) and (phase, event) != (Phase.VOLATILITY_AUCTION, Phase.CONTINUOUS):
-                yield number, Rule.PHASE, event
+                yield RuleChange(number, Rule.PHASE, event)
 
 
 def _pack_name(name: str) -> bytes:

@@ -108,3 +108,6 @@ MARKET_AUCTIONS: Final = 7
 #: A bust cancels the orders that hold what it needs, lets a cover take over lots, and reports the real state of orders.
 FAIR_BUSTS: Final = 8
 FREEZES: Final = 8
+
+#: Only an uncrossing that is scheduled or commanded trades: no overdue close, edit of a calendar, or end of a pre-open.
+SCHEDULED_UNCROSSINGS: Final = 8

@@ -15,7 +15,7 @@ from typing import Final, NoReturn, TypeAlias, TypeVar, cast
 from matchengine.exchange import layout, levels
 from matchengine.exchange.bookings import Bookings
 from matchengine.exchange.books import BatchOutcome, Books, FrozenBooks
-from matchengine.exchange.calendars import NEVER, Calendars, RuleChange
+from matchengine.exchange.calendars import NEVER, Calendars, Market, RuleChange
 from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
     BATCH_HEADER_BYTES,
@@ -206,7 +206,7 @@ class MatchingEngine(EngineQueries):
         if time_ns > self._time:
             self._time = min(time_ns, MAX_INT64)
         if self._time >= self.calendars.due:
-            yield from self._set_ahead(self.calendars.pass_time(self._time, self._phase), index)
+            yield from self._set_ahead(self.calendars.pass_time(self._market()), index)
         kind, count = _kind_and_count(batch)
         if batch == _REPAIR and self._level >= levels.TRADING_DAYS:
             yield from self._turn_back(time_ns)
@@ -239,12 +239,14 @@ class MatchingEngine(EngineQueries):
         self._is_changing = False
         yield reports, answer
 
-    def _set_ahead(self, settings: Iterable[RuleChange], index: int) -> Generator[None, None, None]:
-        """Set rules ahead of the batch under way; their reports are among its notices."""
+    def _set_ahead(self, settings: Iterable[RuleChange | None], index: int) -> Generator[None, None, None]:
+        """Set rules ahead of the batch under way, or for None just let time pass; the reports are among its notices."""
         books = self._books
-        for place, (instrument, rule, value) in enumerate(settings, 1):
+        for place, setting in enumerate(settings, 1):
             # Each by itself: the next one depends on the phase, and all notices have the position 0.
-            record = pack_setting(CommandType.SET_RULE, rule, value, instrument)
+            record = (
+                pack_setting(CommandType.SET_RULE, setting.rule, setting.value, setting.instrument) if setting else b""
+            )
             books.begin(pack_batch(record, layout.KIND_RULES), self._time, index)
             while not books.step(_WORK):
                 yield
@@ -264,8 +266,8 @@ class MatchingEngine(EngineQueries):
             self.calendars.turn_back()
             yield from self._books.turn_back(stamp, by)
 
-    def _phase(self, instrument: int) -> int:
-        return self.rule(instrument, Rule.PHASE)
+    def _market(self) -> Market:
+        return Market(self._level, self._time, self._books, lambda instrument: self.rule(instrument, Rule.PHASE))
 
     def _orders_in(self, batch: bytes, kind: int, count: int) -> bytes | None:
         """The header and the command records of a batch, or None if it has none or is malformed."""
@@ -302,7 +304,7 @@ class MatchingEngine(EngineQueries):
             if sessions is not None:
                 return self._answered(kind, sessions)
         if kind == layout.KIND_CALENDAR and self._level >= levels.TRADING_DAYS:
-            settings = self.calendars.execute(batch, count, self._time, self._phase)
+            settings = self.calendars.execute(batch, count, self._market())
             if isinstance(settings, Reason):
                 return self._refused(settings, index)
             yield from self._set_ahead(settings, index)

@@ -10,6 +10,8 @@ from enum import IntEnum
 MAX_INT64 = 2**63 - 1
 #: A day in nanoseconds.
 A_DAY = 86_400 * 10**9
+#: A scheduled close still uncrosses if the schedule is at most so many seconds behind, as after an election.
+MAX_CLOSE_DELAY_S = 900
 #: From level 2 on, an iceberg consists of so many parts at most.  Each is a trade of its own, so without a bound one
 #: order could make more trades than any machine can execute.
 MAX_PARTS = 100

@@ -19,7 +19,8 @@ cdef enum:
 
 cdef inline void begin_phase(State* state, Instrument* instrument, int64_t phase) noexcept:
     # The day may end with an auction, but not if trading was halted before.
-    cdef bint must_cross = phase == CONTINUOUS or (phase == CLOSED and not rules.is_shut(instrument))
+    cdef bint is_called_off = instrument.rules[PHASE] == PRE_OPEN and state.level >= SCHEDULED_UNCROSSINGS
+    cdef bint must_cross = phase == CONTINUOUS or (phase == CLOSED and not (rules.is_shut(instrument) or is_called_off))
     rules.set_phase(state, instrument, phase)
     if phase in (HALTED, VOLATILITY_AUCTION):
         return

@@ -351,8 +351,23 @@ cdef inline void _expire_next(State* state) noexcept:
 
 cdef inline void _go_on_with_day(State* state, Instrument* instrument) noexcept:
     cdef int64_t phase = rules.due_phase(instrument, state.time) if 0 < instrument.rules[DUE] <= state.time else -1
+    if state.level >= SCHEDULED_UNCROSSINGS and rules.is_close_due(state, instrument):
+        _close(state, instrument)
     # The close ends the day by itself, behind its auction.  In no other auction may orders of the day before trade.
-    if 0 < instrument.rules[DAY_END] <= state.time and phase != CLOSED:
+    elif 0 < instrument.rules[DAY_END] <= state.time and phase != CLOSED:
         mass_cancel.end_day(state, instrument)
     else:
         auction.begin_phase(state, instrument, phase)
+
+
+cdef inline void _close(State* state, Instrument* instrument) noexcept:
+    """Close as scheduled, but without the uncrossing if that is long overdue."""
+    cdef int64_t close = instrument.rules[DAY_END]
+    if state.time - rules.due_time(instrument) > MAX_CLOSE_DELAY_S * <int64_t> 1_000_000_000:
+        # A book that is closed already does not uncross.  This task comes before that of the phase.
+        rules.set_phase(state, instrument, CLOSED)
+        mass_cancel.end_day(state, instrument)
+    auction.begin_phase(state, instrument, CLOSED)
+    # Other daily times may have passed since the close.
+    if not instrument.rules[CALENDAR]:
+        rules.set_rule(state, instrument, DUE, close)

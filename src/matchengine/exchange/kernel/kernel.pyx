@@ -7,7 +7,7 @@ from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t, uint6
 from libc.string cimport memcpy
 
 from matchengine.exchange.kernel cimport (
-    auction, book, check, commands, freeze, invariants, load, names, pegs, report, rules, texts,
+    auction, book, check, commands, freeze, invariants, load, names, pegs, report, rules, texts, triggers,
 )
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Level, find_level, level_at, next_member
@@ -204,6 +204,11 @@ cdef class Kernel:
         if before < TRADING_DAYS <= level:
             for number in range(1, state.pools.instruments.used):
                 rules.plan_day_end(state, instrument_at(state, number))
+
+    def end_day_at(self, uint32_t number, int64_t time, *, bint is_close):
+        cdef Instrument* instrument = self._instrument(number)
+        instrument.is_closing = is_close
+        rules.set_rule(&self.state, instrument, DAY_END, time)
 
     def turn_back(self, int64_t time, int64_t by):
         cdef State* state = &self.state
@@ -495,6 +500,11 @@ cdef class Kernel:
         cdef const Instrument* instrument = self._instrument(number)
         cdef uint32_t outside = instrument.waiting_orders + instrument.hidden_orders
         return outside != 0 or book.first_of(&self.state, instrument, DISPLAYED, 0) != 0
+
+    def may_trade_at_opening(self, uint32_t number):
+        cdef const Instrument* instrument = self._instrument(number)
+        cdef bint is_crossed = 0 < best_price(&self.state, instrument, SELL) <= best_price(&self.state, instrument, BUY)
+        return is_crossed or instrument.hidden_orders != 0 or triggers.reached_stop(&self.state, instrument) != 0
 
     def book_sequence(self, uint32_t instrument):
         return self._instrument(instrument).sequence

@@ -226,6 +226,12 @@ cdef inline void plan_day_end(State* state, Instrument* instrument) noexcept:
         set_rule(state, instrument, DAY_END, end)
 
 
+cdef inline bint is_close_due(const State* state, const Instrument* instrument) noexcept:
+    """Nothing but a command ends a halt."""
+    cdef bint closes = instrument.is_closing if instrument.rules[CALENDAR] else instrument.rules[CLOSED_AT] != 0
+    return closes and 0 < instrument.rules[DAY_END] <= state.time and instrument.rules[PHASE] != HALTED
+
+
 cdef inline Statistics statistics_at(const State* state, const Instrument* instrument, int64_t time) noexcept:
     """Without sessions, they end at midnight."""
     if _has_sessions(state, instrument) or instrument.statistics.day == time // A_DAY:

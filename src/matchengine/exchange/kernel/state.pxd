@@ -128,6 +128,8 @@ cdef struct Instrument:
     uint32_t waiting_orders, hidden_orders, auction_orders, day_orders
     # Whether any rule was ever set, and whether this batch has a report about it.
     bint has_rules, is_reported
+    # Whether the end of the day that its calendar has made due is a close.
+    bint is_closing
     Ladder book[SIDES]
     uint64_t sequence
     int64_t last_price

@@ -94,16 +94,23 @@ cdef inline Order* _next_to_follow(const State* state, const Instrument* instrum
 
 cdef inline bint _trigger(State* state, Instrument* instrument) noexcept:
     """Let the next stop that was reached take; whether there was one."""
+    cdef uint32_t slot = reached_stop(state, instrument)
+    if slot:
+        _release(state, order_at(state, slot))
+    return slot != 0
+
+
+cdef inline uint32_t reached_stop(const State* state, const Instrument* instrument) noexcept:
+    """The slot of the next stop that the last price has reached, or 0."""
     cdef const Level* level
     cdef uint8_t side
     if not instrument.last_price:
-        return False
+        return 0
     for side in range(BUY, SIDES):
         level = best_level(state, &instrument.stops[side])
         if level.first and level.key + key_of(side, instrument.last_price) <= 0:
-            _release(state, order_at(state, level.first))
-            return True
-    return False
+            return level.first
+    return 0
 
 
 cdef inline void _release(State* state, Order* order) noexcept:

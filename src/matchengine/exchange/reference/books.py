@@ -34,6 +34,7 @@ from matchengine.exchange.reference.relisting import replace_book
 from matchengine.exchange.reference.reports import Reports, pack_update
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.reference.stops import keep_reached_stops
+from matchengine.exchange.reference.triggers import reached_stop
 from matchengine.exchange.snapshot import ExchangeSnapshotReader
 from matchengine.exchange.types import Rule, UpdateAction
 
@@ -120,6 +121,10 @@ class ReferenceBooks:
         if levels.RECORDED_ORDERS in begun:
             for order in state.orders.values():
                 loading.forget_history(state, order, time)
+
+    def end_day_at(self, instrument: int, time: int, *, is_close: bool) -> None:
+        rules = self.state.books[instrument].rules
+        rules[Rule.DAY_END], rules.is_closing = time, is_close
 
     def turn_back(self, time: int, by: int) -> Iterator[None]:
         return _in_pieces(self._turn_back(time, by))
@@ -230,6 +235,11 @@ class ReferenceBooks:
 
     def has_orders(self, instrument: int) -> bool:
         return next(iter(self.state.books[instrument]), None) is not None
+
+    def may_trade_at_opening(self, instrument: int) -> bool:
+        book = self.state.books[instrument]
+        has_hidden = any(side.hidden for side in book.sides.values())
+        return 0 < book.best(SELL) <= book.best(BUY) or has_hidden or reached_stop(book) is not None
 
     def book_sequence(self, instrument: int) -> int:
         return self.state.books[instrument].sequence

@@ -14,7 +14,7 @@ from matchengine.exchange.reference.order_book import NO_TRADES, OrderBook
 from matchengine.exchange.reference.orders import BUY, NO_REASON, SELL, Order, by_rank
 from matchengine.exchange.reference.reports import Reports
 from matchengine.exchange.reference.state import State
-from matchengine.exchange.types import ExecType, Phase, Reason, Rule
+from matchengine.exchange.types import MAX_CLOSE_DELAY_S, ExecType, Phase, Reason, Rule
 
 #: In which phases orders for the opening and those for the close stay in the book.
 OPENING: Final = (Phase.PRE_OPEN, Phase.OPENING_AUCTION)
@@ -31,8 +31,10 @@ class Phases:
 
     def begin(self, book: OrderBook, phase: Phase) -> Iterator[None]:
         """Begin a phase, also one that the instrument is in."""
-        # Orders that were collected cross the book.
-        must_cross = phase == Phase.CONTINUOUS or (phase == Phase.CLOSED and book.rules.accepted.ord_types)
+        # Orders that were collected cross the book.  But a pre-open is no auction that the close could end.
+        is_called_off = book.rules[Rule.PHASE] == Phase.PRE_OPEN and self._state.level >= levels.SCHEDULED_UNCROSSINGS
+        ends_auction = phase == Phase.CLOSED and book.rules.accepted.ord_types and not is_called_off
+        must_cross = phase == Phase.CONTINUOUS or ends_auction
         is_next_day = book.rules[Rule.PHASE] == Phase.CLOSING_AUCTION and phase in OPENING
         is_other_auction = self._state.level >= levels.SEPARATE_AUCTIONS and phase in (*OPENING, *_CLOSING)
         self._matching.set_phase(book, phase)
@@ -50,10 +52,24 @@ class Phases:
     def pass_time(self, book: OrderBook) -> Iterator[None]:
         """Let the next thing happen that is due.  The close ends the day itself, behind its auction."""
         rules, time = book.rules, self._state.time
+        if self._state.level >= levels.SCHEDULED_UNCROSSINGS and rules.is_close_due(time):
+            return self._close(book)
         phase = rules.due_phase(time) if 0 < rules[Rule.DUE] <= time else None
         if phase is None or (0 < rules[Rule.DAY_END] <= time and phase != Phase.CLOSED):
             return self.end_day(book)
         return self.begin(book, phase)
+
+    def _close(self, book: OrderBook) -> Iterator[None]:
+        """Close as scheduled, but without the uncrossing if that is long overdue."""
+        rules, close = book.rules, book.rules[Rule.DAY_END]
+        if self._state.time - rules.due > MAX_CLOSE_DELAY_S * 10**9:
+            # A book that is closed already does not uncross.
+            self._matching.set_phase(book, Phase.CLOSED)
+            yield from self.end_day(book)
+        yield from self.begin(book, Phase.CLOSED)
+        # Other daily times may have passed since the close.
+        if not rules[Rule.CALENDAR]:
+            rules[Rule.DUE] = close
 
     def end_day(self, book: OrderBook) -> Iterator[None]:
         """Let the orders for the day expire.  The statistics of an instrument that has closed stay until it opens."""

@@ -30,6 +30,8 @@ class Rules:
         self._values = [0] * (max(Rule) + 1)
         #: The tick table, as (from price, step).
         self.steps: list[tuple[int, int]] = []
+        #: Whether the end of the day that a calendar has made due is a close.
+        self.is_closing = False
         self[Rule.PHASE] = 0
 
     def __getitem__(self, rule: int) -> int:
@@ -92,6 +94,11 @@ class Rules:
             self[Rule.DAY_END] = self._next_time(Rule.CLOSED_AT, time)
         else:
             self[Rule.DAY_END] = next_midnight(time) if has_day_orders and time < MAX_INT64 else 0
+
+    def is_close_due(self, time: int) -> bool:
+        """Whether the instrument should have closed by a time; nothing but a command ends a halt."""
+        closes = self.is_closing if self[Rule.CALENDAR] else bool(self[Rule.CLOSED_AT])
+        return closes and 0 < self[Rule.DAY_END] <= time and self[Rule.PHASE] != Phase.HALTED
 
     def due_phase(self, time: int) -> Phase:
         """The last phase that should have begun by a time; nothing but a command ends a halt."""

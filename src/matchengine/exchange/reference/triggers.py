@@ -29,7 +29,8 @@ class Triggers:
         state = self._state
         while book.waiting and not (state.level >= levels.TRADING_DAYS and 0 < book.rules.due <= state.time):
             yield from self._pass_last_price(book)
-            if stop := _reached_stop(book):
+            # While orders are collected, all stops wait.
+            if book.rules.is_continuous and (stop := reached_stop(book)):
                 yield from self._trigger(book, stop)
             elif found := self._hidden_taker(book):
                 limit, taker = found
@@ -80,9 +81,9 @@ class Triggers:
         return None if is_barred or key > min(self._matching.reach(book, taker, abs(limit))) else (abs(limit), taker)
 
 
-def _reached_stop(book: OrderBook) -> Order | None:
-    """The next stop to be triggered: those to buy come first.  While orders are collected, all wait."""
-    if book.last_price and book.rules.is_continuous:
+def reached_stop(book: OrderBook) -> Order | None:
+    """The next stop that the last price has reached: those to buy come first."""
+    if book.last_price:
         for side, orders in book.sides.items():
             if orders.stops and orders.stops.first_key() <= -price_key(side, book.last_price):
                 return orders.stops.first()
