@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from matchengine.gateways.web.candles import candle_of, interval_start, next_start, start_of_latest
+from matchengine.gateways.web.candles import CandleSeries, candle_of, flat, interval_start, next_start, start_of_latest
 from matchengine.v1.exchange_pb2 import SIDE_BUY, SIDE_SELL
 from matchengine.venue.typed_records import TradeRow
 
@@ -45,3 +45,9 @@ def test_a_candle_of_several_trades_is_exact():
     assert (str(candle.volume), str(candle.taker_volume)) == ("922337203685477585.2", "922337203685477582.2")
     hundredths = [int(str(quote).replace(".", "")) - (2**63 - 1) ** 2 for quote in (candle.quote, candle.taker_quote)]
     assert hundredths == [4500, 1500]
+
+
+def test_a_first_trade_from_a_clock_that_was_ahead_hides_no_later_candles():
+    series, now = CandleSeries("1d", ms(2027, 1, 1), "", 0), ms(2027, 1, 2)
+    series.extend([flat(ms(2027, 1, 5), "9"), flat(now, "7")])
+    assert series.first(10, now) == [flat(now, "7")]

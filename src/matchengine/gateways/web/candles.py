@@ -174,7 +174,7 @@ class CandleSeries(msgspec.Struct):
 
     def first(self, limit: int, until_ms: int) -> list[Kline]:
         """The first ``limit`` candles that begin up to ``until_ms``, also those without trades."""
-        start, price = self.since_ms if self.before else next(iter(self.candles), until_ms + 1), self.before
+        start, price = self.since_ms if self.before else min(self.candles, default=until_ms + 1), self.before
         found: list[Kline] = []
         while start <= until_ms and len(found) < limit:
             found.append(self.candles.get(start) or flat(start, price))

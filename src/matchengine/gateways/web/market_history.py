@@ -1,8 +1,9 @@
 """Candles and sums of trades, from queries of the journal that all requests share.
 
-Rules of this file.  The exchange's time never goes back, so what lies before the second of a market's last trade is
-final.  The nodes add up the past once a minute, the last minute once a second, and the last second once for each last
-trade.  Every request reads the last trade itself, so its answer is that of a query of its own.
+Rules of this file.  What lies before the second of a market's last trade counts as final.  The nodes add up the past
+once a minute, the last minute once a second, and the last second once for each last trade.  Every request reads the
+last trade itself, so its answer is that of a query of its own.  Only after a repair of the exchange's time can a shared
+answer lack trades, for up to a minute.
 """
 
 from __future__ import annotations

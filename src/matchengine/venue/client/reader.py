@@ -24,6 +24,7 @@ from matchengine.venue.client.arguments import (
     Time,
     decimal_text,
     set_client_id,
+    time_ns,
 )
 from matchengine.venue.client.drop_copy import LogEntries, drop_copy
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
@@ -36,12 +37,12 @@ from matchengine.venue.client.feeds import (
     trade_batches,
     trades,
 )
-from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NEVER, AnyPage, JournalQueries, no_longer_kept
+from matchengine.venue.client.journal_queries import NEVER, AnyPage, JournalQueries, no_longer_kept
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
 from matchengine.venue.client.order_tracker import OrderTracker, changes_order
 from matchengine.venue.client.read_nodes import ReadNodes
 from matchengine.venue.client.reads_in_turn import ReadsInTurn
-from matchengine.venue.client.statements import StatementLine, statement
+from matchengine.venue.client.statements import Period, StatementLine, statement
 
 P = ParamSpec("P")
 
@@ -289,15 +290,13 @@ class ExchangeReader:
         """The account's opening balance, the sums of its movements by kind, and its closing balance, for each asset.
 
         The period is from ``since`` on, by default the beginning, and before ``until``.  An asset with neither a
-        balance nor a movement in it has no line.  GapError if a part of the period is no longer kept.
+        balance nor a movement in it has no line.  GapError if a part of the period is no longer kept.  RefusedError if
+        a movement has the time of a clock that was ahead, and it is unknown whether it happened before ``until``.
         """
-
-        async def first_later(symbol: str) -> Sequence[journal_pb2.Movement]:
-            return () if until is None else (await self.past_movements(asset=symbol, since=until, limit=1)).movements
-
-        assets = [each for each in await self.assets() if asset in ("", each.symbol)]
-        period = self.pages(self.past_movements, asset=asset, since=since or 0, until=until, limit=MAX_PAGE_ROWS)
-        return await statement(self.account, assets, (await self.balances()).balances, period, first_later)
+        since_ns, until_ns = time_ns("since", since or 0), None if until is None else time_ns("until", until)
+        assets, present = await self.assets(), await self.balances()
+        period = Period(since_ns, until_ns, (await self.exchange_time()).cluster_time)
+        return await statement(self.account, assets, present, self.past_movements, period, asset)
 
     async def past_trades(
         self, symbol: str, *, first_trade_id: int = 0, **page: Unpack[PageArguments]

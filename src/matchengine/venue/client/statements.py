@@ -1,20 +1,33 @@
 """The statement of an account for a period, from pages of its movements.
 
 Rules of this file.  Amounts are added as whole numbers of their asset's unit, because Decimal would round them.
+
+Times do not always rise with the log: a movement keeps the time of a clock that was ahead, also after a repair.  So a
+period is a range of the account's sequence.  It begins after the last movement with a time before ``since``, and ends
+with the last one before ``until``.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import AsyncIterable, Awaitable, Callable, Sequence
-from typing import Final
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from contextlib import aclosing, suppress
+from datetime import UTC, datetime
+from typing import Final, TypeAlias
 
 import msgspec
 
+from matchengine.errors import GapError, RefusedError
 from matchengine.exchange.decimals import format_units
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Movement, MovementPage
+from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 
+#: ``past_movements`` of the account's reader.
+_Query: TypeAlias = Callable[..., Awaitable[MovementPage]]
+
+#: A leader whose clock is up to a second ahead still stamps commands.
+_MAX_AHEAD_NS: Final = 2 * 10**9
 #: In the order of the fields of a line.  A withdrawal that is reserved or voided changes no balance.
 _KINDS: Final = (
     pb.CHANGE_KIND_DEPOSIT,
@@ -46,32 +59,119 @@ class StatementLine(msgspec.Struct, frozen=True):
     closing: str
 
 
-async def statement(
-    account: int,
-    assets: Sequence[pb.Asset],
-    balances: Sequence[pb.Balance],
-    period: AsyncIterable[MovementPage],
-    first_later: Callable[[str], Awaitable[Sequence[Movement]]],
-) -> list[StatementLine]:
-    """A line for each of ``assets`` that has a balance or a movement in the period.
+class Period(msgspec.Struct, frozen=True):
+    """From ``since`` on and before ``until``, asked for at the cluster's time ``now``; all in nanoseconds."""
 
-    ``balances`` have been read before ``period``.  ``first_later(asset)`` finds the first movement behind it, if any.
+    since: int
+    until: int | None
+    now: int
+
+
+async def statement(
+    account: int, assets: Sequence[pb.Asset], present: pb.BalancesResponse, query: _Query, period: Period, asset: str
+) -> list[StatementLine]:
+    """A line for each of ``assets`` that has a balance or a movement in the period; only for ``asset``, if it is given.
+
+    ``present`` has been read before the time ``period.now``.  RefusedError if wrong times leave a balance in doubt.
     """
-    openings, sums = dict[str, int](), Counter[tuple[str, int]]()
-    async for page in period:
-        for row in page.movements:
-            openings.setdefault(row.asset, _before(row))
-            sums[row.asset, row.kind] += _units(row.amount)
-    present, lines = {each.asset: _units(each.free) + _units(each.locked) for each in balances}, []
-    for asset in assets:
-        if (opening := openings.get(asset.symbol)) is None:
-            later = await first_later(asset.symbol)
-            if not (opening := _before(later[0]) if later else present.get(asset.symbol, 0)):
+    sums, until = _Sums(), period.until
+    start = end = await _last_sequence(query, period.since)
+    async for row in _rows(query, start, MAX_PAGE_ROWS, asset=asset, since=period.since, until=until):
+        sums.add(row)
+    if until is not None:
+        # All that has happened so far is in a period that has not ended.
+        end = max(start, await _last_sequence(query, until), present.sequence if until > period.now else 0)
+        if following := await _add_misdated(query, sums, start, end, until):
+            await _require_right_time(query, following, present.sequence, period.now)
+    balances, lines = {each.asset: _units(each.free) + _units(each.locked) for each in present.balances}, []
+    for each in (each for each in assets if asset in ("", each.symbol)):
+        if (opening := sums.opening(each.symbol)) is None:
+            later = None if until is None else await _first_row(query, end, asset=each.symbol, since=until)
+            if not (opening := _before(later) if later else balances.get(each.symbol, 0)):
                 continue
-        amounts = [opening, *(sums[asset.symbol, kind] for kind in _KINDS)]
-        texts = (format_units(amount, asset.decimals) for amount in (*amounts, sum(amounts)))
-        lines.append(StatementLine(account, asset.symbol, *texts))
+        amounts = [opening, *sums.by_kind(each.symbol)]
+        texts = (format_units(amount, each.decimals) for amount in (*amounts, sum(amounts)))
+        lines.append(StatementLine(account, each.symbol, *texts))
     return lines
+
+
+class _Sums:
+    """The movements of a period.  They may come in any order, but those with one sequence in that of the journal."""
+
+    def __init__(self) -> None:
+        self._first: dict[str, Movement] = {}
+        self._last: dict[str, Movement] = {}
+        self._sums = Counter[tuple[str, int]]()
+
+    def add(self, row: Movement) -> None:
+        asset = row.asset
+        if row.sequence < self._first.setdefault(asset, row).sequence:
+            self._first[asset] = row
+        if row.sequence >= self._last.get(asset, row).sequence:
+            self._last[asset] = row
+        self._sums[asset, row.kind] += _units(row.amount)
+
+    def by_kind(self, asset: str) -> list[int]:
+        return [self._sums[asset, kind] for kind in _KINDS]
+
+    def opening(self, asset: str) -> int | None:
+        """The balance before the first movement, or None without one.  RefusedError unless the sums are complete."""
+        if asset not in self._first:
+            return None
+        first, last = self._first[asset], self._last[asset]
+        if _before(first) + sum(self.by_kind(asset)) != _units(last.balance):
+            raise RefusedError(
+                f"statement: the movements of {asset} from sequence {first.sequence} to {last.sequence} do not add up "
+                f"to the balance {last.balance}; some have wrong times, and a part of the journal is no longer kept"
+            )
+        return _before(first)
+
+
+async def _add_misdated(query: _Query, sums: _Sums, start: int, end: int, until: int) -> Movement | None:
+    """Add the movements of a range of sequences whose times are not before ``until``; returns the one that follows."""
+    # A gap after the period is no reason to refuse it.  If it hides a movement of the period, the sums show that.
+    with suppress(GapError):
+        async with aclosing(_rows(query, start, 1, since=until)) as rows:
+            async for row in rows:
+                if row.sequence > end:
+                    return row
+                sums.add(row)
+    return None
+
+
+async def _require_right_time(query: _Query, row: Movement, sequence_now: int, now: int) -> None:
+    """Raise RefusedError if the first movement after a period has a wrong time: it may belong to the period."""
+    is_in_future = row.sequence <= sequence_now and row.exchange_time > now + _MAX_AHEAD_NS
+    if is_in_future or await _last_sequence(query, row.exchange_time) > row.sequence:
+        time = datetime.fromtimestamp(row.exchange_time // 10**9, UTC)
+        raise RefusedError(
+            f"statement: the movement of {row.amount} {row.asset} with the sequence {row.sequence} has the time "
+            f"{time:%Y-%m-%dT%H:%M:%SZ} from a clock that was ahead, so it is unknown whether it belongs to the "
+            "period; leave out the end of the period, or choose one after the account's next movement with a right time"
+        )
+
+
+async def _last_sequence(query: _Query, until: int) -> int:
+    """The sequence of the last movement with a time before ``until``; 0 if none is kept."""
+    with suppress(GapError):
+        if until > 0 and (rows := (await query(until=until, limit=1, newest=True)).movements):
+            return rows[0].sequence
+    return 0
+
+
+async def _first_row(query: _Query, start: int, **terms: object) -> Movement | None:
+    async with aclosing(_rows(query, start, 1, **terms)) as rows:
+        return await anext(rows, None)
+
+
+async def _rows(query: _Query, start: int, limit: int, **terms: object) -> AsyncGenerator[Movement]:
+    """The matching movements after the sequence ``start``.  The first page has ``limit`` rows, and later ones more."""
+    page = MovementPage(more=True)
+    while page.more:
+        page, limit = await query(**terms, limit=limit, after=page.next), min(10 * limit, MAX_PAGE_ROWS)
+        for row in page.movements:
+            if row.sequence > start:
+                yield row
 
 
 def _before(row: Movement) -> int:
