@@ -7,6 +7,7 @@ import secrets
 import signal
 import subprocess
 import sys
+import time
 from collections import defaultdict
 from decimal import Decimal
 
@@ -113,6 +114,12 @@ class Topics:
         client = admin.AdminClient(self.client)
         for answer in getattr(client, call)([*items]).values():
             answer.result()
+
+    def delete(self, kind):
+        topic, client = f"{self.prefix}.{kind}", admin.AdminClient(self.client)
+        self.administer("delete_topics", topic)
+        while topic in client.list_topics(timeout=TIMEOUT_S).topics:
+            time.sleep(0.05)
 
     def read(self, kind, isolation="read_committed"):
         """The values by their key, once no transaction is open."""
@@ -308,7 +315,44 @@ def test_a_gap_and_a_restored_cluster_wait_for_the_operator(exchange, topics):
     assert done.code == 1 and "another --prefix" in done.err
     must(topics.export(exchange, done.err[done.err.index("--accept-cluster") :]))
     assert topics.trades() == [(1, 1, 10), (1, 3, 30), (2, 3, 40)]
-    assert topics.breaks() == {f"break/1/{index}": "gap", f"break/1/{last}": "cluster"}
+    breaks = {f"break/1/{index}": "gap", f"break/1/{last}": "cluster"}
+    assert topics.breaks() == breaks
+
+    topics.delete("trades")
+    done = topics.export(exchange)
+    assert done.code == 1 and "trades before generation 2" in done.err
+    must(topics.export(exchange, "--accept-gap 0"))
+    assert topics.trades() == [(2, 3, 40)]
+    assert topics.breaks() == breaks | {"break/1/0/trades": "lost_trades"}
+
+
+def test_a_running_exporter_outlives_a_refused_one_and_a_deleted_topic(exchange, market, topics):
+    trade(exchange, 10)
+    running = topics.start(exchange)
+    exchange.until(topics.trades, running)
+    done = topics.export(market)
+    assert done.code == 1 and "that the nodes lack" in done.err
+    assert len({claim["run"] for claim in topics.read("position")["exporter"]}) == 1
+    topics.delete("executions")
+    trade(exchange, 20)
+    exchange.until(lambda: len(topics.trades()) == 2, running)
+    assert_equal_to_journal(exchange, topics)
+
+
+def test_a_topic_that_was_replaced_is_filled_again_unless_it_has_records(market, topics):
+    name = f"{topics.prefix}.trades"
+    assert must(topics.export(market)).err == ""
+    assert "retention" not in must(topics.export(market)).err, "the exporter's own topics keep all events"
+    for has_record in (True, False):
+        topics.delete("trades")
+        topics.administer("create_topics", admin.NewTopic(name))
+        if has_record:
+            with Producer(topics.client) as producer:
+                producer.produce(name, "{}", "ACME")
+            done = topics.export(market)
+            assert done.code == 1 and "delete it once more" in done.err
+    assert f"{name} has retention.ms=604800000" in must(topics.export(market)).err
+    assert_equal_to_journal(market, topics)
 
 
 @pytest.mark.parametrize(

@@ -9,13 +9,16 @@ from decimal import Decimal
 
 import psycopg
 import pytest
-from exchange_under_test import Exchange
+from exchange_under_test import Exchange, get
 from tests.docs.page_blocks import ROOT, run_by
 from tests.export.exported_exchange import NODE, load, lose_journal, must, restore_backup, started, trade
 
+import matchengine
 from command_line import run_here
 from matchengine.cluster.processes import free_addresses
-from matchengine.export.postgres_tables import PostgresTables
+from matchengine.export import postgres
+from matchengine.export.following import last_index
+from matchengine.export.postgres_tables import PostgresTables, _written
 from matchengine.export.target import PositionMovedError
 from matchengine.sync import ExchangeReader
 from matchengine.venue.client.drop_copy import LogEntries
@@ -72,6 +75,15 @@ def export(exchange, url, options=""):
 
 def trades(url):
     return query(url, "SELECT generation, trade_id, price FROM matchengine.trades ORDER BY 1, 2")
+
+
+def contents(url):
+    tables = "orders", "executions", "trades", "movements"
+    return {table: query(url, f"SELECT * FROM matchengine.{table} t ORDER BY t") for table in tables}
+
+
+def has_said(exchange, text):
+    return text in (exchange.directory / "log").read_text()
 
 
 def assert_equal_to_journal(exchange, url):
@@ -149,7 +161,7 @@ async def test_of_two_exporters_at_one_position_only_the_first_writes(url):
 def test_rows_that_the_database_refuses_leave_neither_rows_nor_a_position(market, url):
     must(export(market, url))
     query(url, "TRUNCATE matchengine.orders, matchengine.executions, matchengine.trades")
-    query(url, "UPDATE matchengine.export_position SET log_index = 0, time_ns = 0")
+    query(url, "UPDATE matchengine.export_position SET log_index = 0, time_ns = 0, last_rows = '{}'")
     query(url, "ALTER TABLE matchengine.trades ADD CONSTRAINT none CHECK (trade_id > 1)")
     done = export(market, url)
     assert done.code == 3 and "violates check constraint" in done.err
@@ -195,6 +207,18 @@ def test_a_gap_stops_the_export_until_the_operator_accepts_that_one(exchange, se
     assert "the export begins behind them" in must(export(exchange, late)).err
     assert (trades(late), query(late, "SELECT kind FROM matchengine.export_breaks")) == ([(1, 3, 30)], [("start",)])
 
+    query(url, "CREATE TABLE saved AS SELECT * FROM matchengine.executions; DROP TABLE matchengine.trades")
+    query(url, "TRUNCATE matchengine.executions")
+    done = export(exchange, url)
+    assert done.code == 1 and "executions and trades of log entries 1 to" in done.err and "--accept-gap 0" in done.err
+    columns = ", ".join(_written("executions"))
+    query(url, f"INSERT INTO matchengine.executions ({columns}) SELECT {columns} FROM saved")
+    must(export(exchange, url, "--accept-gap 0"))
+    assert "writing them again" not in must(export(exchange, url)).err
+    assert trades(url) == [(1, 3, 30)]
+    breaks = query(url, "SELECT kind, after_index FROM matchengine.export_breaks ORDER BY 1")
+    assert breaks == [("gap", int(index)), ("lost_trades", 0)]
+
 
 @pytest.mark.parametrize("level", ["", "--feature-level 3.6"])
 def test_a_restored_cluster_is_refused_until_the_operator_accepts_it(tmp_path, url, level):
@@ -210,8 +234,15 @@ def test_a_restored_cluster_is_refused_until_the_operator_accepts_it(tmp_path, u
         assert len(trades(url)) == 3
         must(export(exchange, url, done.err[done.err.index("--accept-cluster") :]))
         must(export(exchange, url))
-    assert trades(url) == [(1, 1, 10), (1, 2, 21), (1, 3, 22), (2, 2, 31), (2, 3, 32), (2, 4, 33), (2, 5, 34)]
-    assert query(url, "SELECT kind FROM matchengine.export_breaks") == [("cluster",)]
+        later = [(2, 2, 31), (2, 3, 32), (2, 4, 33), (2, 5, 34)]
+        assert trades(url) == [(1, 1, 10), (1, 2, 21), (1, 3, 22), *later]
+        assert query(url, "SELECT kind FROM matchengine.export_breaks") == [("cluster",)]
+
+        query(url, "TRUNCATE matchengine.trades")
+        done = export(exchange, url)
+        assert done.code == 1 and "trades before generation 2" in done.err
+        must(export(exchange, url, "--accept-gap 0"))
+        assert trades(url) == later
 
 
 def test_a_cluster_that_gets_its_identity_by_an_upgrade_is_the_same(tmp_path, url):
@@ -265,6 +296,82 @@ def test_each_row_arrives_once_through_kills_and_with_two_exporters(exchange, se
     assert "waiting for the database" in (exchange.directory / "log").read_text()
 
 
+def test_rows_that_a_table_has_lost_are_written_again(exchange, url):
+    tell_story(exchange.address)
+    must(export(exchange, url))
+    whole = contents(url)
+    for loss in (
+        "TRUNCATE matchengine.trades",
+        "DROP TABLE matchengine.executions, matchengine.orders",
+        "DELETE FROM matchengine.executions WHERE trade_id = 2; TRUNCATE matchengine.movements",
+        "DELETE FROM matchengine.orders WHERE log_index = (SELECT max(log_index) FROM matchengine.orders)",
+        # Earlier releases did not store the last rows.
+        "ALTER TABLE matchengine.export_position DROP last_rows, DROP refills; DROP TABLE matchengine.movements",
+    ):
+        query(url, loss)
+        assert "writing them again" in must(export(exchange, url)).err, loss
+        assert contents(url) == whole, loss
+
+    query(url, "DELETE FROM matchengine.trades WHERE trade_id = 1")
+    assert must(export(exchange, url)).last["trades"] == 0, "old rows may be deleted"
+    query(url, "DROP TABLE matchengine.export_position")
+    done = export(exchange, url)
+    assert done.code == 3 and "rows could come twice" in done.err
+
+
+def test_a_running_exporter_waits_for_its_database_and_refills_a_table(exchange, url):
+    ((name,),), (probes,) = query(url, "SELECT current_database()"), free_addresses(1)
+    query(url, f"CREATE ROLE {name} LOGIN CONNECTION LIMIT 0; ALTER DATABASE {name} OWNER TO {name}")
+    # As on a standby.
+    query(url, f"ALTER ROLE {name} SET default_transaction_read_only = on")
+    trade(exchange, 10)
+    line = f"export postgres {url}&user={name} --addresses {exchange.address} --probes {probes}"
+    exporter = exchange.start(line, stdout=subprocess.DEVNULL)
+    exchange.until(lambda: has_said(exchange, "too many connections"), exporter)
+    query(url, f"ALTER ROLE {name} CONNECTION LIMIT -1")
+    exchange.until(lambda: has_said(exchange, "read-only transaction"), exporter)
+    assert (get(probes, "/livez")[0], get(probes, "/readyz")[0]) == (200, 503)
+    query(url, f"ALTER ROLE {name} RESET ALL")
+    exchange.until(lambda: get(probes, "/readyz")[0] == 200 and trades(url), exporter)
+
+    query(url, "TRUNCATE matchengine.trades")
+    trade(exchange, 20)
+    exchange.until(lambda: trades(url) == [(1, 1, 10), (1, 2, 20)], exporter)
+    ((index,),) = query(url, "SELECT log_index FROM matchengine.export_position")
+    exchange.until(lambda: f"matchengine_export_index {index}.0" in get(probes, "/metrics")[1], exporter)
+
+
+def test_the_timeout_covers_a_lock_and_a_commit_without_a_response(exchange, server, url, monkeypatch):
+    must(export(exchange, url))
+    trade(exchange, 10)
+    with psycopg.connect(url) as other:
+        other.execute("LOCK matchengine.trades IN SHARE MODE")
+        done = export(exchange, url, "--timeout 0.1")
+    assert done.code == 3 and "waiting for the database: PostgreSQL: another session holds a lock" in done.err
+
+    monkeypatch.setattr(postgres, "_SILENCE_S", 0.5)
+    exchange.callback(query, url, "SELECT pg_reload_conf()")
+    exchange.callback(query, url, "ALTER SYSTEM RESET ALL")
+    query(url, "ALTER SYSTEM SET synchronous_standby_names = 'absent'")
+    server.crash()
+    server.start()
+    done = export(exchange, url, "--timeout 0.1")
+    assert done.code == 3 and "waiting for the database: PostgreSQL: no response for 0.5 s" in done.err
+
+
+async def test_each_transaction_may_get_a_new_session_as_behind_a_pooler(market, url):
+    async with (
+        postgres.PostgresTarget(url, "matchengine").connect(print) as tables,
+        matchengine.ExchangeReader(market.address) as reader,
+    ):
+        for index in range(await last_index(reader)):
+            async for entries in reader.drop_copy(after=index, until=index + 1, updates=True):
+                await tables.add(entries, "")
+            # Not through psycopg, which would notice it.
+            assert tables._connection.pgconn.exec_(b"DISCARD ALL").status == psycopg.pq.ExecStatus.COMMAND_OK
+    assert len(trades(url)) == 2
+
+
 def test_tables_of_version_1_go_on_with_movements_and_busts(exchange, url):
     trade(exchange, 5)
     must(export(exchange, url))
@@ -273,6 +380,7 @@ def test_tables_of_version_1_go_on_with_movements_and_busts(exchange, url):
         "ALTER TABLE matchengine.executions DROP fee_asset, DROP busted",
         "ALTER TABLE matchengine.trades DROP busted",
         "ALTER TABLE matchengine.orders DROP take_profit, DROP activation_price, DROP by_amount",
+        "ALTER TABLE matchengine.export_position DROP last_rows, DROP refills",
         "UPDATE matchengine.export_position SET schema_version = 1",
     ):
         query(url, back)

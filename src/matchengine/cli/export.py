@@ -17,9 +17,10 @@ from cyclopts import App, Parameter
 
 from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Flag, Json, Tls, whole
+from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Flag, Json, ProbesAndMetrics, Tls, whole
 from matchengine.export.exporter import NO_IDENTITY, Exporter, ExportProgress, ExportSettings
 from matchengine.export.kafka_properties import read_properties
+from matchengine.export.monitor import ExportMonitor
 from matchengine.export.target import ExportTarget
 from matchengine.util.printable import json_line
 
@@ -39,7 +40,8 @@ class _Options:
     once
         End when everything that has happened until now is exported.
     timeout
-        Seconds for which the target or the nodes may be away. No limit by default, and 60 with `--once`.
+        Seconds for which the target or the nodes may be away, or a table may be locked. No limit by default, and 60
+        with `--once`.
     accept_gap
         Go on behind the gap that follows this log index, and record it.
     accept_cluster
@@ -51,6 +53,7 @@ class _Options:
     timeout: float | None = None
     accept_gap: Annotated[int | None, whole(0, 2**63 - 1)] = None
     accept_cluster: str = ""
+    probes: ProbesAndMetrics = ""
     addresses: Addresses = DEFAULT_ADDRESSES
     tls: Tls = ""
     json: Json = False
@@ -71,8 +74,9 @@ def postgres(
 
     Example: `matchengine export postgres postgresql://exporter@localhost/venue`
 
-    Start it again at any time: it goes on where the tables end. However it was stopped, each row is in them once. Exit
-    code 1 at a gap in the journal, or if the nodes are of another cluster. See docs/data.md.
+    Start it again at any time: it goes on where the tables end. However it was stopped, each row is in them once. A
+    table that was dropped or truncated is filled again. Exit code 1 at a gap in the journal, or if the nodes are of
+    another cluster. See docs/data.md.
 
     Parameters
     ----------
@@ -103,8 +107,8 @@ def kafka(
     Example: `matchengine export kafka localhost:9092`
 
     Start it again at any time: it goes on where the topics end. However it was stopped, a consumer of committed records
-    sees each event once. Exit code 1 at a gap in the journal, if the nodes are of another cluster, or when another
-    exporter has taken over. See docs/kafka.md.
+    sees each event once. A topic that was deleted is filled again. Exit code 1 at a gap in the journal, if the nodes
+    are of another cluster, or when another exporter has taken over. See docs/kafka.md.
 
     Parameters
     ----------
@@ -124,7 +128,7 @@ def kafka(
     given = read_properties(properties) if properties else {}
     if password := os.environ.get("MATCHENGINE_KAFKA_PASSWORD"):
         given["sasl.password"] = password
-    return _export(KafkaTarget(brokers, prefix, given), options)
+    return _export(KafkaTarget(brokers, prefix, given, complain), options)
 
 
 def _export(target: ExportTarget, options: _Options) -> int:
@@ -137,11 +141,16 @@ def _export(target: ExportTarget, options: _Options) -> int:
         raise ValueError(f"--accept-cluster {accept_cluster[:40]!r} is not an identity, 16 hexadecimal digits")
     lines = _ProgressLines(json=options.json)
     settings = ExportSettings(options.once, timeout, options.accept_gap, accept_cluster)
-    exporter = Exporter(target, settings, lines.take, complain)
+    monitor = ExportMonitor()
+
+    def on_progress(progress: ExportProgress) -> None:
+        monitor.advance(progress.position.index)
+        lines.take(progress)
 
     async def work() -> None:
         with contextlib.suppress(asyncio.CancelledError):  # Ctrl-C and SIGTERM are the way to end it
-            await exporter.run(options.addresses, options.tls)
+            async with monitor.serving(options.probes, options.addresses, options.tls):
+                await Exporter(target, settings, on_progress, complain).run(options.addresses, options.tls)
 
     try:
         run(work())

@@ -1,7 +1,8 @@
 """Exports the journal to a target, through outages of the nodes and of the target.
 
 Rules of this file.  The exporter keeps nothing that counts: after every interruption it reads the position from the
-target again.  It passes a gap, or goes on with another cluster, only if the operator has named that very one.
+target again.  It passes a gap, or goes on with another cluster, only if the operator has named that very one.  Rows
+that the target has lost are written again before any new ones, so that they stay in order.
 """
 
 from __future__ import annotations
@@ -12,13 +13,15 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import aclosing
+from dataclasses import replace
+from functools import partial
 from typing import Final
 
 import msgspec
 
 from matchengine.errors import GapError, NoLeaderError, RefusedError, WrongClusterError, cluster_name
 from matchengine.export.following import ExportPosition, has_history_of, index_behind, last_index, portions
-from matchengine.export.target import ExportTarget, ExportWriter, PositionMovedError, TargetAwayError
+from matchengine.export.target import ExportTarget, ExportWriter, PositionMovedError, RowsEnd, TargetAwayError
 from matchengine.replication.client.channel_pool import ClusterIdentity
 from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.client.journal_queries import no_longer_kept
@@ -67,6 +70,8 @@ class Exporter:
         #: Since when nothing works, and the last reason that was told.
         self._away_since_s: float | None = None
         self._reason = ""
+        #: By generation, the end of the log when this run first saw it.  Otherwise each retry would move the goal.
+        self._goals: dict[int, int] = {}
 
     async def run(self, addresses: str | Sequence[str], tls: str = "") -> None:
         """Export until cancelled, or with ``once`` until now.
@@ -76,9 +81,10 @@ class Exporter:
         """
         while True:
             try:
-                async with self._target.connect() as writer:
+                async with self._target.connect(partial(self._wait_for, self._target.name)) as writer:
                     await self._export(writer, addresses, tls)
             except PositionMovedError:
+                self._away_since_s = None
                 self._tell("another exporter writes as well; each row arrives once, but one exporter is enough")
             except NoLeaderError as error:
                 self._wait_for("the nodes", error)
@@ -93,7 +99,10 @@ class Exporter:
             async with ExchangeReader(addresses, tls=tls, cluster=ClusterIdentity(writer.position.cluster)) as own:
                 try:
                     if await has_history_of(own, writer.position):
-                        return await self._follow(own, writer)
+                        if not writer.refills:
+                            return await self._follow(own, writer)
+                        await self._refill(own, writer)
+                        continue
                     found = own.cluster.id
                 except WrongClusterError as error:
                     # Without an identity of its own, the export has only met addresses of several clusters.
@@ -104,7 +113,8 @@ class Exporter:
                 await self._change_cluster(other, writer)
 
     async def _follow(self, reader: ExchangeReader, writer: ExportWriter) -> None:
-        until = await last_index(reader) if self._settings.once else None
+        end = await last_index(reader)
+        until = self._goals.setdefault(writer.generation, end) if self._settings.once else None
         stream = reader.drop_copy(after=writer.position.index, until=until, updates=True, gaps=True)
         self._report(writer.position)
         async with aclosing(portions(stream)) as journal:
@@ -113,23 +123,57 @@ class Exporter:
                     await self._pass_gap(entries, reader.cluster.id, writer)
                 elif (reader.cluster.id, entries.index) != (writer.position.cluster, writer.position.index):
                     self._written += await writer.add(entries, reader.cluster.id)
-                if self._away_since_s is not None:
-                    self._away_since_s = None
-                    self._tell("the export goes on")
+                elif entries.index < end:
+                    continue  # an empty response does not show that the target takes rows again
+                self._end_wait()
                 self._report(writer.position)
+
+    async def _refill(self, reader: ExchangeReader, writer: ExportWriter) -> None:
+        """Bring the kinds that are furthest behind up to the next ones, or up to the position."""
+        first = min(writer.refills.values())
+        kinds = sorted(kind for kind, end in writer.refills.items() if end == first)
+        names = " and ".join(kinds)
+        self._tell(f"{self._target.name} has lost its {names} after log index {first.log_index}; writing them again")
+        if first.generation < writer.generation:
+            earlier = LogEntries(first.log_index, await writer.generation_start(), [], {})
+            lost = GapError(f"{names} before generation {writer.generation}: they came from another cluster")
+            await self._pass_lost_rows(kinds, earlier, lost, writer)
+            return
+        position = RowsEnd(writer.generation, writer.position.index)
+        until = min(end for end in (*writer.refills.values(), position) if end > first).log_index
+        stream = reader.drop_copy(after=first.log_index, until=until, updates=True, gaps=True)
+        async with aclosing(portions(stream)) as journal:
+            async for entries in journal:
+                if entries.complete_since:
+                    gap = replace(entries, index=min(entries.index, until))
+                    lost = no_longer_kept(f"{names} of log entries {gap.after + 1} to {gap.index}", gap.complete_since)
+                    await self._pass_lost_rows(kinds, gap, lost, writer)
+                elif entries.index > entries.after:
+                    self._written += await writer.refill(kinds, entries)
+                    self._end_wait()
+                self._report(ExportPosition(writer.position.cluster, min(entries.index, until)))
+
+    async def _pass_lost_rows(self, kinds: list[str], gap: LogEntries, lost: GapError, writer: ExportWriter) -> None:
+        self._require_acceptance(gap, lost)
+        await writer.refill(kinds, gap, is_gap=True)
+        self._tell(f"{lost}; the export goes on without them, see {self._target.breaks}")
 
     async def _pass_gap(self, gap: LogEntries, cluster: str, writer: ExportWriter) -> None:
         lost = no_longer_kept(f"log entries {gap.after + 1} to {gap.index}", gap.complete_since)
         is_start = not gap.after and writer.generation == 1
-        if not is_start and gap.after != self._settings.accept_gap:
-            raise GapError(
-                f"{lost}; {self._target.name} lacks them. Give --addresses a node that has them, "
-                f"or go on without them: --accept-gap {gap.after}",
-                gap.complete_since,
-            )
+        if not is_start:
+            self._require_acceptance(gap, lost)
         behind = ExportPosition(cluster, gap.index, writer.position.time)
         await writer.skip("start" if is_start else "gap", behind, gap.complete_since)
         self._tell(f"{lost}; the export {'begins' if is_start else 'goes on'} behind them, see {self._target.breaks}")
+
+    def _require_acceptance(self, gap: LogEntries, lost: GapError) -> None:
+        if gap.after != self._settings.accept_gap:
+            remedy = "Give --addresses a node that has them, or go" if gap.complete_since else "Go"
+            raise GapError(
+                f"{lost}; {self._target.name} lacks them. {remedy} on without them: --accept-gap {gap.after}",
+                gap.complete_since,
+            )
 
     async def _change_cluster(self, reader: ExchangeReader, writer: ExportWriter) -> None:
         old, found = writer.position, reader.cluster.id
@@ -153,6 +197,11 @@ class Exporter:
         if time.monotonic() - self._away_since_s >= self._settings.timeout_s:
             raise error from None
         self._tell(f"waiting for {what}: {error}")
+
+    def _end_wait(self) -> None:
+        if self._away_since_s is not None:
+            self._away_since_s = None
+            self._tell("the export goes on")
 
     def _tell(self, text: str) -> None:
         if text != self._reason:

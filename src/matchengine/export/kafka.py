@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import asynccontextmanager, closing
+from functools import cache
 from typing import Final
 
 from confluent_kafka import KafkaException
@@ -21,13 +22,18 @@ _PREFIX: Final = re.compile(r"[A-Za-z0-9._-]{1,200}")
 
 
 class KafkaTarget(ExportTarget):
-    """The topics with this ``prefix`` at ``brokers``, with the operator's ``properties``; raises ValueError."""
+    """The topics with this ``prefix`` at ``brokers``, with the operator's ``properties``; raises ValueError.
+
+    ``on_notice`` is told once of each topic that will delete its events.
+    """
 
     kinds = tuple(KEYS)
     name = "the broker"
     option = "--prefix"
 
-    def __init__(self, brokers: str, prefix: str, properties: Mapping[str, str]) -> None:
+    def __init__(
+        self, brokers: str, prefix: str, properties: Mapping[str, str], on_notice: Callable[[str], None]
+    ) -> None:
         if "@" in brokers:
             raise ValueError("BROKERS is not of the form host:port; a user and a password belong in --properties")
         for broker in brokers.split(","):
@@ -38,10 +44,12 @@ class KafkaTarget(ExportTarget):
         self._prefix = prefix
         self._properties = {**DEFAULT_PROPERTIES, **properties, **FIXED_PROPERTIES, "bootstrap.servers": brokers}
         self._claim = ExporterClaim()
+        self._has_connected = False
+        self._on_notice = cache(on_notice)
 
     @asynccontextmanager
-    async def connect(self) -> AsyncGenerator[KafkaTopics]:
-        """See :class:`ExportTarget`.  ValueError for properties that librdkafka does not accept."""
+    async def connect(self, _on_wait: Callable[[TargetAwayError], None]) -> AsyncGenerator[KafkaTopics]:
+        """See :class:`ExportTarget`; each call has a timeout.  ValueError for properties that librdkafka refuses."""
         try:
             connection = KafkaConnection(self._properties, f"{self._prefix}.exporter")
         except KafkaException as error:
@@ -51,12 +59,13 @@ class KafkaTarget(ExportTarget):
         try:
             with closing(connection):
                 topics = KafkaTopics(connection, self._prefix, self._claim)
-                await topics.open()
+                await topics.open(self._on_notice)
+                self._has_connected = True
                 yield topics
         except KafkaException as error:
             code = error.args[0].code()
             # A login that has worked before may fail while a broker starts or stops.
-            if code in REFUSALS or (code in LOGIN_ERRORS and self._claim.offset is None):
+            if code in REFUSALS or (code in LOGIN_ERRORS and not self._has_connected):
                 raise StorageError(self._message(error)) from None
             raise TargetAwayError(self._message(error)) from None
 

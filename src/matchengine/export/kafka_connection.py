@@ -9,13 +9,13 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final, TypeVar
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic, ResourceType  # type: ignore[attr-defined]
 
 T = TypeVar("T")
@@ -78,16 +78,32 @@ class KafkaConnection:
         """Create a topic with the brokers' default of replicas, and for -1 also of partitions."""
         (answer,) = self._admin.create_topics([NewTopic(topic, partitions, config=settings)]).values()
         await self._call(answer.result)
+        await self._call(partial(self._require_known, topic))
 
-    async def setting(self, topic: str, name: str) -> str:
-        """The value that holds for a topic."""
+    async def settings(self, topic: str) -> dict[str, str]:
+        """The values that hold for a topic."""
         (answer,) = self._admin.describe_configs([ConfigResource(ResourceType.TOPIC, topic)]).values()
-        return str((await self._call(answer.result))[name].value)
+        return {name: str(entry.value) for name, entry in (await self._call(answer.result)).items()}
+
+    async def identities(self, topics: Iterable[str]) -> dict[str, str]:
+        """The ids of those topics that exist.  A topic that is deleted and created again gets another one."""
+        found = {}
+        for topic, answer in self._admin.describe_topics(TopicCollection([*topics])).items():
+            try:
+                found[topic] = str((await self._call(answer.result)).topic_id)
+            except KafkaException as error:
+                if error.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
+                    raise
+        return found
+
+    async def end_offset(self, topic: str, partition: int = 0) -> int:
+        """The offset after the last record."""
+        return await self._call(partial(self._end_offset, TopicPartition(topic, partition)))
 
     async def was_written(self, topic: str) -> bool:
         """Whether the topic has ever had a record."""
         for number in await self.partitions(topic):
-            if await self._call(partial(self._end_offset, TopicPartition(topic, number))):
+            if await self.end_offset(topic, number):
                 return True
         return False
 
@@ -107,6 +123,12 @@ class KafkaConnection:
             elif offset >= last:
                 self._consumer.unassign()
                 return values
+
+    def _require_known(self, topic: str, timeout_s: float) -> None:
+        """Brokers learn of a new topic a moment after it is created."""
+        if self._producer.list_topics(topic, timeout_s).topics[topic].error:
+            time.sleep(timeout_s / 10)
+            raise TimeoutError
 
     def _end_offset(self, partition: TopicPartition, timeout_s: float) -> int:
         return self._consumer.get_watermark_offsets(partition, timeout_s)[1]

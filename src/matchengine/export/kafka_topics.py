@@ -1,8 +1,10 @@
 """The topics of an export in Kafka; docs/kafka.md describes them.
 
 Rules of this file.  Every change is one transaction that ends with the position.  That is a record of a compacted
-topic, because the offsets of a consumer group expire.  A connection fences all earlier ones and commits a claim before
-it reads the position, so the last position before the claim is final.
+topic, because the offsets of a consumer group expire.  Before its first change, a connection fences all earlier ones,
+commits a claim and reads the position again, because only the last position before the claim is final.  Until then an
+exporter disturbs no other, so it can be refused without harm.  The position has the id of each topic, and counts only
+for the topic with that id.
 """
 
 from __future__ import annotations
@@ -10,6 +12,7 @@ from __future__ import annotations
 import secrets
 import socket
 from collections import Counter
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from typing import Final
 
@@ -19,12 +22,14 @@ from matchengine.errors import DataDirError, RefusedError
 from matchengine.export.following import ExportPosition
 from matchengine.export.kafka_connection import KafkaConnection
 from matchengine.export.kafka_records import KEYS, KafkaRecords
-from matchengine.export.target import BreakKind, ExportWriter
+from matchengine.export.target import NO_ROWS, BreakKind, ExportWriter, PositionMovedError, RowsEnd, TargetAwayError
 from matchengine.venue.client.drop_copy import LogEntries
 
 SCHEMA_VERSION: Final = 1
 #: The position is looked for so many offsets before the claim, and then so many times as far.
 _LOOK_BACK: Final = 16
+#: An export outlives the journal, whereas brokers keep records for a week by default.
+_KEEP_EVENTS: Final = {"retention.ms": "-1", "retention.bytes": "-1"}
 
 
 class ExporterClaim:
@@ -38,12 +43,15 @@ class ExporterClaim:
         self.offset: int | None = None
 
 
-class _StoredPosition(msgspec.Struct):
+class _StoredPosition(msgspec.Struct, omit_defaults=True):
     schema_version: int
     generation: int
     cluster: str
     log_index: str
     time_ns: str
+    #: Earlier releases neither write nor read these.
+    topic_ids: dict[str, str] = {}
+    refills: dict[str, RowsEnd] = {}
 
 
 def position_topic(prefix: str) -> str:
@@ -57,21 +65,31 @@ class KafkaTopics(ExportWriter):
     def __init__(self, connection: KafkaConnection, prefix: str, claim: ExporterClaim) -> None:
         self.position = ExportPosition()
         self.generation = 1
+        self.refills = {}
         self._connection = connection
         self._topics = {kind: f"{prefix}.{kind}" for kind in KEYS}
         self._positions = position_topic(prefix)
         self._claim = claim
+        self._has_taken_over = False
+        #: The position as it was read, and the ids of the topics that existed then.
+        self._stored: bytes | None = None
+        self._ids: dict[str, str] = {}
+        #: Whether a topic is missing, or its id is not in the position yet.
+        self._has_new_topics = False
 
-    async def open(self) -> None:
-        """Create the topics, take them over, and read the position.
+    async def open(self, on_notice: Callable[[str], None]) -> None:
+        """Read the position, or begin an export.
 
-        RefusedError if another exporter has taken them from this one, DataDirError if they are unfit.
+        RefusedError if another exporter has taken the topics from this one, DataDirError if they are unfit.
         """
-        for topic in self._topics.values():
-            await self._require_topic(topic, -1, "delete", "only the last event of each key would stay")
-        await self._require_topic(self._positions, 1, "compact", "the position would expire")
-        if stored := await self._position_before(await self._take_over()):
-            self.generation, self.position = self._decode(stored)
+        await self._check_topics(on_notice)
+        if self._claim.offset is None:
+            self._stored = await self._position_before(await self._connection.end_offset(self._positions))
+        if self._stored is None:
+            self._stored = await self._take_over()
+        self._ids = await self._identities()
+        if self._stored is not None:
+            await self._load(self._decode(self._stored))
             return
         for topic in self._topics.values():
             if await self._connection.was_written(topic):
@@ -79,41 +97,131 @@ class KafkaTopics(ExportWriter):
                     f"{topic} has records, but {self._positions} has no position, so events could come twice; "
                     "delete all topics of this export, or use another --prefix"
                 )
-        await self._move(self.position)
+        await self._create_topics()
 
     async def add(self, entries: LogEntries, cluster: str) -> Counter[str]:
         """See :class:`ExportWriter`."""
-        written, records = Counter[str](), KafkaRecords(entries, self.generation)
-        for kind, key, value in records:
-            await self._connection.send(self._topics[kind], key, value)
-            written[kind] += 1
+        await self._begin()
+        records = KafkaRecords(entries, self.generation)
+        written = await self._send(KEYS, records)
         await self._move(ExportPosition(cluster, entries.index, records.time or self.position.time))
         return written
 
     async def skip(self, kind: BreakKind, to: ExportPosition, complete_since: int = 0) -> None:
         """See :class:`ExportWriter`."""
+        await self._begin()
+        await self._record(kind, RowsEnd(self.generation, self.position.index), to, complete_since)
+        self.generation += kind == "cluster"
+        await self._move(to)
+
+    async def refill(self, kinds: Collection[str], entries: LogEntries, *, is_gap: bool = False) -> Counter[str]:
+        """See :class:`ExportWriter`."""
+        await self._begin()
+        written = await self._send(kinds, KafkaRecords(entries, self.generation))
+        for kind in kinds if is_gap else ():
+            to = ExportPosition(self.position.cluster, entries.index)
+            await self._record(f"lost_{kind}", self.refills[kind], to, entries.complete_since, f"/{kind}")
+        self._advance_refills(kinds, entries.index)
+        await self._move(self.position)
+        return written
+
+    async def generation_start(self) -> int:
+        """See :class:`ExportWriter`."""
+        for key, value in (await self._connection.read(self._positions, 0)).items():
+            is_earlier_break = key and key.startswith(f"break/{self.generation - 1}/".encode())
+            if is_earlier_break and value and (event := msgspec.json.decode(value))["kind"] == "cluster":
+                return int(event["next_after_index"])
+        return 0
+
+    # --- the topics ------------------------------------------------------------------------
+
+    async def _check_topics(self, on_notice: Callable[[str], None]) -> None:
+        for topic in self._topics.values():
+            if await self._connection.partitions(topic):
+                settings = await self._require_policy(topic, "delete", "only the last event of each key would stay")
+                limits = [
+                    f"{name}={settings[name]}"
+                    for name, keep in _KEEP_EVENTS.items()
+                    if settings.get(name, keep) != keep
+                ]
+                if limits:
+                    on_notice(f"{topic} has {' and '.join(limits)}, so Kafka deletes older events; -1 keeps them all")
+        if await self._connection.partitions(self._positions):
+            await self._require_policy(self._positions, "compact", "the position would expire")
+        else:
+            await self._connection.create(self._positions, 1, {"cleanup.policy": "compact"})
+
+    async def _require_policy(self, topic: str, policy: str, otherwise: str) -> dict[str, str]:
+        """Returns all settings of the topic."""
+        settings = await self._connection.settings(topic)
+        if (found := settings["cleanup.policy"]) != policy:
+            raise DataDirError(f"{topic} has cleanup.policy={found}, so {otherwise}; set it to {policy}")
+        return settings
+
+    async def _identities(self) -> dict[str, str]:
+        return await self._connection.identities([*self._topics.values(), self._positions])
+
+    async def _create_topics(self) -> None:
+        """Create those that are missing, and commit their ids before they get any record."""
+        for topic in self._topics.values():
+            if topic not in self._ids:
+                await self._connection.create(topic, -1, {"cleanup.policy": "delete", **_KEEP_EVENTS})
+        self._ids = await self._identities()
+        await self._move(self.position)
+
+    async def _load(self, stored: _StoredPosition) -> None:
+        """Take the position, and plan to refill each topic that is not the one it was written for."""
+        self.generation, self.refills = stored.generation, stored.refills
+        self.position = ExportPosition(stored.cluster, int(stored.log_index), int(stored.time_ns))
+        # If the position itself is in another topic now, all of them were copied, as to new brokers.
+        known = stored.topic_ids if stored.topic_ids.get(self._positions) == self._ids.get(self._positions) else {}
+        for kind, topic in self._topics.items():
+            if topic in self._ids and known.get(topic) in (None, self._ids[topic]):
+                continue
+            if await self._connection.was_written(topic):
+                raise RefusedError(
+                    f"{topic} was deleted and created again, and has records that {self._positions} does not account "
+                    "for; delete it once more, and the next run writes its events again"
+                )
+            if (self.generation, self.position.index) > NO_ROWS:
+                self.refills[kind] = NO_ROWS
+        self._has_new_topics = any(known.get(topic, "") != self._ids.get(topic) for topic in self._topics.values())
+
+    # --- transactions ----------------------------------------------------------------------
+
+    async def _begin(self) -> None:
+        """Make sure that the position and the topics are still as they were read."""
+        if not self._has_taken_over and await self._take_over() != self._stored:
+            raise PositionMovedError
+        if changed := sorted((await self._identities()).items() ^ self._ids.items()):
+            raise TargetAwayError(f"Kafka: {changed[0][0]} was deleted or created meanwhile")
+        if self._has_new_topics:
+            await self._create_topics()
+            self._has_new_topics = False
+
+    async def _send(self, kinds: Collection[str], records: KafkaRecords) -> Counter[str]:
+        written = Counter[str]()
+        for kind, key, value in records:
+            if kind in kinds:
+                await self._connection.send(self._topics[kind], key, value)
+                written[kind] += 1
+        return written
+
+    async def _record(self, kind: str, end: RowsEnd, to: ExportPosition, complete_since: int, suffix: str = "") -> None:
         event = {
             "kind": kind,
-            "generation": self.generation,
+            "generation": end.generation,
             "cluster": self.position.cluster,
-            "after_index": str(self.position.index),
+            "after_index": str(end.log_index),
             "next_cluster": to.cluster,
             "next_after_index": str(to.index),
             "complete_since_ns": str(complete_since) if complete_since else None,
         }
-        key = f"break/{self.generation}/{self.position.index}"
+        key = f"break/{end.generation}/{end.log_index}{suffix}"
         await self._connection.send(self._positions, key, msgspec.json.encode(event), partition=0)
-        self.generation += kind == "cluster"
-        await self._move(to)
 
-    async def _require_topic(self, topic: str, partitions: int, policy: str, otherwise: str) -> None:
-        if not await self._connection.partitions(topic):
-            await self._connection.create(topic, partitions, {"cleanup.policy": policy})
-        elif (found := await self._connection.setting(topic, "cleanup.policy")) != policy:
-            raise DataDirError(f"{topic} has cleanup.policy={found}, so {otherwise}; set it to {policy}")
-
-    async def _take_over(self) -> int:
-        """Returns the offset of the claim."""
+    async def _take_over(self) -> bytes | None:
+        """Returns the final position of the exporters before this one."""
         claim = self._claim
         if claim.offset is not None:
             last = (await self._connection.read(self._positions, claim.offset)).get(b"exporter")
@@ -124,28 +232,31 @@ class KafkaTopics(ExportWriter):
                 )
         await self._connection.fence()
         claim.offset = await self._connection.commit(self._positions, "exporter", claim.value)
-        return claim.offset
+        self._has_taken_over = True
+        return await self._position_before(claim.offset, claim.offset)
 
-    async def _position_before(self, end: int) -> bytes | None:
+    async def _position_before(self, end: int, wait_for: int = -1) -> bytes | None:
         """Search from the end, because compaction may leave days of positions."""
         span = _LOOK_BACK
         while True:
-            values = await self._connection.read(self._positions, max(0, end - span), end)
+            values = await self._connection.read(self._positions, max(0, end - span), wait_for)
             if b"position" in values or span >= end:
                 return values.get(b"position")
             span *= _LOOK_BACK
 
-    def _decode(self, value: bytes) -> tuple[int, ExportPosition]:
-        with suppress(ValueError, msgspec.DecodeError):
+    def _decode(self, value: bytes) -> _StoredPosition:
+        with suppress(msgspec.DecodeError):
             stored = msgspec.json.decode(value, type=_StoredPosition)
-            if stored.schema_version == SCHEMA_VERSION:
-                return stored.generation, ExportPosition(stored.cluster, int(stored.log_index), int(stored.time_ns))
+            if stored.schema_version == SCHEMA_VERSION and stored.log_index.isdecimal() and stored.time_ns.isdecimal():
+                return stored
         raise DataDirError(
             f"{self._positions} has the position {value.decode(errors='replace')[:200]}, but this matchengine writes "
             f"schema version {SCHEMA_VERSION}; use the matchengine that has written it, or another --prefix"
         )
 
     async def _move(self, to: ExportPosition) -> None:
-        stored = _StoredPosition(SCHEMA_VERSION, self.generation, to.cluster, str(to.index), str(to.time))
+        stored = _StoredPosition(
+            SCHEMA_VERSION, self.generation, to.cluster, str(to.index), str(to.time), self._ids, self.refills
+        )
         self._claim.offset = await self._connection.commit(self._positions, "position", msgspec.json.encode(stored))
         self.position = to

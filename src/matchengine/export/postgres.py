@@ -6,9 +6,12 @@ Rules of this file.  No message has the URL, or a part of it that could be a pas
 from __future__ import annotations
 
 import asyncio
+import os
 import re
-from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
+import socket
+import time
+from collections.abc import AsyncGenerator, Callable
+from contextlib import asynccontextmanager, suppress
 from typing import Final
 
 import psycopg
@@ -31,6 +34,15 @@ _CONNECTION: Final = {
 #: libpq ends the password at the first @ or /, and would show the rest of it as a host, a port or a database.
 _MISPLACED_AT: Final = re.compile(r"postgres(ql)?://[^@/]*[@/].*@", re.DOTALL)
 _MAX_NAME_BYTES: Final = 63
+#: A failed login has no error code, so its text has to tell that a name, a password or a parameter is wrong.
+_WRONG_LOGIN: Final = re.compile(
+    "authentication failed|password|does not exist|no such (user|database)|pg_hba.conf|permission denied for"
+    "|not permitted to log in|certificate|does not support|invalid "
+)
+#: A read-only server is a standby that may be promoted, or a primary that is being replaced.
+_PASSING: Final = (psycopg.OperationalError, psycopg.errors.ReadOnlySqlTransaction)
+#: After so long without a response, the operator is told and ``--timeout`` begins to count.
+_SILENCE_S: Final = 10.0
 
 
 class PostgresTarget(ExportTarget):
@@ -49,36 +61,55 @@ class PostgresTarget(ExportTarget):
         self._has_connected = False
 
     @asynccontextmanager
-    async def connect(self) -> AsyncGenerator[PostgresTables]:
+    async def connect(self, on_wait: Callable[[TargetAwayError], None]) -> AsyncGenerator[PostgresTables]:
         """See :class:`ExportTarget`."""
-        try:
-            async with await self._log_in() as connection:
-                try:
-                    tables = PostgresTables(connection, self._schema)
-                    await tables.open()
-                    yield tables
-                except psycopg.Error as error:
-                    # A server that ends the session may give an error of any class for it.
-                    if connection.broken:
-                        raise TargetAwayError(_message(error)) from None
-                    raise
-        except psycopg.OperationalError as error:
-            raise TargetAwayError(_message(error)) from None
-        except psycopg.Error as error:
-            raise StorageError(_message(error)) from None
+        async with await self._log_in() as connection:
+            tables = PostgresTables(connection, self._schema)
+            watchdog = asyncio.create_task(_watch(tables, connection, on_wait))
+            try:
+                await tables.open()
+                yield tables
+            except psycopg.errors.LockNotAvailable:
+                raise TargetAwayError(f"PostgreSQL: another session holds a lock in schema {self._schema}") from None
+            except psycopg.Error as error:
+                if watchdog.done():
+                    raise watchdog.result() from None
+                # A server that ends the session may give an error of any class for it.
+                is_passing = connection.broken or isinstance(error, _PASSING)
+                raise (TargetAwayError if is_passing else StorageError)(_message(error)) from None
+            finally:
+                watchdog.cancel()
 
     async def _log_in(self) -> psycopg.AsyncConnection:
-        # A failed connection has no code for its cause.  If the server is up and has never let this exporter in, that
-        # is a wrong name or password, for which it is no use to wait.  The ping comes first, as the server may start.
-        is_up = not self._has_connected and await asyncio.to_thread(_is_up, self._conninfo)
         try:
-            connection = await psycopg.AsyncConnection.connect(self._conninfo, autocommit=True)
-        except psycopg.OperationalError as error:
-            if is_up and await asyncio.to_thread(_is_up, self._conninfo):
-                raise StorageError(_message(error)) from None
-            raise
+            # Nothing is prepared, because a pooler may give each transaction another session of the server.
+            connection = await psycopg.AsyncConnection.connect(self._conninfo, autocommit=True, prepare_threshold=None)
+        except psycopg.Error as error:
+            # A login that has worked before may fail while a server is restored or its passwords are changed.
+            is_wrong = not self._has_connected and _WRONG_LOGIN.search(str(error))
+            is_passing = isinstance(error, _PASSING) and not is_wrong
+            raise (TargetAwayError if is_passing else StorageError)(_message(error)) from None
         self._has_connected = True
         return connection
+
+
+async def _watch(
+    tables: PostgresTables, connection: psycopg.AsyncConnection, on_wait: Callable[[TargetAwayError], None]
+) -> TargetAwayError:
+    """Report a statement without a response; when ``on_wait`` gives up, cut the connection and return the error.
+
+    No setting of the server bounds the wait for a synchronous standby, in a pooler's queue, or for a frozen process.
+    """
+    try:
+        while True:
+            await asyncio.sleep(_SILENCE_S / 10)
+            if tables.waiting_since_s is not None and time.monotonic() - tables.waiting_since_s >= _SILENCE_S:
+                on_wait(TargetAwayError(f"PostgreSQL: no response for {_SILENCE_S:g} s"))
+    except TargetAwayError as error:
+        # Cancelling the statement would wait for the server as well.
+        with suppress(OSError, psycopg.Error), socket.socket(fileno=os.dup(connection.fileno())) as duplicate:
+            duplicate.shutdown(socket.SHUT_RDWR)
+        return error
 
 
 def _parse_url(url: str) -> str:
@@ -93,11 +124,6 @@ def _parse_url(url: str) -> str:
             "it is not shown, because it may have a password"
         )
     return make_conninfo("", **{**_CONNECTION, **given})
-
-
-def _is_up(conninfo: str) -> bool:
-    """Whether the server accepts connections, or it makes no sense to ask, as with an invalid parameter."""
-    return psycopg.pq.PGconn.ping(conninfo.encode()) in (psycopg.pq.Ping.OK, psycopg.pq.Ping.NO_ATTEMPT)
 
 
 def _message(error: psycopg.Error) -> str:

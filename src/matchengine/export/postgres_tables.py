@@ -1,27 +1,31 @@
 """The tables of an export in PostgreSQL; docs/data.md describes them.
 
 Rules of this file.  Every change is one transaction, which locks the position, finds it where the exporter has read it,
-and moves it.  So rows arrive once, also if a commit is not answered or another exporter writes.
+and moves it.  So rows arrive once, also if a commit is not answered or another exporter writes.  The position
+names the newest row of each table, and counts for a table only while that row is there; older rows may be deleted.
 """
 
 from __future__ import annotations
 
+import time
 from collections import Counter
-from collections.abc import AsyncGenerator, Iterator, Sequence
+from collections.abc import AsyncGenerator, Collection, Iterator, Sequence
 from contextlib import asynccontextmanager
+from operator import attrgetter
 from typing import Any, Final
 
-from psycopg import AsyncConnection, sql
+from psycopg import AsyncConnection, AsyncCursor, sql
+from psycopg.types.json import Jsonb
 
 from matchengine.errors import DataDirError
 from matchengine.export.following import ExportPosition
 from matchengine.export.rows import EXPORTED_COLUMNS, accepted_slices, movement_slices, stored_name, trade_slices
-from matchengine.export.target import BreakKind, ExportWriter, PositionMovedError
+from matchengine.export.target import NO_ROWS, BreakKind, ExportWriter, PositionMovedError, RowsEnd, TargetAwayError
 from matchengine.venue.client.columns import CellType
 from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.client.order_tracker import changes_order
-from matchengine.venue.typed_records import ReportRow
 
+# ruff: noqa: S608 - statements are made of our own names of tables and columns
 SCHEMA_VERSION: Final = 3
 #: Any number that other programs are unlikely to use.
 _CREATION_LOCK: Final = int.from_bytes(b"matcheng")
@@ -38,18 +42,21 @@ _TYPES: Final = {
 #: A timestamptz has only microseconds, so it is made of the number that is written.
 #: Only this way to it is both exact and immutable, as a generated column has to be.
 _TIMESTAMP: Final = "(timestamp 'epoch' + {}_ns / 1000 * interval '1 microsecond') AT TIME ZONE 'UTC'"
-_KEYS_AND_POSITION: Final = """
-ALTER TABLE orders ADD PRIMARY KEY (order_id, generation);
-CREATE INDEX ON orders (account, entry_time);
-CREATE INDEX ON orders (account, cl_ord_id);
-CREATE INDEX ON orders (account, text_id) WHERE text_id IS NOT NULL;
-ALTER TABLE executions ADD PRIMARY KEY (trade_id, side, generation);
-CREATE INDEX ON executions (account, time);
-CREATE INDEX ON executions (order_id);
-CREATE INDEX ON executions USING brin (time);
-ALTER TABLE trades ADD PRIMARY KEY (trade_id, generation);
-CREATE INDEX ON trades (symbol, time);
-CREATE INDEX ON trades USING brin (time);
+#: With ``generation``, these are the primary keys.
+_KEYS: Final = {
+    "orders": ("order_id",),
+    "executions": ("trade_id", "side"),
+    "trades": ("trade_id",),
+    "movements": ("account", "sequence", "asset", "kind"),
+}
+_INDEXES: Final = {
+    "orders": ("(account, entry_time)", "(account, cl_ord_id)", "(account, text_id) WHERE text_id IS NOT NULL"),
+    "executions": ("(account, time)", "(order_id)", "USING brin (time)"),
+    "trades": ("(symbol, time)", "USING brin (time)"),
+    "movements": ("(account, asset, time)", "(trade_id)", "USING brin (time)"),
+}
+_BUSTABLE: Final = ("executions", "trades")
+_POSITION: Final = f"""
 CREATE TABLE export_position (
     schema_version integer PRIMARY KEY, generation integer NOT NULL, cluster text NOT NULL,
     log_index bigint NOT NULL, time_ns bigint NOT NULL, written_at timestamptz NOT NULL DEFAULT now()
@@ -59,15 +66,12 @@ CREATE TABLE export_breaks (
     next_cluster text NOT NULL, next_after_index bigint NOT NULL, complete_since_ns bigint,
     written_at timestamptz NOT NULL DEFAULT now(), written_by text NOT NULL DEFAULT current_user
 );
+INSERT INTO export_position VALUES ({SCHEMA_VERSION}, 1, '', 0, 0);
 """
-#: For new tables as well.  No row is rewritten, and there was no money before.
+#: No row is rewritten, and there was no money before.
 _FROM_VERSION_1: Final = """
 ALTER TABLE executions ADD IF NOT EXISTS fee_asset text, ADD busted boolean NOT NULL DEFAULT false;
 ALTER TABLE trades ADD busted boolean NOT NULL DEFAULT false;
-ALTER TABLE movements ADD PRIMARY KEY (account, sequence, asset, kind, generation);
-CREATE INDEX ON movements (account, asset, time);
-CREATE INDEX ON movements (trade_id);
-CREATE INDEX ON movements USING brin (time);
 UPDATE export_position SET schema_version = 2;
 """
 _FROM_VERSION_2: Final = """
@@ -75,6 +79,13 @@ ALTER TABLE orders ADD IF NOT EXISTS take_profit boolean, ADD IF NOT EXISTS acti
     ADD IF NOT EXISTS by_amount boolean;
 UPDATE export_position SET schema_version = 3;
 """
+#: Exporters that do not know these columns can still write, so they need no new version.
+_ADD_LAST_ROWS: Final = "ALTER TABLE export_position ADD last_rows jsonb, ADD refills jsonb NOT NULL DEFAULT '{}'"
+#: An exporter that hangs or is cut off must not keep the position locked.  A wait for a lock ends with an error, so
+#: that it is reported, and so that the exporter holds no locks of its own meanwhile.
+_SETTINGS: Final = (
+    "SET LOCAL search_path = {}; SET LOCAL idle_in_transaction_session_timeout = '60s'; SET LOCAL lock_timeout = '2s'"
+)
 #: A restored cluster may bust a trade of the generation before it.
 _MARK_BUSTED: Final = """
 UPDATE {0} SET busted = true WHERE (trade_id, generation) IN
@@ -88,124 +99,234 @@ class PostgresTables(ExportWriter):
     def __init__(self, connection: AsyncConnection, schema: str) -> None:
         self.position = ExportPosition()
         self.generation = 1
+        self.refills = {}
+        #: When the open transaction last got a response; None between transactions.
+        self.waiting_since_s: float | None = None
         self._connection = connection
         self._schema = schema
+        #: The row of ``export_position``, as it was last read or written.
+        self._stored: dict[str, Any] = {}
+        #: By table, the key, generation and log index of its newest row.
+        self._last_rows: dict[str, dict[str, str]] = {}
+        #: They are created with the next change, so that an operator can still restore them after a refusal.
+        self._dropped: list[str] = []
 
     async def open(self) -> None:
-        """Create the tables or bring them up to date, and read the position; DataDirError for a newer schema."""
+        """Create the tables or bring them up to date, and read the position; DataDirError if there is none to use."""
         async with self._transaction():
             # Two exporters may begin at the same time.
-            await self._connection.execute("SELECT pg_advisory_xact_lock(%s)", [_CREATION_LOCK])
-            found = await self._connection.execute("SELECT current_schema(), to_regclass('export_position')")
-            schema, table = await found.fetchone() or (None, None)
-            if schema is None:
-                await self._connection.execute(sql.SQL("CREATE SCHEMA {}").format(sql.Identifier(self._schema)))
-            if table is None:
-                await self._connection.execute("".join(_definitions()) + _KEYS_AND_POSITION)
-                await self._connection.execute("INSERT INTO export_position VALUES (1, 1, '', 0, 0)")
-            for version, upgrade in enumerate((_FROM_VERSION_1, _FROM_VERSION_2), 1):
-                older = "SELECT FROM export_position WHERE schema_version = %s FOR UPDATE"
-                if (await self._connection.execute(older, [version])).rowcount:
-                    await self._connection.execute("".join(_definitions()) + upgrade)
-            self.generation, self.position = await self._lock_position()
+            await self._execute("SELECT pg_advisory_xact_lock(%s)", [_CREATION_LOCK])
+            await self._create_or_upgrade()
+            stored = await self._lock_position()
+            self._dropped = await self._absent(_KEYS)
+            if "last_rows" not in stored:
+                stored = await self._add_last_rows()
+            self._stored, self._last_rows, self.generation = stored, dict(stored["last_rows"]), stored["generation"]
+            self.position = ExportPosition(stored["cluster"], stored["log_index"], stored["time_ns"])
+            self.refills = {table: RowsEnd(*end) for table, end in stored["refills"].items()}
+            for table in (*self._dropped, *await self._without_last_row()):
+                await self._plan_refill(table)
 
     async def add(self, entries: LogEntries, cluster: str) -> Counter[str]:
         """See :class:`ExportWriter`.  An order counts whenever its row changes."""
-        written, time, busted = Counter[str](), self.position.time, list[int]()
         async with self._change():
-            for accepted in accepted_slices(entries):
-                time = accepted[-1].exchange_time
-                busted += [report.trade_id for report in accepted if report.exec_type == "H"]
-                if orders := {report.order_id: report for report in accepted if changes_order(report)}:
-                    written["orders"] += await self._merge_orders([*orders.values()])
-                if fills := [report for report in accepted if report.exec_type == "F"]:
-                    written["executions"] += await self._copy("executions", fills)
-            for trades in trade_slices(entries):
-                written["trades"] += await self._copy("trades", trades)
-            for movements in movement_slices(entries):
-                written["movements"] += await self._copy("movements", movements)
-            for table in ("executions", "trades") if busted else ():
-                await self._connection.execute(sql.SQL(_MARK_BUSTED).format(sql.Identifier(table)), [busted])
-            await self._move(ExportPosition(cluster, entries.index, time))
+            written, last_time = await self._write(_KEYS, entries)
+            self.position = ExportPosition(cluster, entries.index, last_time or self.position.time)
         return written
 
     async def skip(self, kind: BreakKind, to: ExportPosition, complete_since: int = 0) -> None:
         """See :class:`ExportWriter`."""
         async with self._change():
-            await self._connection.execute(
-                "INSERT INTO export_breaks VALUES (%s, %s, %s, %s, %s, %s, %s)",
-                [
-                    kind,
-                    self.generation,
-                    self.position.cluster,
-                    self.position.index,
-                    to.cluster,
-                    to.index,
-                    complete_since or None,
-                ],
-            )
+            await self._record(kind, RowsEnd(self.generation, self.position.index), to, complete_since)
             self.generation += kind == "cluster"
-            await self._move(to)
+            self.position = to
+
+    async def refill(self, kinds: Collection[str], entries: LogEntries, *, is_gap: bool = False) -> Counter[str]:
+        """See :class:`ExportWriter`."""
+        async with self._change():
+            written, _ = await self._write(kinds, entries)
+            for table in kinds if is_gap else ():
+                to = ExportPosition(self.position.cluster, entries.index)
+                await self._record(f"lost_{table}", self.refills[table], to, entries.complete_since)
+            self._advance_refills(kinds, entries.index)
+        return written
+
+    async def generation_start(self) -> int:
+        """See :class:`ExportWriter`."""
+        statement = "SELECT next_after_index FROM export_breaks WHERE kind = 'cluster' AND generation = %s"
+        async with self._transaction():
+            return int(await self._value(statement, [self.generation - 1]) or 0)
+
+    # --- the schema ------------------------------------------------------------------------
+
+    async def _create_or_upgrade(self) -> None:
+        if await self._value("SELECT current_schema()") is None:
+            await self._execute(sql.SQL("CREATE SCHEMA {}").format(sql.Identifier(self._schema)))
+        if await self._absent(["export_position"]):
+            if present := sorted(_KEYS.keys() - await self._absent(_KEYS)):
+                raise DataDirError(
+                    f"{self._schema}.{present[0]} exists, but {self._schema}.export_position does not, so rows could "
+                    "come twice; restore that table, drop the others too, or use another --schema"
+                )
+            await self._execute("".join(map(_definition, _KEYS)) + _POSITION)
+        for version, upgrade in enumerate((_definition("movements") + _FROM_VERSION_1, _FROM_VERSION_2), 1):
+            older = "SELECT FROM export_position WHERE schema_version = %s FOR UPDATE"
+            if (await self._execute(older, [version])).rowcount:
+                await self._execute(upgrade)
+
+    async def _absent(self, tables: Collection[str]) -> list[str]:
+        statement = "SELECT name FROM unnest(%s::text[]) name WHERE to_regclass(name) IS NULL"
+        return [name for (name,) in await (await self._execute(statement, [[*tables]])).fetchall()]
+
+    # --- rows that confirm the position ----------------------------------------------------
+
+    async def _add_last_rows(self) -> dict[str, Any]:
+        """Begin with the greatest key of each table, which is found without reading a large one."""
+        await self._execute(_ADD_LAST_ROWS)
+        rows = {table: await self._last_row(table, _KEYS[table]) for table in _KEYS if table not in self._dropped}
+        found = Jsonb({table: row for table, row in rows.items() if row})
+        await self._execute("UPDATE export_position SET last_rows = %s", [found])
+        return await self._lock_position()
+
+    async def _last_row(self, table: str, order: Sequence[str]) -> dict[str, str] | None:
+        names = _identifying(table)
+        descending = ", ".join(f"{name} DESC" for name in order)
+        found = await self._execute(f"SELECT {', '.join(names)} FROM {table} ORDER BY {descending} LIMIT 1")
+        return dict(zip(names, map(str, row), strict=True)) if (row := await found.fetchone()) else None
+
+    async def _without_last_row(self) -> list[str]:
+        """The tables that exist, but lack their newest row.  Reading them holds off a TRUNCATE until the commit."""
+        lacking = []
+        for table, row in self._last_rows.items():
+            # An exporter of an earlier release may have changed an order since.
+            terms = (f"{name} {'>=' if name == 'log_index' else '='} %({name})s" for name in _identifying(table))
+            statement = f"SELECT true FROM {table} WHERE {' AND '.join(terms)}"
+            if table not in self._dropped and not await self._value(statement, row):
+                lacking.append(table)
+        return lacking
+
+    async def _plan_refill(self, table: str) -> None:
+        """Go back to where the rows of a table end.  Its last log entry is repeated, as it may have lost a part."""
+        self._last_rows.pop(table, None)
+        end = NO_ROWS
+        if table not in self._dropped and (row := await self._last_row(table, ("generation", "log_index"))):
+            self._last_rows[table] = row
+            end = RowsEnd(int(row["generation"]), int(row["log_index"]) - 1)
+        if end < (self.generation, self.position.index):
+            self.refills[table] = end
+
+    # --- transactions ----------------------------------------------------------------------
 
     @asynccontextmanager
     async def _transaction(self) -> AsyncGenerator[None]:
+        self.waiting_since_s = time.monotonic()
         async with self._connection.transaction():
-            # An exporter that hangs or is cut off must not keep the position locked.
-            settings = "SET LOCAL search_path = {}; SET LOCAL idle_in_transaction_session_timeout = '60s'"
-            await self._connection.execute(sql.SQL(settings).format(sql.Identifier(self._schema)))
+            await self._execute(sql.SQL(_SETTINGS).format(sql.Identifier(self._schema)))
             yield
+        self.waiting_since_s = None
 
     @asynccontextmanager
     async def _change(self) -> AsyncGenerator[None]:
-        """A transaction from the known position on.  After any error, only :meth:`open` tells where that is."""
+        """A transaction from the known position to the one that the block sets.  After an error, :meth:`open` again."""
         async with self._transaction():
-            if await self._lock_position() != (self.generation, self.position):
+            if await self._lock_position() != self._stored:
                 raise PositionMovedError
+            if self._dropped:
+                await self._execute("".join(map(_definition, self._dropped)))
+                self._dropped = []
+            if lost := await self._absent(_KEYS) or await self._without_last_row():
+                raise TargetAwayError(f"PostgreSQL: {self._schema}.{lost[0]} has lost rows")
             yield
+            self._stored = await self._value(
+                "UPDATE export_position p SET written_at = now(), generation = %s, cluster = %s, log_index = %s, "
+                "time_ns = %s, last_rows = %s, refills = %s RETURNING to_json(p)",
+                [
+                    *(self.generation, self.position.cluster, self.position.index, self.position.time),
+                    *(Jsonb(self._last_rows), Jsonb(self.refills)),
+                ],
+            )
 
-    async def _lock_position(self) -> tuple[int, ExportPosition]:
+    async def _lock_position(self) -> dict[str, Any]:
         # The other columns may be different ones in another version.
-        found = await self._connection.execute("SELECT schema_version, to_json(p) FROM export_position p FOR UPDATE")
-        version, row = await found.fetchone() or (None, {})
-        if version != SCHEMA_VERSION:
+        row: dict[str, Any] = await self._value("SELECT to_json(p) FROM export_position p FOR UPDATE") or {}
+        if (version := row.get("schema_version")) != SCHEMA_VERSION:
             state = "is empty" if version is None else f"has schema version {version}"
             raise DataDirError(
                 f"{self._schema}.export_position {state}, but this matchengine writes version {SCHEMA_VERSION}; "
                 "use the matchengine that has written it, or another --schema"
             )
-        return row["generation"], ExportPosition(row["cluster"], row["log_index"], row["time_ns"])
+        return row
 
-    async def _move(self, position: ExportPosition) -> None:
-        await self._connection.execute(
-            "UPDATE export_position SET written_at = now(), "
-            "generation = %s, cluster = %s, log_index = %s, time_ns = %s",
-            [self.generation, position.cluster, position.index, position.time],
+    async def _execute(self, statement: str | sql.Composed, values: Any = None) -> AsyncCursor:
+        cursor = await self._connection.execute(statement, values)
+        self.waiting_since_s = time.monotonic()
+        return cursor
+
+    async def _value(self, statement: str | sql.Composed, values: Any = None) -> Any:
+        """The first value of the first row, or None."""
+        return (await (await self._execute(statement, values)).fetchone() or [None])[0]
+
+    # --- writing ---------------------------------------------------------------------------
+
+    async def _record(self, kind: str, end: RowsEnd, to: ExportPosition, complete_since: int) -> None:
+        await self._execute(
+            "INSERT INTO export_breaks VALUES (%s, %s, %s, %s, %s, %s, %s)",
+            [kind, end.generation, self.position.cluster, end.log_index, to.cluster, to.index, complete_since or None],
         )
-        self.position = position
 
-    async def _copy(self, table: str, rows: Sequence[Any], into: str = "") -> int:
+    async def _write(self, tables: Collection[str], entries: LogEntries) -> tuple[Counter[str], int]:
+        """Returns how many rows each of the tables has got, and the time of the last report or 0."""
+        written, last_time, busted = Counter[str](), 0, list[int]()
+
+        async def put(table: str, rows: Sequence[Any]) -> None:
+            if rows and table in tables:
+                await self._put(table, rows)
+                written[table] += len(rows)
+
+        for accepted in accepted_slices(entries):
+            last_time = accepted[-1].exchange_time
+            busted += [report.trade_id for report in accepted if report.exec_type == "H"]
+            await put("orders", [*{report.order_id: report for report in accepted if changes_order(report)}.values()])
+            await put("executions", [report for report in accepted if report.exec_type == "F"])
+        for trades in trade_slices(entries):
+            await put("trades", trades)
+        for movements in movement_slices(entries):
+            await put("movements", movements)
+        for table in _BUSTABLE:
+            if busted and table in tables:
+                await self._execute(sql.SQL(_MARK_BUSTED).format(sql.Identifier(table)), [busted])
+        return written, last_time
+
+    async def _put(self, table: str, rows: Sequence[Any]) -> None:
+        await (self._merge if table == "orders" or table in self.refills else self._copy)(table, rows)
+        newest = dict(zip(_written(table), *self._cells(table, [max(rows, key=attrgetter("index"))]), strict=True))
+        self._last_rows[table] = {name: str(newest[name]) for name in _identifying(table)}
+
+    def _cells(self, table: str, rows: Sequence[Any]) -> Iterator[tuple[Any, ...]]:
+        values = (column.values(rows) for column in EXPORTED_COLUMNS[table])
+        return zip([self.generation] * len(rows), *values, strict=True)
+
+    async def _copy(self, table: str, rows: Sequence[Any], into: str = "") -> None:
         """Add rows to a table, or to another one with its columns."""
-        values = [[self.generation] * len(rows), *(column.values(rows) for column in EXPORTED_COLUMNS[table])]
         statement = f"COPY {into or table} ({', '.join(_written(table))}) FROM STDIN"
         async with self._connection.cursor() as cursor, cursor.copy(statement) as copy:
-            for row in zip(*values, strict=True):
+            for row in self._cells(table, rows):
                 await copy.write_row(row)
-        return len(rows)
+        self.waiting_since_s = time.monotonic()
 
-    async def _merge_orders(self, reports: Sequence[ReportRow]) -> int:
-        """COPY cannot replace rows, so they pass through a table of this session."""
-        names = ", ".join(_written("orders"))
-        await self._connection.execute(
-            "CREATE TEMPORARY TABLE IF NOT EXISTS changed_orders ON COMMIT DELETE ROWS "  # noqa: S608 - our own names
-            f"AS SELECT {names} FROM orders WITH NO DATA"
+    async def _merge(self, table: str, rows: Sequence[Any]) -> None:
+        """COPY cannot replace rows, so they pass through a table of the session, which a pooler may have changed."""
+        names = ", ".join(_written(table))
+        await self._execute(
+            f"CREATE TEMPORARY TABLE IF NOT EXISTS changed_{table} ON COMMIT DELETE ROWS "
+            f"AS SELECT {names} FROM {table} WITH NO DATA"
         )
-        await self._copy("orders", reports, into="changed_orders")
-        changes = ", ".join(f"{name} = excluded.{name}" for name in _written("orders"))
-        await self._connection.execute(
-            "WITH changed AS (DELETE FROM changed_orders RETURNING *) "  # noqa: S608 - as above
-            f"INSERT INTO orders ({names}) TABLE changed ON CONFLICT (order_id, generation) DO UPDATE SET {changes}"
+        await self._copy(table, rows, into=f"changed_{table}")
+        changes = ", ".join(f"{name} = excluded.{name}" for name in _written(table))
+        await self._execute(
+            f"WITH changed AS (DELETE FROM changed_{table} RETURNING *) INSERT INTO {table} ({names}) TABLE changed "
+            f"ON CONFLICT ({', '.join(_KEYS[table])}, generation) DO UPDATE SET {changes}"
         )
-        return len(reports)
 
 
 def _written(table: str) -> list[str]:
@@ -213,11 +334,21 @@ def _written(table: str) -> list[str]:
     return ["generation", *map(stored_name, EXPORTED_COLUMNS[table])]
 
 
-def _definitions() -> Iterator[str]:
-    for table, columns in EXPORTED_COLUMNS.items():
-        times = (column.name for column in columns if column.kind is CellType.TIME)
-        definitions = [
-            *(f"{name} timestamptz GENERATED ALWAYS AS ({_TIMESTAMP.format(name)}) STORED" for name in times),
-            *(f"{stored_name(column)} {_TYPES[column.kind]}" for column in columns),
-        ]
-        yield f"CREATE TABLE IF NOT EXISTS {table} ({', '.join(definitions)}, generation integer NOT NULL);\n"
+def _identifying(table: str) -> list[str]:
+    """The columns that tell a row from all others, and from earlier states of an order."""
+    return [*_KEYS[table], "generation", "log_index"]
+
+
+def _definition(table: str) -> str:
+    """The statements that create a table with its indexes."""
+    columns = EXPORTED_COLUMNS[table]
+    times = (column.name for column in columns if column.kind is CellType.TIME)
+    definitions = [
+        *(f"{name} timestamptz GENERATED ALWAYS AS ({_TIMESTAMP.format(name)}) STORED" for name in times),
+        *(f"{stored_name(column)} {_TYPES[column.kind]}" for column in columns),
+        "generation integer NOT NULL",
+        *(["busted boolean NOT NULL DEFAULT false"] if table in _BUSTABLE else []),
+        f"PRIMARY KEY ({', '.join(_KEYS[table])}, generation)",
+    ]
+    indexes = "".join(f"CREATE INDEX ON {table} {index};" for index in _INDEXES[table])
+    return f"CREATE TABLE {table} ({', '.join(definitions)}); {indexes}"
