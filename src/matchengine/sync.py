@@ -6,13 +6,16 @@ to ``close``, or within ``with``.  One client may be used from several threads. 
 event loop runs the node: the node could not answer.
 """
 
+# ruff: noqa: SLF001 - the classes of this file share the thread of a client
+
 from __future__ import annotations
 
 import asyncio
 import threading
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterator, Sequence
-from concurrent.futures import Future
-from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager
+from concurrent.futures import CancelledError, Future
+from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager, suppress
+from copy import copy
 from functools import wraps
 from types import TracebackType
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
@@ -23,7 +26,8 @@ from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.replication.contracts.machine import Machine
 from matchengine.v1 import exchange_pb2
-from matchengine.venue.client import exchange
+from matchengine.venue.client import exchange, feeds
+from matchengine.venue.client.feed_batches import ReportBatch
 from matchengine.venue.client.journal_queries import AnyPage
 
 __all__ = ["Client", "ExchangeClient", "ExchangeReader", "MachineClient"]
@@ -46,10 +50,12 @@ class _Blocking(Generic[X]):
         self._thread: threading.Thread | None = None
         #: Held while work is given to the loop, which runs no work any more once it has begun to end.
         self._giving = threading.Lock()
+        #: The client whose thread does the work: another one for a reader that shares its connections.
+        self._owner: _Blocking[Any] = self
 
     def open(self) -> None:
         """Connect.  A client opens once: RefusedError for one that was closed or could not connect."""
-        if self._loop is not None:
+        if self._loop is not None or self._owner is not self:
             return
         if self._thread is not None:
             raise RefusedError("the client was open before, and a client opens only once; make a new one")
@@ -81,7 +87,7 @@ class _Blocking(Generic[X]):
 
     def _run(self, work: Coroutine[Any, Any, T]) -> T:
         """The result of ``work``, which runs on the client's thread; Ctrl-C cancels it."""
-        if threading.current_thread() is self._thread:
+        if threading.current_thread() is self._owner._thread:
             work.close()
             raise RefusedError("this runs on the client's own thread, as callbacks of submit do, and cannot wait there")
         future = self._give(work)
@@ -93,10 +99,10 @@ class _Blocking(Generic[X]):
     def _give(self, work: Coroutine[Any, Any, T]) -> Future[T]:
         """Begin ``work`` on the client's thread."""
         with self._giving:
-            if self._loop is None:
+            if (loop := self._owner._loop) is None:
                 work.close()
                 raise RefusedError("the client is not open; use it with `with`, or call its open() first")
-            return asyncio.run_coroutine_threadsafe(work, self._loop)
+            return asyncio.run_coroutine_threadsafe(work, loop)
 
     def _iterate(self, elements: AsyncGenerator[T]) -> Iterator[T]:
         """The elements, each of which is waited for when it is asked for."""
@@ -118,7 +124,7 @@ class _Blocking(Generic[X]):
             while found := self._run(advance()):
                 yield found[0]
         finally:
-            if self._loop is not None:  # otherwise the end of the client has ended them
+            if self._owner._loop is not None:  # otherwise the end of the client has ended them
                 self._run(end())
 
     def _end_loop(self) -> None:
@@ -316,6 +322,16 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
         """See :attr:`matchengine.ExchangeReader.cluster`."""
         return self._client.cluster
 
+    def for_account(self, account: int, trader: str = "", *, first: str = "") -> Self:
+        """See :meth:`matchengine.ExchangeReader.for_account`."""
+        reader = copy(self)
+        reader._client, reader._loop = self._client.for_account(account, trader, first=first), None
+        return reader
+
+    def shared_reports(self, leader: Callable[[], str]) -> SharedReports:
+        """See :meth:`matchengine.ExchangeReader.shared_reports`."""
+        return SharedReports(self, self._client.shared_reports(leader))
+
     @staticmethod
     def pages(query: Callable[P, AnyPage], *args: P.args, **kwargs: P.kwargs) -> Iterator[AnyPage]:
         """See :meth:`matchengine.ExchangeReader.pages`."""
@@ -325,6 +341,23 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
             if not page.more:
                 return
             kwargs["after"] = page.next
+
+
+class SharedReports:
+    """The reports of many accounts through one stream.  :meth:`run` needs a thread of its own."""
+
+    def __init__(self, reader: ExchangeReader, shared: feeds.SharedReports) -> None:
+        self._reader = reader
+        self._shared = shared
+
+    def run(self) -> None:
+        """Receive reports until the reader is closed."""
+        with suppress(CancelledError):
+            self._reader._run(self._shared.run())
+
+    def batches(self, account: int, after: int, trader: str = "") -> Iterator[ReportBatch]:
+        """The reports of an account after the sequence ``after``, as :meth:`ExchangeReader.report_batches` has them."""
+        return self._reader._iterate(self._shared.batches(account, after, trader))
 
 
 class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, exchange_pb2.SubmitResponse]):
@@ -340,6 +373,7 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
         window: int = WINDOW,
         tls: TlsPath = "",
         order_entry: bool = False,
+        brief: bool = False,
         cluster: ClusterIdentity | None = None,
     ) -> None:
         client = exchange.ExchangeClient(
@@ -350,6 +384,7 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
             window=window,
             tls=tls,
             order_entry=order_entry,
+            brief=brief,
             cluster=cluster,
         )
         super().__init__(client)
@@ -384,6 +419,8 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
     void_withdrawal = _blocking(exchange.ExchangeClient.void_withdrawal)
     fund = _blocking(exchange.ExchangeClient.fund)
     bust = _blocking(exchange.ExchangeClient.bust)
+    freeze = _blocking(exchange.ExchangeClient.freeze)
+    unfreeze = _blocking(exchange.ExchangeClient.unfreeze)
 
     @contextmanager
     def cancel_on_disconnect(self, seconds: float) -> Iterator[None]:

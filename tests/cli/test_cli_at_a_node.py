@@ -257,6 +257,18 @@ def test_a_script_that_runs_again_never_pays_twice(run):
     assert all(row in status for row in ("USD 140.00", "bank 7", "bank 6 2 USD 5.00"))
 
 
+def test_a_frozen_account_is_shown_and_pays_nothing(run):
+    run("deposit 4 USD 10")
+    run("withdraw 4 USD 3 --source desk --number 1")
+    assert "3.00 USD can still leave it, until `matchengine withdraw void desk 1`" in run("account freeze 4")
+    assert json.loads(run("account freeze 4 --json"))["open_withdrawals"] == [{"source": "desk", "number": "1"}]
+    assert "ACCOUNT_FROZEN" in run("transfer 4 5 USD 1", 1)
+    assert run("account show 4") == "account 4: frozen, no limits\n"
+    assert "frozen accounts: 4\n" in run("asset status")
+    run("account unfreeze 4")
+    run("transfer 4 5 USD 1")
+
+
 def test_a_trade_moves_funds_and_its_bust_moves_them_back(run):
     assert "ACME is delisted again: UNITS_DO_NOT_FIT" in run(
         "instrument add ACME --tick 0.001 --base ACME --quote USD", 1

@@ -8,11 +8,13 @@ from exchange_tools import batch, instrument_batch, rules_batch
 from implementations import restored
 
 from matchengine.exchange.full_reports import unpack_full_reports
+from matchengine.exchange.levels import FAIR_BUSTS
 from matchengine.exchange.money_codec import (
     AssetNaming,
     FundingRequest,
     pack_asset,
     pack_bust,
+    pack_freeze,
     pack_funding,
     pack_naming,
     unpack_outcomes,
@@ -48,8 +50,8 @@ def void(number):
 class Venue:
     """Instrument 1 is ACME in USD, with a tick of a cent; makers pay 0.02 %, takers the highest rate of 0.05 %."""
 
-    def __init__(self, build):
-        self.engine = build(is_recorded=True)
+    def __init__(self, build, **options):
+        self.engine = build(is_recorded=True, **options)
         #: The full reports of the last batch, and of all.
         self.told, self.journal = [], []
         self.execute(instrument_batch(b"ACME"))
@@ -113,8 +115,18 @@ class Venue:
     def fills(self, trade_id):
         return [each for each in self.journal if (each.exec_type, each.trade_id) == (ExecType.TRADE, trade_id)]
 
+    def bust_command(self, trade_id, cover=None):
+        """The batch that a leader makes from its journal."""
+        fills = self.fills(trade_id)
+        last = {each.order_id: each for each in self.journal if each.exec_type != ExecType.TRADE_CANCEL}
+        orders = [last[fill.order_id] for fill in fills if self.engine.level >= FAIR_BUSTS]
+        return pack_bust(fills, cover, orders)
+
     def bust(self, trade_id, cover=None):
-        return self.request(pack_bust(self.fills(trade_id), cover))
+        return self.request(self.bust_command(trade_id, cover))
+
+    def freeze(self, account, is_frozen=True):
+        return self.request(pack_freeze(account, is_frozen=is_frozen)).reason
 
     def has(self, account, asset=USD):
         """(free, locked)"""

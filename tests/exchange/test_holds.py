@@ -140,8 +140,9 @@ def test_a_bust_needs_a_cover_if_the_seller_has_spent_the_money(partly_filled):
     venue = partly_filled
     venue.fund(transfer(SELLER, OTHER, USD, 95_92))
     assert venue.bust(1) == MoneyOutcome(Reason.INSUFFICIENT_FUNDS, 1, SELLER, USD, 395_92, 300_00)
+    venue.give(OTHER, USD, 3_08)
     assert not venue.bust(1, cover=OTHER).reason
-    assert [venue.has(each) for each in (SELLER, OTHER, FEES)] == [(0, 0)] * 3
+    assert [venue.has(each) for each in (SELLER, OTHER, FEES)] == [(3_08, 0), (0, 0), (0, 0)]
     assert [venue.has(BUYER), venue.has(BUYER, ACME)] == [(1003_20 + 396_20, 600_60), (0, 0)]
 
 

@@ -1,4 +1,4 @@
-"""``matchengine account``: limits and positions."""
+"""``matchengine account``: limits, freezes and positions."""
 
 from __future__ import annotations
 
@@ -20,7 +20,9 @@ from matchengine.venue.client.arguments import LimitArguments, LimitsChange
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.feed_batches import instrument_of
 
-app = App(name="account", help="Limit accounts, and show what they have traded.", result_action="return_value")
+app = App(
+    name="account", help="Limit and freeze accounts, and show what they have traded.", result_action="return_value"
+)
 
 _Number = Annotated[int, whole(0, 2**32 - 1, "ACCOUNT")]
 _Most = Annotated[int | None, whole(0, 2**63 - 1)]
@@ -55,7 +57,7 @@ def set_(
     symbol
         The instrument, for the last three limits.
     blocked
-        Cancel all orders of the account, and accept no new ones.
+        Cancel all orders of the account, and accept no new ones. `matchengine account freeze` stops its withdrawals.
     group
         Accounts of one group are one owner for self-trade prevention.
     max_orders
@@ -156,8 +158,68 @@ def import_(
 
 
 @app.command
+def freeze(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
+    """Refuse the withdrawals and outgoing transfers of an account, until it is unfrozen.
+
+    Example: `matchengine account freeze 7`
+
+    The account can still trade, unless it is blocked as well. Its open withdrawals are listed, because they can still
+    be posted: stop them at the bank, and void them.
+
+    Parameters
+    ----------
+    account
+        Its number.
+
+    """
+
+    async def send() -> pb.FundingStatusResponse:
+        async with ExchangeClient(addresses, tls=tls, name="account") as client:
+            await client.freeze(account)
+        async with ExchangeReader(addresses, tls=tls) as reader:
+            return await reader.funding_status()
+
+    withdrawals = [each for each in run(send()).withdrawals if each.account == account]
+    if json:
+        open_ones = [{"source": each.source, "number": str(each.number)} for each in withdrawals]
+        print(json_line({"account": account, "frozen": True, "open_withdrawals": open_ones}))
+        return Exit.OK
+    print(
+        f"account {account} is frozen; to stop its trading as well, run `matchengine account set {account} --blocked`"
+    )
+    for each in withdrawals:
+        name = f"{each.source} {each.number}"
+        print(f"{each.amount} {each.asset} can still leave it, until `matchengine withdraw void {name}`")
+    return Exit.OK
+
+
+@app.command
+def unfreeze(
+    account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False
+) -> int:
+    """Allow the withdrawals and transfers of a frozen account again.
+
+    Example: `matchengine account unfreeze 7`
+
+    Parameters
+    ----------
+    account
+        Its number.
+
+    """
+
+    async def send() -> None:
+        async with ExchangeClient(addresses, tls=tls, name="account") as client:
+            await client.unfreeze(account)
+
+    run(send())
+    print(json_line({"account": account, "frozen": False}) if json else f"account {account} is not frozen")
+    return Exit.OK
+
+
+@app.command
 def show(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Show the limits of an account, and its positions in instruments that book them.
+    """Show the limits of an account, whether it is frozen, and its positions in instruments that book them.
 
     Example: `matchengine account show 7`
 
@@ -178,7 +240,7 @@ def show(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: 
     if json:
         print(to_json(found))
         return Exit.OK
-    print(f"account {account}: {_text(found.limits) or 'no limits'}")
+    print(f"account {account}: {'frozen, ' * found.frozen}{_text(found.limits) or 'no limits'}")
     if found.positions:
         table = Table("symbol", "position", "bought", "at", "sold", "at", "fees", "cash", "limits")
         for each in found.positions:

@@ -104,7 +104,7 @@ def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json
 
 @assets.command
 def status(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Show what all accounts own together, the next number of each source, and the open withdrawals.
+    """Show what all accounts own together, the next number of each source, open withdrawals and frozen accounts.
 
     Example: `matchengine asset status`
     """
@@ -121,6 +121,8 @@ def status(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Jso
     for each in found.withdrawals:
         reserved.add_row(each.source, str(each.number), str(each.account), each.asset, each.amount)
     console().print(totals, *(table for table in (sources, reserved) if table.rows))
+    if found.frozen_accounts:
+        print("frozen accounts:", *found.frozen_accounts)
     return Exit.OK
 
 
@@ -352,18 +354,19 @@ def bust(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Book the opposite of a trade, fees included, and tell both parties. Orders and the last price stay.
+    """Book the opposite of a trade, fees included, and tell both parties. The last price stays.
 
     Example: `matchengine bust 42`
 
-    Exit code 1 if it is busted already, or if a party cannot give back what it has received.
+    Orders that hold what a party has to give back are cancelled, the newest first. Exit code 1 if the trade is busted
+    already, or if a party cannot give back what it has received even then.
 
     Parameters
     ----------
     trade_id
         The trade's number, as its fills have it.
     covering_account
-        It pays what a party cannot.
+        It takes over the lots that a party cannot give back, at the price of the trade.
 
     """
     _send(addresses, tls, lambda client: client.bust(trade_id, covering_account=covering_account))

@@ -24,10 +24,11 @@ def movement_report(
 
 
 class Bookings:
-    """Those of one batch, at the exchange time ``time`` and the index of its log entry."""
+    """Those of one batch, at the machine level ``level``, the exchange time ``time`` and the index of its log entry."""
 
-    def __init__(self, books: Books, time: int, index: int) -> None:
+    def __init__(self, books: Books, level: int, time: int, index: int) -> None:
         self.books = books
+        self.level = level
         self._time = time
         self._index = index
         #: Packed.  Those of the largest batch take less than 1 MiB.

@@ -1,8 +1,9 @@
 """Busts: a trade is undone by opposite bookings, fees included.
 
 Rules of this file.  Old trades are no replicated state, so the command has the two full reports of its trade; the state
-has only the ids of those that were busted.  Orders, triggered stops, the last price and the statistics stay.  A bust is
-booked whole or not at all.
+has only the ids of those that were busted.  Triggered stops, the last price and the statistics stay.  A bust is booked
+whole or not at all.  From level 8 on, it cancels the orders that hold what it has to take back, but only once it has
+found that this is enough.
 """
 
 from __future__ import annotations
@@ -10,28 +11,66 @@ from __future__ import annotations
 from array import array
 from bisect import bisect_left, insort
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterator, Sequence
 from itertools import pairwise
 from struct import Struct
-from typing import Final
+from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
 from msgspec.structs import astuple, replace
 
+from matchengine.exchange import levels
 from matchengine.exchange.bookings import Bookings, movement_report
-from matchengine.exchange.books import Books
+from matchengine.exchange.books import BatchOutcome, Books
 from matchengine.exchange.client_ids import MAX_TEXT_ID
-from matchengine.exchange.full_reports import BalancePart, FullReport, MovementPart, SettlementPart, unpack_full_report
-from matchengine.exchange.instruments import InstrumentTable, ratios
+from matchengine.exchange.codec import CommandRecord, pack_batch
+from matchengine.exchange.full_reports import (
+    BalancePart,
+    FullReport,
+    MovementPart,
+    SettlementPart,
+    unpack_full_report,
+    unpack_full_reports,
+)
+from matchengine.exchange.instruments import Instrument, InstrumentTable, ratios
 from matchengine.exchange.money_codec import MoneyOutcome
 from matchengine.exchange.movements import movements
 from matchengine.exchange.queries import InstrumentAssets
-from matchengine.exchange.types import MAX_AMOUNT_UNITS, ExecType, MovementKind, OrdStatus, Reason, Side, Unit
+from matchengine.exchange.types import (
+    MAX_AMOUNT_UNITS,
+    CommandType,
+    ExecType,
+    MovementKind,
+    OrdStatus,
+    Reason,
+    Side,
+    Unit,
+)
 
 #: Their ids are kept for ever, and fit one chunk of a snapshot.
 MAX_BUSTS: Final = 131_071
 
 _COUNT: Final = Struct("<I")
+_ORDERS_PER_STEP: Final = 64
+_STATUSES: Final = frozenset(OrdStatus)
+_ORDER_STATE: Final = ("ord_status", "leaves_qty", "cum_qty", "order_qty", "cum_notional")
+
+#: Lets the books execute a batch ahead of the one under way, in steps.
+RunAhead: TypeAlias = Callable[[bytes], Generator[None, None, BatchOutcome]]
+
+
+class BustSetting(NamedTuple):
+    """What a bust needs of the exchange; ``reserved(account, asset)`` is what withdrawals have locked."""
+
+    instruments: InstrumentTable
+    bookings: Bookings
+    reserved: Callable[[int, int], int]
+    run_ahead: RunAhead
+
+    @property
+    def is_fair(self) -> bool:
+        """Whether the rules of :data:`~.levels.FAIR_BUSTS` are in force."""
+        return self.bookings.level >= levels.FAIR_BUSTS
 
 
 class Busts:
@@ -46,11 +85,12 @@ class Busts:
         return at < len(self._ids) and self._ids[at] == trade_id
 
     def execute(
-        self, fills: Sequence[FullReport], cover: int | None, instruments: InstrumentTable, bookings: Bookings
-    ) -> MoneyOutcome:
-        """Bust the trade with these reports; the account ``cover`` pays what others cannot."""
-        books = bookings.books
-        if not _is_trade(fills, instruments, books):
+        self, reports: Sequence[FullReport], cover: int | None, setting: BustSetting
+    ) -> Generator[None, None, MoneyOutcome]:
+        """Bust the trade with these reports, in steps; the account ``cover`` pays what others cannot."""
+        instruments, books = setting.instruments, setting.bookings.books
+        fills, last_reports = (reports[:2], reports[2:]) if setting.is_fair else (reports, ())
+        if not _is_trade(fills, instruments, books) or not all(_is_of_order(each, fills) for each in last_reports):
             return MoneyOutcome(Reason.INVALID_TRADE)
         trade_id = fills[0].trade_id
         if trade_id in self:
@@ -60,13 +100,22 @@ class Busts:
         corrections = {fill.side: _correction(fill, instruments, books) for fill in fills if fill.fee is not None}
         if None in corrections.values():
             return MoneyOutcome(Reason.UNITS_DO_NOT_FIT, trade_id)
-        plan = _covered(_opposites(fills, books), cover, books)
-        if isinstance(plan, MoneyOutcome):
-            return plan
+        if any(each.leaves_qty and _open_order(each.order_id, books) is None for each in last_reports):
+            return MoneyOutcome(Reason.ORDER_HAS_ENDED, trade_id)
+        orders = _Orders(fills, last_reports, setting)
+        if setting.is_fair:
+            # Whatever is due by now happens first, so that the plan is made from the present balances.
+            yield from orders.run(b"")
+        # A cancellation can let floating pegs trade, which changes balances, so the plan is made again after it.
+        while (plan := _Plan(fills, cover, orders, setting)).to_free and plan.refusal is None:
+            for (account, asset), amount in plan.to_free.items():
+                yield from orders.cancel(account, asset, amount)
+        if plan.refusal is not None:
+            return plan.refusal
         insort(self._ids, trade_id)
-        for report in plan:
+        for report in plan.reports:
             correction = corrections.get(report.side)
-            bookings.book(report if correction is None else _unbook(report, correction, books))
+            setting.bookings.book(report if correction is None else _unbook(report, correction, books))
         return MoneyOutcome(Reason.NONE, trade_id)
 
     def pack(self) -> bytes:
@@ -126,6 +175,68 @@ def _is_settled(fill: FullReport, assets: InstrumentAssets) -> bool:
     )
 
 
+def _is_of_order(report: FullReport, fills: Sequence[FullReport]) -> bool:
+    return report.ord_status in _STATUSES and any(report.order_id == fill.order_id for fill in fills)
+
+
+def _with_symbol(instrument: int, instruments: InstrumentTable) -> list[Instrument]:
+    """An instrument, and those that have had its symbol since: a change of tick or lot makes a new instrument."""
+    traded, *later = instruments.all()[instrument - 1 :]
+    return [each for each in (traded, *later) if each.symbol == traded.symbol]
+
+
+# --- orders --------------------------------------------------------------------------------
+
+
+def _open_order(order_id: int, books: Books) -> FullReport | None:
+    try:
+        return unpack_full_report(books.order_status(order_id, 0))
+    except KeyError:
+        return None
+
+
+class _Orders:
+    """Cancels orders for a bust, and knows the state of the trade's two orders, also if they end meanwhile."""
+
+    def __init__(self, fills: Sequence[FullReport], last_reports: Sequence[FullReport], setting: BustSetting) -> None:
+        self._books = setting.bookings.books
+        self._run_ahead = setting.run_ahead
+        self._ids = {fill.order_id for fill in fills}
+        self._last = {each.order_id: each for each in last_reports}
+
+    def state(self, fill: FullReport) -> dict[str, int]:
+        """The fields that describe the order of a fill as it is now."""
+        now = _open_order(fill.order_id, self._books) or self._last.get(fill.order_id)
+        if now is None:
+            # The command does not say how the order has ended, and the report must not bring it back.
+            return {"ord_status": OrdStatus.CANCELED if fill.leaves_qty else OrdStatus.FILLED, "leaves_qty": 0}
+        return {name: getattr(now, name) for name in _ORDER_STATE}
+
+    def run(self, records: bytes) -> Generator[None, None, None]:
+        """Let the books execute commands ahead of the bust."""
+        outcome = yield from self._run_ahead(pack_batch(records))
+        for place, chunk in enumerate(outcome.full_reports):
+            if place:
+                yield
+            self._last |= {each.order_id: each for each in unpack_full_reports(chunk) if each.order_id in self._ids}
+
+    def cancel(self, account: int, asset: int, amount: int) -> Generator[None, None, None]:
+        """Cancel the newest orders of an account that pay with an asset, until ``amount`` more of it is free."""
+        books = self._books
+        needed = books.balance(account, asset).free + amount
+        for place, order_id in enumerate(sorted(books.order_ids(account), reverse=True), 1):
+            if books.balance(account, asset).free >= needed:
+                return
+            # It may have ended with its other OCO leg.
+            order = _open_order(order_id, books)
+            assets = None if order is None else books.assets(order.instrument)
+            if order and assets and asset == (assets.quote if order.side == Side.BUY else assets.base):
+                command = CommandRecord(CommandType.CANCEL, account=account, orig_cl_ord_id=order.cl_ord_id)
+                yield from self.run(command.pack())
+            if not place % _ORDERS_PER_STEP:
+                yield
+
+
 # --- balances ------------------------------------------------------------------------------
 
 
@@ -137,12 +248,12 @@ def _changes(report: FullReport) -> Counter[int]:
     return changes
 
 
-def _opposites(fills: Sequence[FullReport], books: Books) -> Iterator[FullReport]:
+def _opposites(fills: Sequence[FullReport], orders: _Orders, setting: BustSetting) -> Iterator[FullReport]:
     """The report to each party, followed by that to the fee account."""
     # A rebate comes back first, because the fee account may need it to give back the other fee.
     for fill in sorted(fills, key=lambda each: each.settlement.fee if each.settlement else 0):
-        report = replace(fill, exec_type=ExecType.TRADE_CANCEL, command=0, balance=None, **_order_state(fill, books))
-        settled, assets = fill.settlement, books.assets(fill.instrument)
+        report = replace(fill, exec_type=ExecType.TRADE_CANCEL, command=0, balance=None, **orders.state(fill))
+        settled, assets = fill.settlement, setting.bookings.books.assets(fill.instrument)
         if settled is None or fill.balance is None or assets is None:
             yield report
             continue
@@ -152,53 +263,92 @@ def _opposites(fills: Sequence[FullReport], books: Books) -> Iterator[FullReport
         yield replace(report, balance=BalancePart(settled.received_asset, 0, 0), settlement=opposite)
         if settled.fee:
             refund = MovementPart(-settled.fee, MovementKind.FEE, fill.account)
-            yield _movement(fill, assets.fee_account, settled.fee_asset, refund)
+            yield _movement(fill, _fee_account(fill.instrument, assets, setting), settled.fee_asset, refund)
 
 
-def _order_state(fill: FullReport, books: Books) -> dict[str, int]:
-    """What the order has open, so that the report of a bust does not bring back one that has ended."""
-    try:
-        now = unpack_full_report(books.order_status(fill.order_id, 0))
-    except KeyError:
-        return {"ord_status": OrdStatus.CANCELED if fill.leaves_qty else OrdStatus.FILLED, "leaves_qty": 0}
-    return {name: getattr(now, name) for name in ("ord_status", "leaves_qty", "cum_qty", "order_qty", "cum_notional")}
+def _fee_account(instrument: int, traded: InstrumentAssets, setting: BustSetting) -> int:
+    """The present one.  A symbol that was listed again with other assets is another market."""
+    heirs = _with_symbol(instrument, setting.instruments) if setting.is_fair else ()
+    for heir in reversed(heirs):
+        assets = setting.bookings.books.assets(heir.number)
+        if assets is not None and (assets.base, assets.quote) == (traded.base, traded.quote):
+            return assets.fee_account
+    return traded.fee_account
 
 
 def _movement(trade: FullReport, account: int, asset: int, movement: MovementPart) -> FullReport:
     return movement_report(account, asset, movement, instrument=trade.instrument, trade_id=trade.trade_id)
 
 
-def _covered(reports: Iterator[FullReport], cover: int | None, books: Books) -> list[FullReport] | MoneyOutcome:
-    """The reports, each behind the payments of ``cover`` that it needs; or the refusal if an account is short."""
-    plan: list[FullReport] = []
-    # Both by account and asset.
-    planned: Counter[tuple[int, int]] = Counter()
-    covered: Counter[tuple[int, int]] = Counter()
+class _Plan:
+    """How a bust can be booked with the present balances; making it changes nothing.
 
-    def free(account: int, asset: int) -> int:
-        return books.balance(account, asset).free + planned[account, asset]
+    ``reports`` has the opposite bookings and the payments of the cover.  ``to_free`` is what cancellations have to
+    free before, by account and asset.  Neither counts if there is a ``refusal``, because an account is short.
+    """
 
-    def pay(payer: int, payee: int, asset: int, amount: int) -> None:
-        for account, change, other in (payer, -amount, payee), (payee, amount, payer):
-            plan.append(_movement(report, account, asset, MovementPart(change, MovementKind.COVER, other)))
-            planned[account, asset] += change
+    def __init__(self, fills: Sequence[FullReport], cover: int | None, orders: _Orders, setting: BustSetting) -> None:
+        self.reports: list[FullReport] = []
+        self.to_free: Counter[tuple[int, int]] = Counter()
+        self.refusal: MoneyOutcome | None = None
+        self._trade, self._cover, self._setting = fills[0], cover, setting
+        # An account on both sides cannot gain by a cover: it has to give back all that it gets back.
+        self._is_taken_over = setting.is_fair and fills[0].account != fills[1].account
+        self._planned: Counter[tuple[int, int]] = Counter()
+        #: What the cover has paid for nothing in return.
+        self._lent: Counter[tuple[int, int]] = Counter()
+        for report in _opposites(fills, orders, setting):
+            self.refusal = self.refusal or self._add(report)
+        # An account on both sides gets back later what it has given first, and must not keep the cover for that.
+        for (account, asset), amount in self._lent.items():
+            self._pay_cover(account, asset, amount)
 
-    for report in reports:
-        account = report.account
+    def _add(self, report: FullReport) -> MoneyOutcome | None:
+        """Add a report with what it needs; returns the refusal if an account is short."""
+        account, cover, settled, lots_taken = report.account, self._cover, report.settlement, 0
         for asset, change in _changes(report).items():
-            if (missing := -change - free(account, asset)) > 0:
+            if (missing := self._missing(account, asset, -change)) > 0:
+                if settled and self._is_taken_over:
+                    # The cover takes whole lots at the price of the trade, so the party keeps nothing for free.
+                    per_lot = settled.paid // report.last_qty
+                    lots_taken = min(-(-missing // per_lot), report.last_qty)
+                    missing = max(missing, lots_taken * per_lot)
                 payer, needed = (account, -change) if cover is None or cover == account else (cover, missing)
-                if (available := free(payer, asset)) < needed:
+                if (available := self._free(payer, asset)) < needed:
                     return MoneyOutcome(Reason.INSUFFICIENT_FUNDS, report.trade_id, payer, asset, needed, available)
-                pay(payer, account, asset, missing)
-                covered[account, asset] += missing
-            planned[account, asset] += change
-        plan.append(report)
-    # An account on both sides gets back later what it has given first, and must not keep the cover for that.
-    for (account, asset), amount in covered.items():
-        if cover is not None and (spare := min(amount, free(account, asset))):
-            pay(account, cover, asset, spare)
-    return plan
+                self._pay(payer, account, asset, missing)
+                self._lent[account, asset] += 0 if lots_taken else missing
+            self._planned[account, asset] += change
+        self.reports.append(report)
+        if settled:
+            self._pay_cover(account, settled.received_asset, lots_taken * settled.received // report.last_qty)
+        return None
+
+    def _missing(self, account: int, asset: int, needed: int) -> int:
+        """What an account lacks of an amount, after its orders have given up what they hold."""
+        missing = needed - self._free(account, asset)
+        if missing > 0 and self._setting.is_fair:
+            # A withdrawal keeps its amount, because the bank may have paid.
+            locked = self._setting.bookings.books.balance(account, asset).locked
+            held = locked - self._setting.reserved(account, asset) - self.to_free[account, asset]
+            if freed := min(missing, held):
+                self.to_free[account, asset] += freed
+                self._planned[account, asset] += freed
+            return missing - freed
+        return missing
+
+    def _free(self, account: int, asset: int) -> int:
+        return self._setting.bookings.books.balance(account, asset).free + self._planned[account, asset]
+
+    def _pay_cover(self, account: int, asset: int, amount: int) -> None:
+        """As much of the amount as the account has."""
+        if self._cover is not None and (amount := min(amount, self._free(account, asset))):
+            self._pay(account, self._cover, asset, amount)
+
+    def _pay(self, payer: int, payee: int, asset: int, amount: int) -> None:
+        for account, change, other in (payer, -amount, payee), (payee, amount, payer):
+            self.reports.append(_movement(self._trade, account, asset, MovementPart(change, MovementKind.COVER, other)))
+            self._planned[account, asset] += change
 
 
 # --- positions -----------------------------------------------------------------------------
@@ -216,9 +366,8 @@ class _Correction(msgspec.Struct, frozen=True):
 
 def _correction(fill: FullReport, instruments: InstrumentTable, books: Books) -> _Correction | None:
     """That of a booked fill; None if a change of tick or lot has left no whole numbers for it."""
-    traded, *later = instruments.all()[fill.instrument - 1 :]
     # Such a change moves the positions to the next instrument with the symbol.
-    heirs = (each for each in (traded, *later) if each.symbol == traded.symbol)
+    traded, *_ = heirs = _with_symbol(fill.instrument, instruments)
     heir = next((each for each in heirs if books.position(fill.account, each.number) is not None), traded)
     up, down = ratios(traded, heir)
     booked = (fill.last_qty, Unit.LOTS), (fill.last_px * fill.last_qty, Unit.AMOUNT), (fill.fee or 0, Unit.AMOUNT)

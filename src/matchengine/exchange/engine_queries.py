@@ -259,6 +259,18 @@ class EngineQueries:
         """The reservations that are neither posted nor voided, the oldest first."""
         return self._treasury.funding.open_withdrawals()
 
+    def reserved(self, account: int, asset: int) -> int:
+        """What the open withdrawals of an account have locked of an asset."""
+        return self._treasury.funding.reserved(account, asset)
+
+    def is_frozen(self, account: int) -> bool:
+        """Whether the money of an account is frozen."""
+        return account in self._treasury.freezes.accounts
+
+    def frozen_accounts(self) -> list[int]:
+        """All accounts whose money is frozen, in rising order."""
+        return sorted(self._treasury.freezes.accounts)
+
     def is_busted(self, trade_id: int) -> bool:
         """Whether a trade was busted."""
         return trade_id in self._treasury.busts

@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from functools import partial
 from itertools import chain
 from typing import Final, NoReturn, TypeAlias, TypeVar, cast
 
@@ -241,18 +242,22 @@ class MatchingEngine(EngineQueries):
 
     def _set_ahead(self, settings: Iterable[RuleChange | None], index: int) -> Generator[None, None, None]:
         """Set rules ahead of the batch under way, or for None just let time pass; the reports are among its notices."""
-        books = self._books
         for place, setting in enumerate(settings, 1):
             # Each by itself: the next one depends on the phase, and all notices have the position 0.
             record = (
                 pack_setting(CommandType.SET_RULE, setting.rule, setting.value, setting.instrument) if setting else b""
             )
-            books.begin(pack_batch(record, layout.KIND_RULES), self._time, index)
-            while not books.step(_WORK):
-                yield
-            self._ahead.append(outcome := books.finish())
+            outcome = yield from self._run_ahead(index, pack_batch(record, layout.KIND_RULES))
             if not place % _SETTINGS_AT_ONCE or len(outcome.answer[0]) > ANSWER_HEADER_BYTES or outcome.answer[1:]:
                 yield
+
+    def _run_ahead(self, index: int, batch: bytes) -> Generator[None, None, BatchOutcome]:
+        """Let the books execute a batch ahead of the one under way."""
+        self._books.begin(batch, self._time, index)
+        while not self._books.step(_WORK):
+            yield
+        self._ahead.append(outcome := self._books.finish())
+        return outcome
 
     def _conclude(self, outcome: BatchOutcome) -> None:
         """Keep the outcome of the batch, with what has come ahead of it."""
@@ -310,8 +315,9 @@ class MatchingEngine(EngineQueries):
             yield from self._set_ahead(settings, index)
             return self._answered(layout.KIND_ORDERS, [])
         if kind in layout.MONEY_KINDS and self._level >= levels.BALANCES:
-            bookings = Bookings(self._books, self._time, index)
-            outcomes = yield from self._treasury.execute(kind, count, batch[BATCH_HEADER_BYTES:], self._table, bookings)
+            body, bookings = batch[BATCH_HEADER_BYTES:], Bookings(self._books, self._level, self._time, index)
+            run_ahead = partial(self._run_ahead, index)
+            outcomes = yield from self._treasury.execute(kind, count, body, self._table, bookings, run_ahead)
             if outcomes is not None:
                 if kind == layout.KIND_INSTRUMENT_ASSETS:
                     self.listings += 1
@@ -483,7 +489,7 @@ class MatchingEngine(EngineQueries):
         head = encode_head(last_order_id, last_trade_id, self.instruments)
         grants = (self.grants.pack(),) if self._level >= levels.GRANTS else ()
         calendars = self.calendars.pack() if self._level >= levels.TRADING_DAYS else ()
-        treasury = self._treasury.freeze() if self._level >= levels.BALANCES else ()
+        treasury = self._treasury.freeze(self._level) if self._level >= levels.BALANCES else ()
         return chain((head,), frozen.accounts(), grants, calendars, treasury, frozen.orders())
 
     def bytes_to_copy(self) -> int:
@@ -601,7 +607,7 @@ def _load(books: Books, reader: ExchangeSnapshotReader) -> Generator[None, None,
     grants = reader.grants()
     reader.read_calendars(lambda number: books.rule(number, Rule.PHASE) != Phase.DELISTED)
     treasury = Treasury()
-    reader.read_treasury(treasury.load)
+    reader.read_treasury(partial(treasury.load, reader.level))
     yield from books.load_orders(reader)
     reader.finish()
     for place, (account, count) in enumerate(reader.order_counts.items(), 1):

@@ -1,4 +1,4 @@
-"""Packs and unpacks the batches about assets, funding and busts, and their answers; docs/layout.md has the bytes.
+"""Packs and unpacks the batches about money, and their answers; docs/layout.md has the bytes.
 
 Amounts are whole numbers of an asset's smallest unit.  A value that does not fit its field, and bytes that do not have
 the layout, raise ValueError.  Whether a request is valid is for the exchange to say.
@@ -18,6 +18,7 @@ from matchengine.exchange.full_reports import FullReport, pack_amount, unpack_am
 from matchengine.exchange.layout import (
     KIND_ASSET,
     KIND_BUST,
+    KIND_FREEZE,
     KIND_FUNDING,
     KIND_INSTRUMENT_ASSETS,
     MAX_BATCH_BYTES,
@@ -37,6 +38,8 @@ NAMING: Final = struct.Struct("<IIIIIB")
 REQUEST: Final = struct.Struct("<B3xIIIQ16s16s")
 #: has a covering account, that account
 _COVER: Final = struct.Struct("<B3xI")
+#: is_frozen, account
+_FREEZE: Final = struct.Struct("<?3xI")
 #: reason, is_repeat, account, asset, number, amount, available
 OUTCOME: Final = struct.Struct("<BB6xIIQ16s16s")
 
@@ -170,20 +173,36 @@ def unpack_funding(body: bytes) -> list[FundingRequest]:
 # --- busts ---------------------------------------------------------------------------------
 
 
-def pack_bust(fills: Sequence[FullReport], cover: int | None = None) -> bytes:
+def pack_bust(fills: Sequence[FullReport], cover: int | None = None, orders: Sequence[FullReport] = ()) -> bytes:
     """The batch that busts a trade: ``fills`` are its two full reports, as the journal has them.
 
-    The account ``cover`` pays what a party or the fee account cannot.
+    The account ``cover`` pays what a party or the fee account cannot.  ``orders`` needs level 8, and has the last
+    report of each of the two orders, if that is known.
     """
     _check_numbers(32, cover=cover or 0)
     head = pack_batch_header(KIND_BUST, 1) + _COVER.pack(cover is not None, cover or 0)
-    return head + b"".join(fill.pack() for fill in fills)
+    return head + b"".join(report.pack() for report in (*fills, *orders))
 
 
 def unpack_bust(body: bytes) -> tuple[list[FullReport], int | None]:
-    """The arguments of :func:`pack_bust`, from what follows the header."""
+    """The reports of :func:`pack_bust`, the fills first, and the covering account, from what follows the header."""
     has_cover, cover = _unpack(_COVER, body[: _COVER.size])
     return list(unpack_full_reports(body[_COVER.size :])), cover if has_cover else None
+
+
+# --- freezes -------------------------------------------------------------------------------
+
+
+def pack_freeze(account: int, *, is_frozen: bool) -> bytes:
+    """The batch that freezes the money of an account, or unfreezes it."""
+    _check_numbers(32, account=account)
+    return pack_batch_header(KIND_FREEZE, 1) + _FREEZE.pack(is_frozen, account)
+
+
+def unpack_freeze(body: bytes) -> tuple[int, bool]:
+    """The arguments of :func:`pack_freeze`, from what follows the header."""
+    is_frozen, account = _unpack(_FREEZE, body)
+    return account, is_frozen
 
 
 # --- answers -------------------------------------------------------------------------------
@@ -195,7 +214,8 @@ class MoneyOutcome(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tru
     ``number`` is that of the asset, the instrument, the request or the trade; with NUMBER_SKIPPED, the one that the
     source has to use next.  ``is_repeat`` says that this is the outcome of an earlier time, and nothing has changed.
     ``account``, ``asset`` and ``amount`` are those of a request of funding, also of a withdrawal that it ends.  With
-    INSUFFICIENT_FUNDS, also for a bust, the account needs that amount, and has ``available`` free.
+    INSUFFICIENT_FUNDS, also for a bust, the account needs that amount, and has ``available`` free.  From level 8 on,
+    what its orders hold counts as available for a bust.
     """
 
     reason: int

@@ -1,4 +1,4 @@
-"""The engine's side of money: it executes the batches about assets, funding and busts, and proves that all adds up.
+"""The engine's side of money: it executes the batches about it, and proves that all adds up.
 
 The balances themselves are in the books, which hold and settle within an order.
 """
@@ -10,24 +10,55 @@ from collections.abc import Callable, Generator, Iterator
 from itertools import chain
 from typing import Any, Final
 
+from matchengine.exchange import levels
 from matchengine.exchange.assets import AssetTable, do_rates_fit
 from matchengine.exchange.bookings import Bookings
 from matchengine.exchange.books import Books
-from matchengine.exchange.busts import Busts
+from matchengine.exchange.busts import Busts, BustSetting, RunAhead
+from matchengine.exchange.freezes import Freezes
+from matchengine.exchange.full_reports import unpack_amount
 from matchengine.exchange.funding import Funding
 from matchengine.exchange.instruments import InstrumentTable
-from matchengine.exchange.layout import KIND_ASSET, KIND_BUST, KIND_FUNDING, KIND_INSTRUMENT_ASSETS
-from matchengine.exchange.money_codec import MoneyOutcome, unpack_asset, unpack_bust, unpack_funding, unpack_naming
+from matchengine.exchange.layout import KIND_ASSET, KIND_BUST, KIND_FREEZE, KIND_FUNDING, KIND_INSTRUMENT_ASSETS
+from matchengine.exchange.money_codec import (
+    REQUEST,
+    FundingRequest,
+    MoneyOutcome,
+    unpack_asset,
+    unpack_bust,
+    unpack_freeze,
+    unpack_funding,
+    unpack_naming,
+)
+from matchengine.exchange.types import MovementKind, Reason
 
 _UNPACK: Final[dict[int, Callable[[bytes], Any]]] = {
     KIND_ASSET: unpack_asset,
     KIND_INSTRUMENT_ASSETS: unpack_naming,
     KIND_FUNDING: unpack_funding,
     KIND_BUST: unpack_bust,
+    KIND_FREEZE: unpack_freeze,
 }
 #: Requests, and balances, between two pauses.
 _REQUESTS_PER_STEP: Final = 128
 _BALANCES_PER_STEP: Final = 8192
+
+
+class _AccountFunding(Funding):
+    """Funding that knows the frozen accounts, and what each account has reserved."""
+
+    def __init__(self, assets: AssetTable, freezes: Freezes) -> None:
+        super().__init__(assets)
+        self._freezes = freezes
+
+    def reserved(self, account: int, asset: int) -> int:
+        """What the open withdrawals of an account have locked of an asset."""
+        rows = REQUEST.iter_unpack(b"".join(self._withdrawals.values()))
+        return sum(unpack_amount(amount) for _, of, owner, _, _, amount, _ in rows if owner == account and of == asset)
+
+    def _check(self, request: FundingRequest, books: Books) -> Reason:
+        is_frozen = request.kind != MovementKind.DEPOSIT and request.account in self._freezes.accounts
+        return Reason.ACCOUNT_FROZEN if is_frozen else super()._check(request, books)
 
 
 class Treasury:
@@ -35,13 +66,16 @@ class Treasury:
 
     def __init__(self) -> None:
         self.assets = AssetTable()
-        self.funding = Funding(self.assets)
+        self.freezes = Freezes()
+        self.funding = _AccountFunding(self.assets, self.freezes)
         self.busts = Busts()
 
     def execute(
-        self, kind: int, count: int, body: bytes, instruments: InstrumentTable, bookings: Bookings
+        self, kind: int, count: int, body: bytes, instruments: InstrumentTable, bookings: Bookings, run_ahead: RunAhead
     ) -> Generator[None, None, list[MoneyOutcome] | None]:
         """Execute what follows the header of a batch, in pieces; None, and no change, if it is malformed."""
+        if kind == KIND_FREEZE and bookings.level < levels.FREEZES:
+            return None
         try:
             requests = _UNPACK[kind](body)
         except ValueError:
@@ -53,8 +87,14 @@ class Treasury:
         if kind == KIND_INSTRUMENT_ASSETS:
             return [MoneyOutcome(self.assets.name(requests, instruments, bookings.books), requests.instrument)]
         if kind == KIND_BUST:
-            fills, cover = requests
-            return [self.busts.execute(fills, cover, instruments, bookings)]
+            reports, cover = requests
+            if cover in self.freezes.accounts:
+                return [MoneyOutcome(Reason.ACCOUNT_FROZEN, account=cover)]
+            setting = BustSetting(instruments, bookings, self.funding.reserved, run_ahead)
+            return [(yield from self.busts.execute(reports, cover, setting))]
+        if kind == KIND_FREEZE:
+            account, is_frozen = requests
+            return [self.freezes.execute(account, is_frozen=is_frozen)]
         outcomes = []
         for position, request in enumerate(requests):
             if position and not position % _REQUESTS_PER_STEP:
@@ -62,15 +102,18 @@ class Treasury:
             outcomes.append(self.funding.execute(request, position, bookings))
         return outcomes
 
-    def freeze(self) -> Iterator[bytes]:
+    def freeze(self, level: int) -> Iterator[bytes]:
         """The present state, as snapshots have it, in chunks that any thread may read."""
-        return chain((self.assets.pack(),), self.funding.freeze(), (self.busts.pack(),))
+        freezes = (self.freezes.pack(),) if level >= levels.FREEZES else ()
+        return chain((self.assets.pack(),), self.funding.freeze(), (self.busts.pack(),), freezes)
 
-    def load(self, take: Callable[[int], bytes], last_trade_id: int) -> None:
+    def load(self, level: int, take: Callable[[int], bytes], last_trade_id: int) -> None:
         """Take in what :meth:`freeze` has written; ``take`` reads so many bytes.  ValueError for what cannot be."""
         self.assets.load(take)
         self.funding.load(take)
         self.busts.load(take, last_trade_id)
+        if level >= levels.FREEZES:
+            self.freezes.load(take)
 
     def verify(self, instruments: InstrumentTable, books: Books) -> Iterator[None]:
         """Raise ValueError unless the books agree with assets and withdrawals; it yields after each piece of work.

@@ -315,7 +315,7 @@ class ReduceOrder(_message.Message):
     def __init__(self, orig_cl_ord_id: _Optional[int] = ..., quantity: _Optional[str] = ..., orig_text_id: _Optional[str] = ...) -> None: ...
 
 class ReplaceOrder(_message.Message):
-    __slots__ = ("orig_cl_ord_id", "cl_ord_id", "price", "quantity", "quantity_is_leaves", "lose_place", "post_only", "self_trade", "orig_text_id", "text_id", "stop_price")
+    __slots__ = ("orig_cl_ord_id", "cl_ord_id", "price", "quantity", "quantity_is_leaves", "lose_place", "post_only", "self_trade", "orig_text_id", "text_id", "stop_price", "keep_post_only", "keep_self_trade")
     ORIG_CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
     CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
     PRICE_FIELD_NUMBER: _ClassVar[int]
@@ -327,6 +327,8 @@ class ReplaceOrder(_message.Message):
     ORIG_TEXT_ID_FIELD_NUMBER: _ClassVar[int]
     TEXT_ID_FIELD_NUMBER: _ClassVar[int]
     STOP_PRICE_FIELD_NUMBER: _ClassVar[int]
+    KEEP_POST_ONLY_FIELD_NUMBER: _ClassVar[int]
+    KEEP_SELF_TRADE_FIELD_NUMBER: _ClassVar[int]
     orig_cl_ord_id: int
     cl_ord_id: int
     price: str
@@ -338,7 +340,9 @@ class ReplaceOrder(_message.Message):
     orig_text_id: str
     text_id: str
     stop_price: str
-    def __init__(self, orig_cl_ord_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., quantity_is_leaves: _Optional[bool] = ..., lose_place: _Optional[bool] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., orig_text_id: _Optional[str] = ..., text_id: _Optional[str] = ..., stop_price: _Optional[str] = ...) -> None: ...
+    keep_post_only: bool
+    keep_self_trade: bool
+    def __init__(self, orig_cl_ord_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., quantity_is_leaves: _Optional[bool] = ..., lose_place: _Optional[bool] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., orig_text_id: _Optional[str] = ..., text_id: _Optional[str] = ..., stop_price: _Optional[str] = ..., keep_post_only: _Optional[bool] = ..., keep_self_trade: _Optional[bool] = ...) -> None: ...
 
 class Command(_message.Message):
     __slots__ = ("account", "new_order", "cancel", "reduce", "replace", "cancel_all", "newer", "symbol", "session", "session_commands", "trader")
@@ -872,14 +876,16 @@ class Position(_message.Message):
     def __init__(self, symbol: _Optional[str] = ..., quantity: _Optional[str] = ..., bought: _Optional[str] = ..., bought_amount: _Optional[str] = ..., sold: _Optional[str] = ..., sold_amount: _Optional[str] = ..., fees: _Optional[str] = ..., limits: _Optional[_Union[AccountLimits, _Mapping]] = ..., delisted: _Optional[bool] = ..., cash: _Optional[str] = ..., bought_avg_px: _Optional[str] = ..., sold_avg_px: _Optional[str] = ...) -> None: ...
 
 class AccountResponse(_message.Message):
-    __slots__ = ("limits", "positions", "index")
+    __slots__ = ("limits", "positions", "index", "frozen")
     LIMITS_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    FROZEN_FIELD_NUMBER: _ClassVar[int]
     limits: AccountLimits
     positions: _containers.RepeatedCompositeFieldContainer[Position]
     index: int
-    def __init__(self, limits: _Optional[_Union[AccountLimits, _Mapping]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
+    frozen: bool
+    def __init__(self, limits: _Optional[_Union[AccountLimits, _Mapping]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ..., index: _Optional[int] = ..., frozen: _Optional[bool] = ...) -> None: ...
 
 class InstrumentStatusRequest(_message.Message):
     __slots__ = ("symbol", "after")
@@ -1564,6 +1570,20 @@ class BustResponse(_message.Message):
     text: str
     def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., reason: _Optional[str] = ..., text: _Optional[str] = ...) -> None: ...
 
+class SetFrozenRequest(_message.Message):
+    __slots__ = ("session_id", "sequence", "acknowledged", "account", "frozen")
+    SESSION_ID_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
+    ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    FROZEN_FIELD_NUMBER: _ClassVar[int]
+    session_id: int
+    sequence: int
+    acknowledged: int
+    account: int
+    frozen: bool
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., account: _Optional[int] = ..., frozen: _Optional[bool] = ...) -> None: ...
+
 class AssetsRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
@@ -1597,16 +1617,18 @@ class AllBalancesRequest(_message.Message):
     def __init__(self, first_account: _Optional[int] = ..., asset: _Optional[str] = ...) -> None: ...
 
 class BalancesResponse(_message.Message):
-    __slots__ = ("balances", "index", "sequence", "next_account")
+    __slots__ = ("balances", "index", "sequence", "next_account", "frozen")
     BALANCES_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     NEXT_ACCOUNT_FIELD_NUMBER: _ClassVar[int]
+    FROZEN_FIELD_NUMBER: _ClassVar[int]
     balances: _containers.RepeatedCompositeFieldContainer[Balance]
     index: int
     sequence: int
     next_account: int
-    def __init__(self, balances: _Optional[_Iterable[_Union[Balance, _Mapping]]] = ..., index: _Optional[int] = ..., sequence: _Optional[int] = ..., next_account: _Optional[int] = ...) -> None: ...
+    frozen: bool
+    def __init__(self, balances: _Optional[_Iterable[_Union[Balance, _Mapping]]] = ..., index: _Optional[int] = ..., sequence: _Optional[int] = ..., next_account: _Optional[int] = ..., frozen: _Optional[bool] = ...) -> None: ...
 
 class FundingStatusRequest(_message.Message):
     __slots__ = ("source",)
@@ -1615,7 +1637,7 @@ class FundingStatusRequest(_message.Message):
     def __init__(self, source: _Optional[str] = ...) -> None: ...
 
 class FundingStatusResponse(_message.Message):
-    __slots__ = ("totals", "next_numbers", "withdrawals", "open_withdrawals", "index")
+    __slots__ = ("totals", "next_numbers", "withdrawals", "open_withdrawals", "index", "frozen_accounts")
     class TotalsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -1635,9 +1657,11 @@ class FundingStatusResponse(_message.Message):
     WITHDRAWALS_FIELD_NUMBER: _ClassVar[int]
     OPEN_WITHDRAWALS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    FROZEN_ACCOUNTS_FIELD_NUMBER: _ClassVar[int]
     totals: _containers.ScalarMap[str, str]
     next_numbers: _containers.ScalarMap[str, int]
     withdrawals: _containers.RepeatedCompositeFieldContainer[Funding]
     open_withdrawals: int
     index: int
-    def __init__(self, totals: _Optional[_Mapping[str, str]] = ..., next_numbers: _Optional[_Mapping[str, int]] = ..., withdrawals: _Optional[_Iterable[_Union[Funding, _Mapping]]] = ..., open_withdrawals: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
+    frozen_accounts: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, totals: _Optional[_Mapping[str, str]] = ..., next_numbers: _Optional[_Mapping[str, int]] = ..., withdrawals: _Optional[_Iterable[_Union[Funding, _Mapping]]] = ..., open_withdrawals: _Optional[int] = ..., index: _Optional[int] = ..., frozen_accounts: _Optional[_Iterable[int]] = ...) -> None: ...

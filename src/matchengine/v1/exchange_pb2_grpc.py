@@ -106,6 +106,11 @@ class OrderEntryStub:
                 request_serializer=matchengine_dot_v1_dot_exchange__pb2.BustRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_exchange__pb2.BustResponse.FromString,
                 _registered_method=True)
+        self.SetFrozen = channel.unary_unary(
+                '/matchengine.v1.OrderEntry/SetFrozen',
+                request_serializer=matchengine_dot_v1_dot_exchange__pb2.SetFrozenRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_exchange__pb2.AssetsChangeResponse.FromString,
+                _registered_method=True)
 
 
 class OrderEntryServicer:
@@ -212,6 +217,13 @@ class OrderEntryServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def SetFrozen(self, request, context):
+        """Stops the withdrawals and outgoing transfers of an account, or allows them again. From feature level x.8 on.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_OrderEntryServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -284,6 +296,11 @@ def add_OrderEntryServicer_to_server(servicer, server):
                     servicer.Bust,
                     request_deserializer=matchengine_dot_v1_dot_exchange__pb2.BustRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_exchange__pb2.BustResponse.SerializeToString,
+            ),
+            'SetFrozen': grpc.unary_unary_rpc_method_handler(
+                    servicer.SetFrozen,
+                    request_deserializer=matchengine_dot_v1_dot_exchange__pb2.SetFrozenRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_exchange__pb2.AssetsChangeResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -666,6 +683,33 @@ class OrderEntry:
             '/matchengine.v1.OrderEntry/Bust',
             matchengine_dot_v1_dot_exchange__pb2.BustRequest.SerializeToString,
             matchengine_dot_v1_dot_exchange__pb2.BustResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def SetFrozen(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.OrderEntry/SetFrozen',
+            matchengine_dot_v1_dot_exchange__pb2.SetFrozenRequest.SerializeToString,
+            matchengine_dot_v1_dot_exchange__pb2.AssetsChangeResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -18,6 +18,7 @@ from matchengine.replication.auth.identity import ANY_NODE, AccessRole
 from matchengine.replication.auth.method_roles import _METHODS, least_role
 from matchengine.replication.host import host
 from matchengine.service import exchange_services, machine_services
+from matchengine.v1.exchange_pb2 import SetFrozenRequest
 from matchengine.v1.machine_pb2 import CloseSessionRequest
 from matchengine.wire import raft_transport_pb2
 
@@ -212,3 +213,8 @@ async def test_every_served_method_has_an_entry(certificates, nodes, monkeypatch
 def test_only_an_operator_closes_the_sessions_of_others(request_, role):
     least = least_role("/matchengine.v1.Sessions/Close", ())
     assert least(request_) == role
+
+
+def test_a_funder_may_freeze_an_account_but_not_unfreeze_it():
+    least = least_role("/matchengine.v1.OrderEntry/SetFrozen", ())
+    assert [least(SetFrozenRequest(frozen=each)) for each in (True, False)] == [AccessRole.FUNDER, AccessRole.ADMIN]

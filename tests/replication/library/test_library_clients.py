@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 
 import pytest
@@ -13,6 +14,9 @@ from library_nodes import Words
 import matchengine
 from matchengine import (
     BUY,
+    DAY,
+    FOK,
+    IOC,
     Client,
     ExchangeClient,
     ExchangeReader,
@@ -24,6 +28,7 @@ from matchengine import (
 )
 from matchengine.replication.client.client import MAX_COMMAND_BYTES
 from matchengine.replication.server import machine as service
+from matchengine.testing import Venue
 
 SOMEWHERE = "127.0.0.1:1"
 
@@ -91,22 +96,50 @@ async def test_prices_are_strings():
         await ExchangeReader(SOMEWHERE).quote("ACME", BUY, 1)
 
 
+@pytest.mark.parametrize("time_in_force", [IOC, FOK, DAY])
+async def test_an_expire_time_contradicts_another_time_in_force(time_in_force):
+    client, terms = ExchangeClient(SOMEWHERE), {"cl_ord_id": 1, "time_in_force": time_in_force, "expire_time": 5}
+    for call in client.new_order("ACME", BUY, "1", "1", **terms), client.market_order("ACME", BUY, "1", **terms):
+        with pytest.raises(ValueError, match=r"expire_time: .* GTD, and cannot be (IOC|FOK|DAY) as well"):
+            await call
+
+
 # --- without async -------------------------------------------------------------------------
 
 
 def methods(kind):
     own = {name for name, _ in inspect.getmembers(kind, callable) if not name.startswith("_")}
-    # The others call the first one.  The rest is for gateways, which have an event loop.
-    return own - {"check", "for_account", "shared_reports"}
+    # The other methods call it.
+    return own - {"check"}
+
+
+def arguments(function):
+    # The two classes MachineClient were released with different names for their first argument.
+    found = inspect.signature(function).parameters.values()
+    return [(each.name.replace("machine_class", "machine"), each.kind, each.default) for each in found]
 
 
 @pytest.mark.parametrize("name", sync.__all__)
 def test_the_synchronous_client_has_the_same_methods_with_the_same_arguments(name):
     plain, blocking = getattr(matchengine, name), getattr(sync, name)
     assert methods(blocking) - {"open"} == methods(plain) - {"open"}
-    for method in methods(plain):
-        first, second = (inspect.signature(getattr(kind, method)).parameters for kind in (plain, blocking))
-        assert list(first) == list(second)
+    for method in {"__init__", *methods(plain)}:
+        assert arguments(getattr(blocking, method)) == arguments(getattr(plain, method)), method
+
+
+def test_blocking_readers_of_other_accounts_share_a_reader_and_end_with_it():
+    with Venue() as venue, ThreadPoolExecutor(1) as pool:
+        with sync.ExchangeClient(venue.address, account=7, brief=True) as client:
+            client.add_instrument("SHARED", "1", "1")
+            assert client.new_order("SHARED", BUY, "1", "5", cl_ord_id=3) == []
+        with sync.ExchangeReader(venue.address) as reader:
+            other, shared = reader.for_account(7), reader.shared_reports(lambda: "")
+            assert ([each.cl_ord_id for each in other.open_orders()], reader.open_orders()) == ([3], [])
+            running = pool.submit(shared.run)
+            assert next(batch for batch in shared.batches(7, 0) if batch.sequence).sequence == 1
+        assert running.result() is None
+        with pytest.raises(RefusedError, match="the client is not open"):
+            other.open_orders()
 
 
 async def test_a_script_needs_no_event_loop(single):

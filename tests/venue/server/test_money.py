@@ -184,13 +184,63 @@ async def test_a_bust_needs_a_trade_and_its_funds(venue):
         await buyer.fund([fundings.withdraw(SELLER, "USD", "95.92"), fundings.deposit(COVER, "USD", "100")])
         with pytest.raises(RefusedError, match="trade_id: there has been no trade 2"):
             await buyer.bust(2)
-        with pytest.raises(RefusedError, match=r"account 2 needs 395.92 USD, and 300.00 USD is available; a covering"):
+        hints = "300.00 USD is available; a covering .*; open withdrawals have locked 95.92 USD more, so void"
+        with pytest.raises(RefusedError, match=f"account 2 needs 395.92 USD, and {hints}"):
             await buyer.bust(1)
         await buyer.bust(1, covering_account=COVER)
         with pytest.raises(RefusedError, match="ALREADY_BUSTED: trade 1 is busted already"):
             await buyer.bust(1)
-        assert await owned(reader, COVER) == {"USD": ("4.08", "0.00")}
+        assert await owned(reader, COVER) == {"USD": ("1.00", "0.00"), "ACME": ("10", "0")}
         assert (await reader.for_account(SELLER).order(cl_ord_id=1)).ord_status == "2"
+
+
+async def test_a_bust_reports_the_end_of_an_order_that_is_filled_while_the_bust_is_in_flight(venue, monkeypatch):
+    async with venue() as (_, buyer, seller, reader):
+        await trade(buyer, seller)
+        pack_bust, batches = funding.pack_bust, []
+
+        async def pack_and_fill(node, request):
+            batches.append(await pack_bust(node, request))
+            if len(batches) == 1:
+                await seller.new_order("ACME", SELL, "60", "10.00", cl_ord_id=2)
+            return batches[-1]
+
+        monkeypatch.setattr(funding, "pack_bust", pack_and_fill)
+        await buyer.bust(1)
+        told = (await reader.past_reports()).reports[-1]
+        assert (told.exec_type, told.ord_status, told.cum_qty, told.cum_notional) == ("H", "2", "100", "996.00")
+        assert len(batches) == 2
+
+
+async def test_feeds_have_the_cancellation_of_an_order_that_holds_what_a_bust_needs(venue):
+    async with venue() as (_, buyer, seller, reader):
+        await trade(buyer, seller)
+        await buyer.new_order("ACME", SELL, "40", "9999", cl_ord_id="hoard")
+        after = await reader.last_report()
+        async with aclosing(aiter(reader.follow("ACME"))) as books:
+            assert (await anext(books)).asks
+            await seller.bust(1)
+            assert not (await anext(books)).asks
+        told = await first(reader.reports(after=after), 2)
+        assert [(each.exec_type, each.text_id) for each in told] == [("4", "hoard"), ("H", "first")]
+
+
+# --- freezes -------------------------------------------------------------------------------
+
+
+async def test_a_freeze_can_be_seen_and_lifted(venue):
+    async def seen():
+        frozen = (await reader.funding_status()).frozen_accounts
+        return (await reader.account_status()).frozen, (await reader.balances()).frozen, frozen
+
+    async with venue() as (_, client, _seller, reader):
+        await client.freeze(BUYER)
+        assert await seen() == (True, True, [BUYER])
+        with pytest.raises(FundingError, match="ACCOUNT_FROZEN: account 1 is frozen; `matchengine account unfreeze 1`"):
+            await client.withdraw(BUYER, "USD", "1")
+        await client.unfreeze(BUYER)
+        assert await seen() == (False, False, [])
+        await client.withdraw(BUYER, "USD", "1")
 
 
 # --- funding -------------------------------------------------------------------------------
@@ -283,7 +333,7 @@ async def test_what_is_wrong_in_itself_names_field_value_and_rule_and_uses_no_nu
 
 def test_every_refusal_of_money_has_words():
     refused_before = {"UNKNOWN_ASSET", "INVALID_ASSET", "INVALID_AMOUNT", "SAME_ACCOUNT"}
-    of_money = (each for each in Reason if Reason.UNKNOWN_ASSET <= each <= Reason.TOO_MANY_BUSTS)
+    of_money = (each for each in Reason if Reason.UNKNOWN_ASSET <= each <= Reason.TOO_MANY_FREEZES)
     assert {each.name for each in of_money if each not in funding._RULES} == refused_before
 
 
@@ -338,5 +388,7 @@ async def test_below_its_level_money_is_refused_and_nobody_has_any(serving, make
         ):
             with pytest.raises(RefusedError, match=r"needs feature level \d.7, and the cluster is at 3.6"):
                 await call
+        with pytest.raises(RefusedError, match=r"needs feature level \d.8, and the cluster is at 3.6"):
+            await client.freeze(1)
         (order,) = await client.market_order("ACME", SELL, "1", cl_ord_id=1, stop_price="12", take_profit=True)
         assert (order.reason, await reader.assets(), await owned(reader, 1)) == ("UNKNOWN_COMMAND", [], {})

@@ -35,6 +35,11 @@ def _to_reconcile(request: Any) -> Roles:
     return _FUNDER if getattr(request, "all_accounts", False) else _EITHER
 
 
+def _to_freeze(request: Any) -> AccessRole:
+    """A freeze stops the instructions of funders, so they cannot lift it."""
+    return _FUNDER if getattr(request, "frozen", False) else _ADMIN
+
+
 _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
     "matchengine.v1.MarketData": {
         _VIEWER: "Depth Quote Instruments InstrumentStatus Totals Assets",
@@ -59,6 +64,7 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         # Every client with a session keeps this stream open; the service refuses each batch of a funder.
         _EITHER: "Stream",
         _FUNDER: "Fund Bust",
+        _to_freeze: "SetFrozen",
         _ADMIN: "AddInstrument ChangeInstrument DelistInstrument SetRules SetLimits SetManyLimits SetGrants "
         "ChangeGatewaySessions AddAsset SetAssets",
     },

@@ -160,6 +160,9 @@ class CommandWords:
                 yield from self._fundings(money_codec.unpack_funding(body))
             case layout.KIND_BUST:
                 yield from self._bust(*money_codec.unpack_bust(body))
+            case layout.KIND_FREEZE:
+                account, is_frozen = money_codec.unpack_freeze(body)
+                yield f"{'freeze' if is_frozen else 'unfreeze'} account {account}"
             case layout.KIND_CALENDAR if len(body) > 1:
                 yield from _calendar(CalendarAction(body[0]), body[2 : 2 + body[1]].decode("latin-1"), count)
             case layout.KIND_TIME:

@@ -50,7 +50,7 @@ class OrderTerms(TypedDict, total=False):
     floating: bool
     display_quantity: str
     min_quantity: str
-    #: When the order ends, in nanoseconds since the epoch; its time in force is GTD then.
+    #: When the order ends, in nanoseconds since the epoch; its time in force is GTD then, and no other may be given.
     expire_time: int
     post_only: bool
     self_trade: pb.SelfTrade

@@ -16,6 +16,7 @@ from matchengine import compat
 from matchengine.errors import FundingError, MatchEngineError, RefusedError, UnknownOutcomeError
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import MAX_BATCH_BYTES, MAX_COMMANDS
+from matchengine.exchange.types import Reason
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
@@ -68,6 +69,8 @@ GATEWAY_UNREAD_BYTES: Final = 128 * 1024
 
 #: In one request.
 MAX_FUNDINGS: Final = 1000
+#: Each of a trade's two orders can end once while a bust is in flight.
+_BUST_ATTEMPTS: Final = 3
 
 BUY: Final = pb.SIDE_BUY
 SELL: Final = pb.SIDE_SELL
@@ -289,7 +292,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         for others.  With any other than IOC and FOK, it takes part in an auction.
         """
         if time_in_force is None:
-            time_in_force = GTC if terms.get("stop_price") or terms.get("trail") else IOC
+            time_in_force = GTC if terms.get("stop_price") or terms.get("trail") or terms.get("expire_time") else IOC
         order = pb.NewOrder(
             symbol=symbol,
             side=side,
@@ -570,14 +573,37 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         return (await self.fund([instruction]))[0]
 
     async def bust(self, trade_id: int, *, covering_account: int | None = None) -> None:
-        """Book the opposite of a trade, fees included.  Orders and the last price stay as they are.
+        """Book the opposite of a trade, fees included.  The last price stays as it is.
 
-        RefusedError if it is busted already, or if a party cannot pay and no ``covering_account`` does.
+        Orders that hold what a party has to give back are cancelled, the newest first.  The ``covering_account`` takes
+        over the lots that a party cannot give back even then.  RefusedError if it is needed and missing or short, or if
+        the trade is busted already.
         """
         request = pb.BustRequest(trade_id=whole_number("trade_id", trade_id, bits=64))
         if covering_account is not None:
             request.covering_account = whole_number("covering_account", covering_account)
-        _require_done(await self._alone("Bust", request, f"trade {trade_id} may still be busted"))
+        for _ in range(_BUST_ATTEMPTS):
+            response = await self._alone("Bust", request, f"trade {trade_id} may still be busted")
+            if response.reason != Reason.ORDER_HAS_ENDED.name:
+                break
+        _require_done(response)
+
+    async def freeze(self, account: int) -> None:
+        """Refuse the withdrawals and outgoing transfers of an account, until :meth:`unfreeze`.
+
+        It can still trade, unless it is blocked as well (:meth:`set_limits`).  Its open withdrawals can still be posted
+        or voided.
+        """
+        await self._set_frozen(account, is_frozen=True)
+
+    async def unfreeze(self, account: int) -> None:
+        """Allow the withdrawals and transfers of an account again; with certificates, only administrators may."""
+        await self._set_frozen(account, is_frozen=False)
+
+    async def _set_frozen(self, account: int, *, is_frozen: bool) -> None:
+        request = pb.SetFrozenRequest(account=whole_number("account", account), frozen=is_frozen)
+        doubt = f"account {account} may still be {'frozen' if is_frozen else 'unfrozen'}"
+        _require_done(await self._alone("SetFrozen", request, doubt))
 
     # --- time ------------------------------------------------------------------------------
 
@@ -704,6 +730,13 @@ def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
         else:
             setattr(order, field, decimal_text(field, value) if field in _DECIMAL_TERMS else value)
     if order.expire_time:
+        # GTC is the default, so it stands for "not given".
+        if order.time_in_force not in (GTC, pb.TIME_IN_FORCE_GTD):
+            given = pb.TimeInForce.Name(order.time_in_force).removeprefix("TIME_IN_FORCE_")
+            raise ValueError(
+                f"expire_time: an order that ends at {order.expire_time} has the time in force GTD, and cannot be "
+                f"{given} as well; give only one of them"
+            )
         order.time_in_force = pb.TIME_IN_FORCE_GTD
     if order.stop_price or order.trail:
         order.ord_type = pb.ORD_TYPE_STOP if order.ord_type == pb.ORD_TYPE_MARKET else pb.ORD_TYPE_STOP_LIMIT

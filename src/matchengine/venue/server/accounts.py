@@ -70,7 +70,7 @@ def _limit_records(account: int, instrument: Instrument | None, limits: pb.Accou
 
 def wire_account(engine: MatchingEngine, account: int) -> pb.AccountResponse:
     """All limits and positions of an account."""
-    response = pb.AccountResponse(limits=pb.AccountLimits())
+    response = pb.AccountResponse(limits=pb.AccountLimits(), frozen=engine.is_frozen(account))
     wide = [limit for limit in _LIMITS.fields if limit < Limit.MAX_ORDER_QUANTITY]
     _LIMITS.fill(response.limits, {limit: engine.limit(account, limit) for limit in wide}, None)
     for instrument in engine.instruments:

@@ -36,7 +36,9 @@ def account_balances(engine: MatchingEngine, account: int) -> pb.BalancesRespons
     rows = (
         wire_balance(account, assets[n - 1], each.free, each.locked) for n, each in held if each.free or each.locked
     )
-    return pb.BalancesResponse(balances=rows, sequence=engine.account_sequence(account))
+    return pb.BalancesResponse(
+        balances=rows, sequence=engine.account_sequence(account), frozen=engine.is_frozen(account)
+    )
 
 
 def page_of_balances(engine: MatchingEngine, first_account: int, only: Asset | None) -> pb.BalancesResponse:
@@ -59,6 +61,7 @@ def funding_status(engine: MatchingEngine, source: str) -> pb.FundingStatusRespo
     status = pb.FundingStatusResponse(
         totals={each.symbol: format_units(totals.get(each.number, 0), each.decimals) for each in assets},
         next_numbers={source: numbers.get(source, 1)} if source else numbers,
+        frozen_accounts=engine.frozen_accounts(),
     )
     withdrawals = [each for each in engine.open_withdrawals() if source in ("", each.source)]
     status.open_withdrawals = len(withdrawals)

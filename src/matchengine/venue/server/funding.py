@@ -1,4 +1,4 @@
-"""Requests about assets, funding and busts as packed batches, and their outcomes in words.
+"""Requests about assets, funding, busts and freezes as packed batches, and their outcomes in words.
 
 Rules of this file.  What is wrong in a request by itself raises before anything is proposed, and so uses no number of a
 source.  Such a check gives the same result when the request is repeated at another leader: assets never change.
@@ -10,17 +10,18 @@ import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from matchengine.exchange import money_codec
+from matchengine.exchange import levels, money_codec
 from matchengine.exchange.codec import answer_header, batch_header
 from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_quantity, format_units, parse_units
-from matchengine.exchange.full_reports import unpack_full_report
+from matchengine.exchange.freezes import MAX_FREEZES
+from matchengine.exchange.full_reports import FullReport, unpack_full_report
 from matchengine.exchange.layout import MAX_ACCOUNTS, MAX_DECIMALS
 from matchengine.exchange.money_codec import MAX_NAME_BYTES, AssetNaming, FundingRequest, MoneyOutcome
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, MovementKind, Reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.journal import queries
-from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
+from matchengine.venue.server.node_exchange import engine_of, level_of, recorded_exchange_of
 from matchengine.venue.typed_records import reason_name, shortfall_text
 
 if TYPE_CHECKING:
@@ -28,13 +29,14 @@ if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.exchange.queries import Asset
     from matchengine.replication.host.raft_node import RaftNode
+    from matchengine.venue.journal.view import JournalView
 
 #: Of fundings without a source.  Nobody else may number its instructions, so the two kinds never meet.
 AUTO_SOURCE: Final = "auto"
 _DONE: Final = ("", "")
 _ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED)
 
-#: The rule behind each refusal; the names in braces are those that :func:`_explain` gets.
+#: The rule behind each refusal; the names in braces are those that :func:`explain` gets.
 _RULES: Final = {
     Reason.DUPLICATE_ASSET: "{symbol} has {decimals} decimals, and keeps them",
     Reason.TOO_MANY_ASSETS: "the exchange has as many assets as it can",
@@ -66,6 +68,9 @@ _RULES: Final = {
     Reason.INVALID_TRADE: "the journal's reports of trade {trade_id} are not those of a trade that can be booked back",
     Reason.ALREADY_BUSTED: "trade {trade_id} is busted already",
     Reason.TOO_MANY_BUSTS: "the exchange has busted as many trades as it can remember",
+    Reason.ORDER_HAS_ENDED: "an order of trade {trade_id} has ended just now, and nothing has changed; bust it again",
+    Reason.ACCOUNT_FROZEN: "account {account} is frozen; `matchengine account unfreeze {account}` lifts that",
+    Reason.TOO_MANY_FREEZES: f"{MAX_FREEZES} accounts are frozen, which is the maximum",
 }
 
 
@@ -78,7 +83,7 @@ def outcomes_of(sequence: int, batch: bytes, answer: bytes) -> list[MoneyOutcome
     return found
 
 
-def _explain(engine: MatchingEngine, outcome: MoneyOutcome, **words: object) -> tuple[str, str]:
+def explain(engine: MatchingEngine, outcome: MoneyOutcome, **words: object) -> tuple[str, str]:
     """The fields ``reason`` and ``text`` of a response."""
     if not outcome.reason:
         return _DONE
@@ -86,7 +91,9 @@ def _explain(engine: MatchingEngine, outcome: MoneyOutcome, **words: object) -> 
     if outcome.reason == Reason.INSUFFICIENT_FUNDS and asset is not None:
         text = f"account {outcome.account} {shortfall_text(asset, outcome.amount, outcome.available)}"
     else:
-        text = _RULES.get(Reason(outcome.reason), "the exchange has refused it").format_map(words)
+        text = _RULES.get(Reason(outcome.reason), "the exchange has refused it").format(
+            account=outcome.account, **words
+        )
     return reason_name(outcome.reason), text
 
 
@@ -118,9 +125,7 @@ def pack_asset(request: pb.AddAssetRequest) -> bytes:
 def explain_asset(engine: MatchingEngine, request: pb.AddAssetRequest, outcome: MoneyOutcome) -> tuple[str, str]:
     """Why an asset was not added; nothing if it is there as it was asked for."""
     decimals = getattr(engine.find_asset(request.symbol), "decimals", None)
-    return (
-        _DONE if decimals == request.decimals else _explain(engine, outcome, symbol=request.symbol, decimals=decimals)
-    )
+    return _DONE if decimals == request.decimals else explain(engine, outcome, symbol=request.symbol, decimals=decimals)
 
 
 def pack_naming(engine: MatchingEngine, instrument: Instrument, assets: pb.InstrumentAssets) -> bytes:
@@ -143,7 +148,7 @@ def explain_naming(
     """Why an instrument has not got its assets."""
     sizes = {"lot": format_quantity(instrument, 1), "step": format_amount(instrument, 1)}
     names = {"symbol": instrument.symbol, "base": assets.base, "quote": assets.quote}
-    return _explain(engine, outcome, max_fee=assets.max_fee, **names, **sizes)
+    return explain(engine, outcome, max_fee=assets.max_fee, **names, **sizes)
 
 
 # --- funding -------------------------------------------------------------------------------
@@ -201,7 +206,7 @@ def wire_outcome(engine: MatchingEngine, request: FundingRequest, outcome: Money
     wire = pb.FundingOutcome(source=request.source, number=request.number or outcome.number, repeated=outcome.is_repeat)
     if outcome.reason:
         asset = engine.asset(request.asset)
-        wire.reason, wire.text = _explain(
+        wire.reason, wire.text = explain(
             engine,
             outcome,
             source=wire.source,
@@ -224,20 +229,38 @@ async def pack_bust(node: RaftNode, request: pb.BustRequest) -> bytes:
     rows: Sequence[bytes] = ()
     if exchange is not None:
         rows = (await asyncio.to_thread(exchange.journal.read, queries.parties, trade_id, exchange.index)).rows
-    if not rows:
+    if exchange is None or not rows:
         raise NotFoundError(
             f"trade_id: the journal of the leader does not keep trade {trade_id}; let a node lead that does, "
             "or correct the balances by transfers"
         )
     cover = request.covering_account if request.HasField("covering_account") else None
-    return money_codec.pack_bust([unpack_full_report(row) for row in rows], cover)
+    fills, orders = [unpack_full_report(row) for row in rows], list[FullReport]()
+    if level_of(node) >= levels.FAIR_BUSTS:
+        orders = await asyncio.to_thread(exchange.journal.read, _last_reports, fills, exchange.index)
+    return money_codec.pack_bust(fills, cover, orders)
+
+
+def _last_reports(view: JournalView, fills: Sequence[FullReport], until: int) -> list[FullReport]:
+    """The last report of each fill's order, unless a later one may be in a gap of the journal."""
+    asked = (queries.ReportQuery(account=fill.account, order_id=fill.order_id) for fill in fills)
+    pages = (queries.last_report(view, query, until) for query in asked)
+    return [unpack_full_report(row) for page in pages if not page.complete_since for row in page.rows]
 
 
 def explain_bust(engine: MatchingEngine, request: pb.BustRequest, outcome: MoneyOutcome) -> tuple[str, str]:
     """Why a trade was not busted."""
     if outcome.reason == Reason.UNITS_DO_NOT_FIT:
         return Reason.UNITS_DO_NOT_FIT.name, f"trade {request.trade_id} is no whole number of today's ticks and lots"
-    reason, text = _explain(engine, outcome, trade_id=request.trade_id)
-    if outcome.reason == Reason.INSUFFICIENT_FUNDS and not request.HasField("covering_account"):
+    reason, text = explain(engine, outcome, trade_id=request.trade_id)
+    if outcome.reason != Reason.INSUFFICIENT_FUNDS:
+        return reason, text
+    if not request.HasField("covering_account"):
         text += "; a covering account can pay the rest"
+    if reserved := engine.reserved(outcome.account, outcome.asset):
+        asset = engine.assets[outcome.asset - 1]
+        text += (
+            f"; open withdrawals have locked {format_units(reserved, asset.decimals)} {asset.symbol} more, so void "
+            "those that have not been paid (`matchengine asset status` lists them)"
+        )
     return reason, text

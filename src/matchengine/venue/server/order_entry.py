@@ -29,8 +29,8 @@ from matchengine.exchange.codec import (
 )
 from matchengine.exchange.decimals import format_price, format_quantity
 from matchengine.exchange.layout import KIND_SESSIONS
-from matchengine.exchange.levels import BALANCES
-from matchengine.exchange.money_codec import pack_funding
+from matchengine.exchange.levels import BALANCES, FREEZES
+from matchengine.exchange.money_codec import pack_freeze, pack_funding
 from matchengine.exchange.types import ExecType, Listing
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.auth.identity import AccessRole
@@ -422,6 +422,16 @@ class OrderEntryService(OrderEntryServicer):
         response.status, outcomes = await self._move(request, await funding.pack_bust(self._node, request))
         for outcome in outcomes:
             response.reason, response.text = funding.explain_bust(engine_of(self._node), request, outcome)
+        return response
+
+    @unary
+    async def SetFrozen(self, request: pb.SetFrozenRequest) -> pb.AssetsChangeResponse:
+        """Freeze the money of an account, or unfreeze it."""
+        await self._prepare(request, "frozen accounts", machine=FREEZES)
+        response = pb.AssetsChangeResponse(sequence=request.sequence)
+        response.status, outcomes = await self._move(request, pack_freeze(request.account, is_frozen=request.frozen))
+        for outcome in outcomes:
+            response.reason, response.text = funding.explain(engine_of(self._node), outcome)
         return response
 
     async def _move(
