@@ -111,3 +111,5 @@ FREEZES: Final = 8
 
 #: Only an uncrossing that is scheduled or commanded trades: no overdue close, edit of a calendar, or end of a pre-open.
 SCHEDULED_UNCROSSINGS: Final = 8
+#: There are twice as many sources of funding, and ``auto`` is accepted beyond their limit.
+MORE_SOURCES: Final = 8
