@@ -81,6 +81,13 @@ class GapError(RefusedError):
         self.complete_since = complete_since
 
 
+class HistoryChangedError(RefusedError):
+    """The cluster no longer has what a feed has delivered, as after a recovery from a lost majority.
+
+    Its positions now stand for other events, so the subscriber has to read the state again.
+    """
+
+
 class RejectedError(MatchEngineError):
     """The state machine rejected the command; the text is the machine's own.
 

@@ -9,12 +9,15 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
+from dataclasses import replace
 from typing import Final
 
 import msgspec
 
-from matchengine.errors import GapError
+from matchengine.errors import GapError, HistoryChangedError
+from matchengine.export.rows import accepted_slices
 from matchengine.venue.client.drop_copy import LogEntries
+from matchengine.venue.client.landmarks import Landmark
 from matchengine.venue.client.reader import ExchangeReader
 
 #: A portion is handed on when it has so many packed bytes, or is so old.
@@ -73,7 +76,21 @@ async def portions(stream: AsyncGenerator[LogEntries]) -> AsyncGenerator[LogEntr
 
 def _joined(parts: list[LogEntries]) -> LogEntries:
     batches = [batch for part in parts for batch in part.batches]
-    return LogEntries(parts[0].after, parts[-1].index, batches, parts[-1].instruments, assets=parts[-1].assets)
+    return replace(parts[-1], after=parts[0].after, batches=batches)
+
+
+async def journal_after(
+    reader: ExchangeReader, position: ExportPosition, until: int | None = None
+) -> AsyncGenerator[LogEntries]:
+    """The reports and updates after a position in :func:`portions`, with gaps.
+
+    HistoryChangedError if the cluster lacks what was exported or delivered, at the start or at any reconnection.
+    """
+    landmark = await _landmark_of(reader, position)
+    stream = reader.drop_copy(after=position.index, until=until, updates=True, gaps=True, landmark=landmark)
+    async with aclosing(portions(stream)) as journal:
+        async for entries in journal:
+            yield entries
 
 
 async def has_history_of(reader: ExchangeReader, position: ExportPosition) -> bool:
@@ -82,15 +99,38 @@ async def has_history_of(reader: ExchangeReader, position: ExportPosition) -> bo
     Its identity does not tell: a cluster without one gets it from a restore as from an upgrade, and a recovery from a
     lost majority keeps it.
     """
-    if await last_index(reader) < position.index:
+    try:
+        await _landmark_of(reader, position)
+    except HistoryChangedError:
         return False
+    return True
+
+
+async def _landmark_of(reader: ExchangeReader, position: ExportPosition) -> Landmark | None:
+    """The landmark of a position, of which targets store only a time; HistoryChangedError if the log differs."""
+    changed = HistoryChangedError(f"the nodes lack what was exported up to log index {position.index}")
+    if await last_index(reader) < position.index:
+        raise changed
+    landmark: Landmark | None = Landmark(position.index)
     if not position.time:
-        return True
+        return landmark
+    last_time = 0
     try:
         page = await reader.past_reports(all_accounts=True, since=position.time, until=position.time + 1, limit=1)
+        if not page.reports or page.reports[0].index > position.index:
+            raise changed
+        # The lost entries may have had no reports, and those that have taken their indexes may have some.
+        stream = reader.drop_copy(after=page.reports[0].index - 1, until=position.index, updates=True)
+        async with aclosing(stream):
+            async for entries in stream:
+                landmark = entries.landmark
+                for reports in accepted_slices(entries):
+                    last_time = reports[-1].exchange_time
     except GapError:
-        return True  # nothing is left to compare; if more than that report is gone, the drop copy tells
-    return bool(page.reports)
+        return Landmark(position.index)  # nothing is left to compare; if more is gone, the drop copy tells
+    if last_time != position.time:
+        raise changed
+    return landmark
 
 
 async def index_behind(reader: ExchangeReader, position: ExportPosition) -> int:

@@ -12,12 +12,15 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
+import grpc
+
 from matchengine.exchange.instruments import Instrument
 from matchengine.v1.journal_pb2 import BatchesRequest, JournalBatch, Movement
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.feeds import FeedNodes
 from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.client.landmarks import Landmark, has_batches
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.typed_movements import movements_in, wire_movements
 from matchengine.venue.typed_records import Assets, NamedAsset, ReportRow, full_rows
@@ -37,6 +40,8 @@ class LogEntries:
     complete_since: int = 0
     #: As ``instruments``.
     assets: Assets = field(default_factory=dict)
+    #: What identifies the history up to ``index``.
+    landmark: Landmark | None = None
 
     @cached_property
     def packed(self) -> bytes:
@@ -57,7 +62,9 @@ class LogEntries:
         return wire_movements(movements_in(self.packed), self.instruments.values(), self.assets)
 
 
-async def drop_copy(nodes: FeedNodes, request: BatchesRequest, *, has_gaps: bool) -> AsyncGenerator[LogEntries]:
+async def drop_copy(
+    nodes: FeedNodes, request: BatchesRequest, *, has_gaps: bool, landmark: Landmark | None = None
+) -> AsyncGenerator[LogEntries]:
     """See :meth:`matchengine.ExchangeReader.drop_copy`."""
     instruments: dict[int, Instrument] = {}
     assets: dict[int, NamedAsset] = {}
@@ -71,9 +78,13 @@ async def drop_copy(nodes: FeedNodes, request: BatchesRequest, *, has_gaps: bool
     def has_ended() -> bool:
         return request.HasField("until") and request.after >= request.until
 
+    async def has_history(channel: grpc.aio.Channel) -> bool | None:
+        return None if landmark is None else await has_batches(channel, request, landmark)
+
     if has_ended():
         return
-    async with aclosing(nodes.stream(open_stream, lambda: request.after, is_journal=True)) as responses:
+    stream = nodes.stream(open_stream, lambda: request.after, is_journal=True, has_history=has_history)
+    async with aclosing(stream) as responses:
         async for response in responses:
             after = request.after
             if response.complete_since and not has_gaps:
@@ -87,6 +98,12 @@ async def drop_copy(nodes: FeedNodes, request: BatchesRequest, *, has_gaps: bool
             request.after = max(after, response.index)
             whole = bisect_right(pending, request.after, key=lambda batch: batch.index)
             batches, pending[:] = pending[:whole], pending[whole:]
-            yield LogEntries(after, request.after, batches, instruments, response.complete_since, assets)
+            if batches:
+                landmark = Landmark(batches[-1].index, batches[-1].exchange_time)
+            elif response.complete_since:
+                landmark = Landmark(request.after)
+            elif landmark is None and request.after > after:
+                landmark = Landmark(after)
+            yield LogEntries(after, request.after, batches, instruments, response.complete_since, assets, landmark)
             if has_ended():
                 return

@@ -11,11 +11,12 @@ from collections.abc import Sequence
 from functools import cached_property, lru_cache
 
 from matchengine.exchange.codec import REPORT_BYTES
-from matchengine.exchange.full_reports import count_full_reports
+from matchengine.exchange.full_reports import count_full_reports, unpack_full_report
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import TRADE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Movement
+from matchengine.venue.journal.loops import loops
 from matchengine.venue.typed_movements import movements_in, wire_movements
 from matchengine.venue.typed_records import (
     AnyReport,
@@ -78,6 +79,14 @@ class ReportBatch:
         typed, packed = self._response.reports, self._response.packed
         in_parts = sum(len(part.records) for part in packed.parts) // REPORT_BYTES
         return len(typed) + in_parts + count_full_reports(packed.full)
+
+    @property
+    def last_time(self) -> int:
+        """The exchange time of the last report, or 0 without one; it does not translate them."""
+        if self._packed.full:
+            return unpack_full_report(loops.split(self._packed.full)[-1]).exchange_time
+        records = self._packed.parts or self._response.reports
+        return records[-1].exchange_time if records else 0
 
     @property
     def reports(self) -> Sequence[pb.Report]:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
 from typing import Any, Final, TypeAlias, TypeVar
 
 import grpc
 
-from matchengine.errors import ForbiddenError, NoLeaderError, RefusedError
+from matchengine.errors import ForbiddenError, HistoryChangedError, NoLeaderError, RefusedError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
 from matchengine.replication.client.cluster_check import confirm_cluster, notice_upgrade
 from matchengine.replication.client.grpc_calls import is_silence
@@ -22,11 +22,14 @@ from matchengine.v1.journal_pb2 import BatchesResponse
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.venue.client.journal_queries import NoJournalError, lacks_journal, no_longer_kept
+from matchengine.venue.client.landmarks import NO_LANDMARK, Landmark, has_reports, has_trades
 from matchengine.venue.client.read_nodes import ReadNodes
 from matchengine.venue.client.reads_in_turn import journal_status, still_repairing
 
 #: Opens a stream (a grpc.aio.UnaryStreamCall) on a stub, which begins after a sequence, or now for None.
 StreamOpener: TypeAlias = Callable[[Any, int | None], Any]
+#: Whether a node has what a stream has delivered so far; see :mod:`matchengine.venue.client.landmarks`.
+HistoryCheck: TypeAlias = Callable[[grpc.aio.Channel], Awaitable[bool | None]]
 
 T = TypeVar("T")
 
@@ -66,6 +69,7 @@ class FeedNodes:
         *,
         is_journal: bool = False,
         behind_gap: Callable[[Any], int | None] = _behind_gap,
+        has_history: HistoryCheck | None = None,
     ) -> AsyncGenerator[Any]:
         """All responses; whenever the stream ends, another node goes on after the sequence that ``after`` returns.
 
@@ -73,7 +77,8 @@ class FeedNodes:
         Any other stream moves to its non-voter whenever that is current.
         A node's gap counts only if the others have one, too, or do not answer twice in a row; the stream then goes on
         at the one that keeps most, once that repairs no more.  ``behind_gap`` tells a gap in a response.
-        ``is_journal`` opens it on the Journal service, at the nodes that have one.
+        ``is_journal`` opens it on the Journal service, at the nodes that have one.  ``has_history`` is asked before
+        each connection, and HistoryChangedError is raised if it says no.
         RefusedError if the request is at fault, NoLeaderError if no node answers for ``timeout_s``, and
         WrongClusterError if the nodes are not of the client's cluster.
         """
@@ -88,8 +93,11 @@ class FeedNodes:
             while True:
                 address = route.choose()
                 self._turn = route.turn
-                call = open_stream((JournalStub if is_journal else FeedsStub)(self._channels.get(address)), after())
+                channel, call = self._channels.get(address), None
                 try:
+                    # Before the stream is opened, because the check may need the client's last subscription.
+                    await self._require_history(address, has_history)
+                    call = open_stream((JournalStub if is_journal else FeedsStub)(channel), after())
                     response = await _next(call, leader, route.followed)
                     is_usable = await confirm_cluster(address, nodes.given, self._channels)
                     while is_usable and response is not grpc.aio.EOF:
@@ -125,8 +133,19 @@ class FeedNodes:
                     if loop.time() - silent_since > self._timeout_s and all(failures[node] for node in nodes.addresses):
                         raise await self._unserved(address, error) from error
                 finally:
-                    call.cancel()
+                    if call is not None:
+                        call.cancel()
                 await pause()
+
+    async def _require_history(self, address: str, has_history: HistoryCheck | None) -> None:
+        if has_history is None or await has_history(self._channels.get(address)) is not False:
+            return
+        # Nodes of older versions also answer calls that are meant for another cluster.
+        if await confirm_cluster(address, self._nodes.given, self._channels):
+            raise HistoryChangedError(
+                f"{address} lacks events that this feed has delivered: the cluster was recovered from a lost majority, "
+                "or restored; read the state again, and follow the feed from there"
+            )
 
     async def _may_fill(self, address: str, response: Any, since: float) -> bool:
         """Whether a node may still copy what its response lacks, or has just done so; NoLeaderError after too long."""
@@ -248,37 +267,60 @@ async def _next(call: Any, leader: Callable[[], str], followed: str) -> Any:
             timer.cancel()
 
 
-async def trade_batches(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGenerator[TradeBatch]:
-    """Each trade once, with the sequences; after a gap (``gap``) come the trades that are known."""
-    last_id = 0
+async def trade_batches(
+    nodes: FeedNodes, symbol: str, after: int | None, last: Landmark = NO_LANDMARK
+) -> AsyncGenerator[TradeBatch]:
+    """Each trade once, with the sequences; after a gap (``gap``) come the trades that are known.
+
+    ``last`` is the landmark of ``after``, if the caller knows it.
+    """
+    start, last_id = after, 0
+    #: The last batch with trades.  It is translated only for a check.
+    newest: TradeBatch | None = None
 
     def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
         return stub.Trades(pb.TradesRequest(symbol=symbol, after=sequence, packed=True))
 
-    async with aclosing(nodes.stream(open_stream, lambda: after)) as responses:
+    async def has_history(channel: grpc.aio.Channel) -> bool | None:
+        known = last if newest is None else Landmark(last_id, newest.trades[-1].exchange_time)
+        return await has_trades(channel, symbol, after or 0, known) if known.time or after != start else None
+
+    async with aclosing(nodes.stream(open_stream, lambda: after, has_history=has_history)) as responses:
         async for response in responses:
             after = response.sequence
             # After an interruption within a batch, its first trades come again.
             batch = TradeBatch(response, last_id)
             last_id = batch.last_id
+            if batch.gap:
+                newest, last = None, NO_LANDMARK
+            elif batch.count:
+                newest = batch
             yield batch
 
 
 async def report_batches(
-    nodes: FeedNodes, account: int, after: int | None, trader: str = ""
+    nodes: FeedNodes, account: int, after: int | None, trader: str = "", last: Landmark = NO_LANDMARK
 ) -> AsyncGenerator[ReportBatch]:
-    """Each report of an account's orders once, in order; gaps as in :func:`trade_batches`.
+    """Each report of an account's orders once, in order; gaps and ``last`` as in :func:`trade_batches`.
 
     ForbiddenError unless the account is granted to the caller, and to the ``trader`` for whom it acts.
     """
+    start = after
+    newest: ReportBatch | None = None
 
     def open_stream(stub: FeedsStub, sequence: int | None) -> Any:
         return stub.Reports(pb.ReportsRequest(account=account, after=sequence, packed=True, full=True, trader=trader))
 
-    async with aclosing(nodes.stream(open_stream, lambda: after)) as responses:
+    async def has_history(channel: grpc.aio.Channel) -> bool | None:
+        known = last if newest is None else Landmark(newest.sequence, newest.last_time)
+        return await has_reports(channel, account, trader, after or 0, known) if known.time or after != start else None
+
+    async with aclosing(nodes.stream(open_stream, lambda: after, has_history=has_history)) as responses:
         async for response in responses:
-            after = response.sequence
-            yield ReportBatch(response)
+            after, batch = response.sequence, ReportBatch(response)
+            if response.reports or response.HasField("packed"):
+                newest = batch
+            yield batch
 
 
 class SharedReports:

@@ -38,6 +38,7 @@ from matchengine.venue.client.feeds import (
     trades,
 )
 from matchengine.venue.client.journal_queries import NEVER, AnyPage, JournalQueries, no_longer_kept
+from matchengine.venue.client.landmarks import Landmark
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
 from matchengine.venue.client.order_tracker import OrderTracker, changes_order
 from matchengine.venue.client.read_nodes import ReadNodes
@@ -344,17 +345,21 @@ class ExchangeReader:
         reports: bool = True,
         updates: bool = False,
         gaps: bool = False,
+        landmark: Landmark | None = None,
     ) -> AsyncGenerator[LogEntries]:
         """Everything that happens in all accounts, once and in order, from the log entry behind the index ``after``.
 
         It ends with the index ``until``, or else goes on, with an element every few seconds if nothing happens.
         GapError if no node keeps what comes next; with ``gaps``, an element with ``complete_since`` stands for those
         entries instead.  With certificates, only administrators may ask.
+
+        HistoryChangedError if it reconnects to a cluster that has lost what it has delivered.  To extend that check to
+        an earlier drop copy of the same parts, pass the ``landmark`` of the element whose ``index`` is ``after``.
         """
         request = journal_pb2.BatchesRequest(
             after=after, until=until, commands=commands, reports=reports, updates=updates
         )
-        return drop_copy(self._nodes, request, has_gaps=gaps)
+        return drop_copy(self._nodes, request, has_gaps=gaps, landmark=landmark)
 
     async def journal_status(self, *, required: bool = False) -> dict[str, journal_pb2.JournalStatus]:
         """What each node keeps, by its address; without those that do not answer or have no journal.
@@ -376,7 +381,8 @@ class ExchangeReader:
     def trades(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.Trade]:
         """The trades of an instrument, each once: ``async for trade in reader.trades("ACME")``.
 
-        They begin after the sequence in ``after``, or now.  GapError if no node keeps what came next.
+        They begin after the sequence in ``after``, or now.  GapError if no node keeps what came next, and
+        HistoryChangedError if the cluster has lost what was delivered.
         """
         return trades(self._nodes, symbol, after)
 
