@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 from exchange_tools import BUY, new
 from money_tools import ACME, USD, deposit, post, reserve, transfer, void
 from msgspec.structs import replace
 
-from matchengine.exchange import funding
+from matchengine.exchange import funding, levels
 from matchengine.exchange.full_reports import pack_amount
+from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.money_codec import MAX_REQUESTS, MoneyOutcome, pack_funding
 from matchengine.exchange.movements import movements
 from matchengine.exchange.queries import Balance
@@ -115,6 +118,22 @@ def test_sources_and_open_withdrawals_are_limited(venue, monkeypatch):
     requests = deposit(1, USD, 9), deposit(1, USD, 9, source="chain"), reserve(1, USD, 1), reserve(1, USD, 1)
     assert venue.reasons(*requests) == [0, Reason.TOO_MANY_SOURCES, 0, Reason.TOO_MANY_WITHDRAWALS]
     assert venue.reasons(post(2), reserve(1, USD, 1)) == [0, 0]
+
+
+def test_auto_works_when_all_sources_are_used(venue, monkeypatch):
+    monkeypatch.setattr(funding, "MAX_SOURCES", 1)
+    requests = [deposit(1, USD, 9, source=source) for source in ("bank", "auto", "chain")]
+    assert venue.reasons(*requests) == [0, 0, Reason.TOO_MANY_SOURCES]
+    venue.restart()
+
+
+@pytest.mark.parametrize("venue", [partial(MatchingEngine, level=levels.MORE_SOURCES - 1)], indirect=True)
+def test_an_exchange_without_free_sources_gets_more_with_the_next_level(venue, monkeypatch):
+    monkeypatch.setattr(funding, "MAX_EARLIER_SOURCES", 1)
+    first, *others = (deposit(1, USD, 9, source=source) for source in ("v1:USD", "auto", "bank"))
+    assert venue.reasons(first, *others) == [0, Reason.TOO_MANY_SOURCES, Reason.TOO_MANY_SOURCES]
+    venue.engine.raise_level(levels.MORE_SOURCES)
+    assert venue.reasons(*others) == [0, 0]
 
 
 def test_a_posted_withdrawal_makes_room_below_the_greatest_total(venue):

@@ -180,6 +180,17 @@ async def keys_are_remembered(_cluster, channel):
         return len({(await OrderEntryStub(channel).Submit(request)).index for request in requests}) == 1
 
 
+async def keys_belong_to_accounts(_cluster, channel):
+    """Before, only the first of the three batches is executed, or each of them."""
+    async with session(channel) as first:
+        key, indexes = pb.IdempotencyKey(name=first["session_id"].to_bytes(16), made_time=2**62), set()
+        for sequence, account in enumerate((8, 9, 9), 1):
+            commands = [pb.Command(account=account, cancel=pb.CancelOrder(orig_cl_ord_id=1))]
+            request = pb.SubmitRequest(**first | {"sequence": sequence}, commands=commands, key=key)
+            indexes.add((await OrderEntryStub(channel).Submit(request)).index)
+        return len(indexes) == 2
+
+
 async def gateways_have_sessions(_cluster, channel):
     """Before, the request is refused with the level that it needs."""
     claim = pb.GatewaySessionChange(action=pb.SESSION_ACTION_CLAIM, session=pb.GatewaySession(name="probe"))
@@ -209,6 +220,7 @@ FEATURES = [
     Feature("large commands are compressed", Levels(3, 0), large_commands_are_compressed),
     Feature("the cluster has an identity", Levels(4, 0), identity_is_told),
     Feature("keys are remembered", Levels(4, 0), keys_are_remembered),
+    Feature("keys belong to accounts", Levels(5, 0), keys_belong_to_accounts),
     Feature("accounts are followed", Levels(0, 1), accounts_are_followed),
     Feature("all orders of an account are cancelled", Levels(0, 1), all_orders_are_cancelled),
     Feature(

@@ -18,6 +18,7 @@ from matchengine.exchange.assets import AssetTable
 from matchengine.exchange.bookings import Bookings, movement_report
 from matchengine.exchange.books import Books
 from matchengine.exchange.full_reports import MovementPart
+from matchengine.exchange.levels import MORE_SOURCES
 from matchengine.exchange.money_codec import (
     OUTCOME,
     REQUEST,
@@ -30,8 +31,12 @@ from matchengine.exchange.money_codec import (
 )
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_INT64, MovementKind, Reason
 
-#: A source is never forgotten.
-MAX_SOURCES: Final = 4096
+#: A source is never forgotten.  ``AUTO_SOURCE`` can be added beyond this limit.
+MAX_SOURCES: Final = 8192
+#: The limit below the level ``MORE_SOURCES``, where it also holds for ``AUTO_SOURCE``.
+MAX_EARLIER_SOURCES: Final = 4096
+#: The source of requests that name none.
+AUTO_SOURCE: Final = "auto"
 MAX_OPEN_WITHDRAWALS: Final = 65_536
 #: Of all sources together.
 REMEMBERED_OUTCOMES: Final = 65_536
@@ -76,7 +81,7 @@ class Funding:
             return self._repeated(request, Reason.NUMBER_REUSED) or MoneyOutcome(Reason.DONE_BEFORE, request.number)
         if request.number > expected:
             return MoneyOutcome(Reason.NUMBER_SKIPPED, expected)
-        if expected == 1 and len(self.next_numbers) == MAX_SOURCES:
+        if expected == 1 and not self._has_room_for(request.source, bookings.level):
             return MoneyOutcome(Reason.TOO_MANY_SOURCES)
         request = replace(request, number=expected)
         self.next_numbers[request.source] = expected + 1
@@ -87,6 +92,11 @@ class Funding:
         available = bookings.books.balance(request.account, request.asset).free if is_short else 0
         outcome = MoneyOutcome(reason, expected, request.account, request.asset, request.amount, available)
         return self._remember(request, outcome)
+
+    def _has_room_for(self, source: str, level: int) -> bool:
+        if level < MORE_SOURCES:
+            return len(self.next_numbers) < MAX_EARLIER_SOURCES
+        return source == AUTO_SOURCE or len(self.next_numbers) < MAX_SOURCES
 
     def _check(self, request: FundingRequest, books: Books) -> Reason:
         total = self._assets.totals.get(request.asset)
@@ -169,7 +179,7 @@ class Funding:
 
     def load(self, take: Callable[[int], bytes]) -> None:
         """Take in what :meth:`freeze` has written; ``take`` reads so many bytes.  ValueError for what cannot be."""
-        for record in _records(take, _SOURCE.size, MAX_SOURCES):
+        for record in _records(take, _SOURCE.size, MAX_SOURCES + 1):
             packed, number = _SOURCE.unpack(record)
             if (source := unpack_name(packed)) in self.next_numbers or not 1 < number <= MAX_INT64:
                 raise ValueError(f"snapshot: source {source} appears twice, or has the next number {number}")

@@ -10,6 +10,7 @@ from tests.venue.server.conftest import backend_in_memory, exchange_node, make_n
 
 import memory_backend
 from matchengine import SELL, Entry, Levels, RefusedError
+from matchengine.exchange import funding
 from matchengine.gateways.web.keys import read_keys
 from matchengine.service import exchange_services
 from matchengine.tools.venue_file import plan as planning
@@ -152,14 +153,14 @@ async def test_with_an_obstacle_nothing_is_changed(exchange, monkeypatch):
     async with exchange() as at:
         await at.apply(ACME + account())
         await at.client.new_order("ACME", SELL, "1", "10", cl_ord_id=1)
-        monkeypatch.setattr(planning, "MAX_SOURCES", 4)
+        monkeypatch.setattr(planning, "_MAX_SOURCES", 4)
         swapped = ASSETS + '[instruments.ACME]\nbase = "USD"\nquote = "ACME"\ntick = 1\n'
         for text, words in (
             (ACME.replace("= 2", "= 4"), "asset USD: has 2 decimals, not 4, and they never change"),
             (swapped, "instrument ACME: trades ACME for USD, and its assets never change"),
             (ACME + 'tick = "0.05"\n', "instrument ACME: tick 0.01 -> 0.05: not while orders are open"),
             (ACME + "taker_fee = 5\n", "instrument ACME: max_fee 5: not while orders are open"),
-            (ACME + account("carol", 3), "which makes 6 of at most 4"),
+            (ACME + account("carol", 3), "which makes 6; files stop at 4"),
         ):
             with pytest.raises(RefusedError, match=words):
                 await apply(await at.plan(text + account("bob", 2)))
@@ -242,6 +243,24 @@ async def test_nothing_moves_when_the_journal_has_dropped_the_deposit(exchange):
         await at.client.deposit(1, "USD", "7")
         planned = await at.plan(ASSETS + account(usd=150))
         assert planned.changes == [] and planned.notes[0].startswith("USD of alice and 1 more: funded before")
+
+
+async def test_files_leave_sources_to_banks_and_fund_nothing_again_after_an_upgrade(exchange, monkeypatch):
+    for module in (funding, planning):
+        monkeypatch.setattr(module, "MAX_EARLIER_SOURCES", 4)
+    monkeypatch.setattr(planning, "_SPARE_SOURCES", 2)
+    first, both = ASSETS + account(), ASSETS + account() + account("bob", 2)
+    async with exchange() as at:
+        at.node.machine.levels = Levels(4, 7)
+        await at.apply(first)
+        (obstacle,) = (await at.plan(both)).obstacles
+        assert "which makes 4; files stop at 2" in obstacle and "cluster upgrade" in obstacle
+        await at.client.deposit(1, "USD", "1")
+        await at.client.deposit(1, "USD", "1", source="bank", number=1)
+        assert await at.apply(first) == [], "a file that needs no new source is not refused"
+        at.node.machine.levels = Levels(5, 8)
+        await at.apply(both)
+        assert await at.usd() == {1: 102, 2: 100}
 
 
 def test_the_names_of_sources_never_change():

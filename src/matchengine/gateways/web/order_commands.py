@@ -23,9 +23,9 @@ from matchengine.gateways.web.order_answers import OrderList
 from matchengine.gateways.web.order_lists import read_lists
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.outcome import api_error_of
-from matchengine.replication.sessions.keyed import second_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import KeyedBatch
+from matchengine.venue.client.gateway_client import second_key
 from matchengine.venue.client.order_checks import broken_rule
 from matchengine.venue.client.order_tracker import client_id
 from matchengine.venue.client.reader import ExchangeReader
@@ -100,8 +100,7 @@ async def send(gateway: WebGateway, call: Call, step: str, commands: Sequence[pb
         return answer
     # An account with the same secret may have used the key first.  The cluster itself tells the two apart only from
     # library level 5 on, and only if both batches have commands.
-    own_key = pb.IdempotencyKey(name=second_name(key.name, call.account), made_time=key.made_time)
-    return await gateway.orders.send(KeyedBatch(commands, own_key), call.deadline_s)
+    return await gateway.orders.send(KeyedBatch(commands, second_key(key, call.account)), call.deadline_s)
 
 
 async def execute(

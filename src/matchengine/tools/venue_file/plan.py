@@ -6,7 +6,7 @@ change can be made twice, and the next plan finds what an interrupted one has le
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -15,8 +15,8 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from matchengine.errors import FundingError, RefusedError
-from matchengine.exchange.funding import MAX_SOURCES
-from matchengine.exchange.levels import BALANCES, STATIC_BANDS
+from matchengine.exchange.funding import MAX_EARLIER_SOURCES, MAX_SOURCES
+from matchengine.exchange.levels import BALANCES, MORE_SOURCES, STATIC_BANDS
 from matchengine.gateways.web.keys import issue_key, put_key, read_keys
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.replication.client.admin import at_leader
@@ -31,6 +31,10 @@ from matchengine.venue.client.rejections import explain_listing
 _FEES: Final = ("maker_fee", "taker_fee")
 _NO_ASSETS: Final = {"base": "", "quote": "", "fee_mode": "quote", "max_fee": 0}
 _SECOND_NS: Final = 10**9
+#: A file adds sources only until the exchange has so many, which leaves half of them to banks and other deposits.
+_MAX_SOURCES: Final = MAX_SOURCES // 2
+#: What it leaves to them below the level ``MORE_SOURCES``.
+_SPARE_SOURCES: Final = 32
 
 _Call: TypeAlias = Callable[[ExchangeClient], Awaitable[object]]
 
@@ -62,7 +66,7 @@ async def plan(venue: VenueFile, addresses: str, keys: Path, tls: str = "") -> V
         found.obstacles.append(f"the file needs machine level {needed}, and the cluster is at {level}; {remedy}")
         return found
     async with ExchangeReader(addresses, tls=tls) as reader:
-        await _Planner(venue, reader, found).compare(has_calendars=level >= BALANCES)
+        await _Planner(venue, reader, found).compare(level)
     _compare_keys(venue, keys, found)
     return found
 
@@ -97,12 +101,12 @@ class _Planner:
     def _add(self, subject: str, text: str, make: _Call) -> None:
         self._plan.changes.append(VenueChange(subject, text, make))
 
-    async def compare(self, *, has_calendars: bool) -> None:
+    async def compare(self, level: int) -> None:
         venue, reader = self._venue, self._reader
         decimals = {each.symbol: each.decimals for each in await reader.assets()} if venue.assets else {}
         for symbol, wanted in venue.assets.items():
             self._asset(symbol, wanted, decimals.get(symbol))
-        calendars = (await reader.calendars()).calendars if has_calendars else ()
+        calendars = (await reader.calendars()).calendars if level >= BALANCES else ()
         definitions = {each.name: each.definition for each in calendars}
         for name, fields in venue.calendars.items():
             self._calendar(name, fields, definitions.get(name))
@@ -129,14 +133,17 @@ class _Planner:
                 f"{which}: funded before, and the journal lacks the amount, so a changed one moves nothing; "
                 "`matchengine deposit` adds funds"
             )
-        self._check_sources(next_numbers)
+        self._check_sources(next_numbers, level)
 
-    def _check_sources(self, used: Iterable[str]) -> None:
+    def _check_sources(self, used: Collection[str], level: int) -> None:
         sources = {source_of(each.number, asset) for each in self._venue.accounts for asset in each.funds}
-        if (count := len(sources.union(used))) > MAX_SOURCES:
+        limit, remedy = _MAX_SOURCES, "use `matchengine deposit` for some"
+        if level < MORE_SOURCES:
+            limit, remedy = MAX_EARLIER_SOURCES - _SPARE_SOURCES, f"{remedy}, or run `matchengine cluster upgrade`"
+        if (count := len(sources.union(used))) > max(limit, len(used)):
             self._plan.obstacles.append(
-                f"funds: each asset of each account takes a source, which makes {count} of at most {MAX_SOURCES}; "
-                "use `matchengine deposit` for some"
+                f"funds: each asset of each account takes a source, which makes {count}; files stop at {limit}, so "
+                f"that banks can still get one; {remedy}"
             )
 
     def _asset(self, symbol: str, wanted: int, present: int | None) -> None:

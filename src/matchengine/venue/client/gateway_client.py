@@ -13,6 +13,7 @@ from typing import Any
 
 from matchengine.exchange.instruments import Instrument
 from matchengine.replication.client.session import ClientSession
+from matchengine.replication.sessions.keyed import second_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import Batch, ExchangeClient, GatewayBatch, KeyedBatch
 from matchengine.venue.client.feed_batches import instrument_of
@@ -38,6 +39,11 @@ class GatewayClient(ExchangeClient):
             self._listing.learn(response)
             if not response.outdated:
                 return response
+
+
+def second_key(key: pb.IdempotencyKey, account: int) -> pb.IdempotencyKey:
+    """The key under which the cluster keeps an account's answer if another account has used ``key`` first."""
+    return pb.IdempotencyKey(name=second_name(key.name, account), made_time=key.made_time)
 
 
 class _Listing:
