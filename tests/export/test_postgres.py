@@ -3,13 +3,15 @@
 import asyncio
 import json
 import shlex
+import shutil
+import signal
 import subprocess
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 import psycopg
 import pytest
-from exchange_under_test import Exchange, get
+from exchange_under_test import TIMEOUT_S, Exchange, get
 from tests.docs.page_blocks import ROOT, run_by
 from tests.export.exported_exchange import NODE, load, lose_journal, must, restore_backup, started, trade
 
@@ -243,6 +245,30 @@ def test_a_restored_cluster_is_refused_until_the_operator_accepts_it(tmp_path, u
         assert done.code == 1 and "trades before generation 2" in done.err
         must(export(exchange, url, "--accept-gap 0"))
         assert trades(url) == later
+
+
+def test_a_running_exporter_stops_when_it_reconnects_to_another_history(exchange, url):
+    def restart(between):
+        exchange.node.terminate()
+        exchange.node.wait()
+        between()
+        exchange.start_node(NODE)
+
+    data, earlier = exchange.directory / "a", exchange.directory / "earlier"
+    trade(exchange, 10)
+    restart(lambda: shutil.copytree(data, earlier))
+    must(export(exchange, url))
+    exporter = exchange.start(f"export postgres {url} --addresses {exchange.address}", stdout=subprocess.DEVNULL)
+    exchange.callback(exporter.kill)  # it may be stopped
+    trade(exchange, 21)
+    exchange.until(lambda: len(trades(url)) == 2, exporter)
+    # As after a recovery, the identity stays. The new log passes the position before the exporter sees it.
+    exporter.send_signal(signal.SIGSTOP)
+    restart(lambda: (shutil.rmtree(data), earlier.rename(data)))
+    trade(exchange, *range(31, 41))
+    exporter.send_signal(signal.SIGCONT)
+    assert exporter.wait(TIMEOUT_S) == 1 and has_said(exchange, "--accept-cluster")
+    assert trades(url) == [(1, 1, 10), (1, 2, 21)]
 
 
 def test_a_cluster_that_gets_its_identity_by_an_upgrade_is_the_same(tmp_path, url):

@@ -19,8 +19,22 @@ from typing import Final
 
 import msgspec
 
-from matchengine.errors import GapError, NoLeaderError, RefusedError, WrongClusterError, cluster_name
-from matchengine.export.following import ExportPosition, has_history_of, index_behind, last_index, portions
+from matchengine.errors import (
+    GapError,
+    HistoryChangedError,
+    NoLeaderError,
+    RefusedError,
+    WrongClusterError,
+    cluster_name,
+)
+from matchengine.export.following import (
+    ExportPosition,
+    has_history_of,
+    index_behind,
+    journal_after,
+    last_index,
+    portions,
+)
 from matchengine.export.target import ExportTarget, ExportWriter, PositionMovedError, RowsEnd, TargetAwayError
 from matchengine.replication.client.channel_pool import ClusterIdentity
 from matchengine.venue.client.drop_copy import LogEntries
@@ -86,6 +100,8 @@ class Exporter:
             except PositionMovedError:
                 self._away_since_s = None
                 self._tell("another exporter writes as well; each row arrives once, but one exporter is enough")
+            except HistoryChangedError:
+                pass  # the next round compares the stored position, and names the remedy if written rows are affected
             except NoLeaderError as error:
                 self._wait_for("the nodes", error)
             except TargetAwayError as error:
@@ -114,10 +130,10 @@ class Exporter:
 
     async def _follow(self, reader: ExchangeReader, writer: ExportWriter) -> None:
         end = await last_index(reader)
-        until = self._goals.setdefault(writer.generation, end) if self._settings.once else None
-        stream = reader.drop_copy(after=writer.position.index, until=until, updates=True, gaps=True)
+        # After a recovery, the log may end before the goal.
+        until = min(end, self._goals.setdefault(writer.generation, end)) if self._settings.once else None
         self._report(writer.position)
-        async with aclosing(portions(stream)) as journal:
+        async with aclosing(journal_after(reader, writer.position, until)) as journal:
             async for entries in journal:
                 if entries.complete_since:
                     await self._pass_gap(entries, reader.cluster.id, writer)
