@@ -191,6 +191,22 @@ def test_behind_a_gap_it_goes_on_at_the_next_checkpoint(tmp_path):
         assert (done.code, "its state is not known" in done.err, (tmp_path / "x").exists()) == (1, True, False)
 
 
+def test_a_moment_before_the_oldest_checkpoint_is_refused_and_one_after_it_is_found(tmp_path):
+    History(ORDERS).write(tmp_path, [(0, 4), (4, 6)], checkpoints=[4]).drop(4, (START + 4) * SECOND)
+    for index in (3, 4):
+        done = run_here("audit", tmp_path, "--until", at(index), "--backup", tmp_path / "x")
+        assert (done.code, "its state is not known" in done.err, (tmp_path / "x").exists()) == (1, True, False)
+    assert audited(tmp_path, "--until", at(5), "--backup", tmp_path / "x")[2]["backup"]["entry"] == 4
+
+
+def test_a_stamp_that_was_ahead_does_not_end_the_search_for_a_moment_after_a_gap(tmp_path):
+    history, ahead = History([batch(), *ORDERS[1:]]), (START + 10**6) * SECOND
+    history.change(3, time=ahead, appended_at=ahead)
+    history.write(tmp_path, [(0, 3), (4, 6)])
+    done = run_here("audit", tmp_path, "--until", at(6), "--backup", tmp_path / "x")
+    assert (done.code, "its state is not known" in done.err, (tmp_path / "x").exists()) == (1, True, False)
+
+
 def test_a_damaged_segment_is_a_gap_and_stays_where_it_is(tmp_path):
     History(ORDERS).write(tmp_path, [(0, 3), (3, 6)])
     files = sorted((tmp_path / "journal").iterdir())

@@ -133,6 +133,21 @@ def test_a_foreign_journal_stops_the_node_and_stays_as_it_is(tmp_path, written, 
     assert {each: each.read_bytes() for each in (tmp_path / "foreign/journal").iterdir()} == files
 
 
+@pytest.mark.parametrize(("level", "is_loss"), [(6, False), (7, True)])
+def test_a_leader_may_be_of_a_version_without_a_journal_only_below_level_7(tmp_path, level, is_loss):
+    follower = Life(tmp_path / "follower").apply(1, 2, level=level)
+    follower.restore(*Life(tmp_path / "leader").apply(1, 2, 3, 4, level=level).snapshot(4))
+    assert (follower.missing, follower.keeper.journal.view.has_loss) == ([(2, 4)], is_loss)
+
+
+@pytest.mark.parametrize(("first_entry", "is_loss"), [(2, False), (0, True)])
+def test_a_directory_without_a_mode_file_has_recorded_from_its_first_entry(tmp_path, first_entry, is_loss):
+    snapshot = Life(tmp_path / "other").apply(1, 2).snapshot(2)
+    (tmp_path / "journal").mkdir()
+    (tmp_path / "journal/owner.json").write_text(f'{{"node_id": "a", "first_entry": {first_entry}}}')
+    assert [Life(tmp_path, snapshot).keeper.journal.view.has_loss for _ in range(2)] == [is_loss] * 2
+
+
 def test_a_copy_from_another_member_is_taken(tmp_path):
     snapshot = Life(tmp_path / "b", node="b").apply(1, 2).snapshot(2)
     shutil.copytree(tmp_path / "b", tmp_path / "a")

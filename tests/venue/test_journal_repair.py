@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import json
 import shutil
 from unittest.mock import AsyncMock
 
@@ -23,6 +24,7 @@ from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue import journal_repair
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.journal.retention import Retention
+from matchengine.venue.journal_status import gap_lines, lost
 from matchengine.venue.server import journal_upkeep
 
 UNLIMITED = Retention()
@@ -68,6 +70,12 @@ class Venue:
         with contextlib.suppress(NothingNewError):
             await self.nodes[name].group.snapshot()
 
+    async def cut_log(self):
+        """Trade and take snapshots until a new member needs a snapshot; a restart brings old entries back."""
+        while (await self.nodes["a"].status()).first_index == 1:
+            await self.trade()
+            await self.snapshot()
+
     def journal(self, name):
         return self.nodes[name].machine.inner.journal
 
@@ -100,9 +108,32 @@ class Venue:
         await self.repaired(name)
         assert await self.trade_ids(name) == (list(range(1, self.trades + 1)), 0)
 
-    def damage(self, name):
-        """Flip a byte in the node's newest segment."""
-        file = self.directory / name / "journal" / self.journal(name).view.segments[-1].name
+    async def given_up(self, name):
+        """The status, when all other members have been asked in vain."""
+        keeper = self.nodes[name].machine.inner.keeper
+        await reads(self.nodes[name])
+        await until(lambda: keeper.journal.view.missing == keeper.lost != ())
+        return await self.status(name)
+
+    async def lose_journals(self, names):
+        """Restart the nodes without ``journal/``, which becomes ``NAME-journal``."""
+        for name in names:
+            await self.snapshot(name)
+        for name in names:
+            await self.nodes[name].stop()
+            shutil.move(self.directory / name / "journal", self.directory / f"{name}-journal")
+        for name in names:
+            await self.start(name)
+
+    async def put_journal_back(self, name):
+        await self.nodes[name].stop()
+        shutil.rmtree(self.directory / name / "journal")
+        shutil.move(self.directory / f"{name}-journal", self.directory / name / "journal")
+        await self.start(name)
+
+    def damage(self, name, pattern="*.segment"):
+        """Flip a byte in the node's newest file of a kind."""
+        file = max((self.directory / name / "journal").glob(pattern))
         data = bytearray(file.read_bytes())
         data[0] ^= 1
         file.write_bytes(data)
@@ -135,7 +166,6 @@ async def test_new_and_absent_members_copy_what_a_snapshot_has_skipped(venue, mo
     await venue.trade()
     await venue.snapshot()
     await venue.join("b")
-    assert venue.nodes["b"].machine.inner.keeper.owner.first_entry > 0
     await venue.has_everything("b")
     assert venue.nodes["a"].cluster_id in (venue.directory / "b/journal/owner.json").read_text()
     await venue.snapshot("b")
@@ -184,6 +214,129 @@ async def test_a_range_that_nobody_has_stays_missing_and_is_asked_for_less_and_l
     assert (await venue.status("a")).missing and list((venue.directory / "a/journal").glob("*.damaged"))
 
 
+@on_each_backend
+async def test_a_journal_that_all_members_have_lost_is_a_loss_and_is_copied_when_it_returns(venue):
+    await venue.start("a")
+    await venue.join("b")
+    await venue.trade()
+    await venue.lose_journals("ab")
+    for name in "ab":
+        status = await venue.given_up(name)
+        assert (status.dropped, [each.after for each in lost(status)]) == (0, [0])
+    await venue.put_journal_back("b")
+    await venue.has_everything("a")
+
+
+async def test_a_loss_is_no_beginning_for_a_new_member_nor_beside_a_member_without_a_journal(venue):
+    await venue.start("a")
+    await venue.join("off", retention=None)
+    await venue.trade()
+    await venue.snapshot("off")
+    await venue.restart("off", retention=None)
+    await venue.lose_journals("a")
+    await venue.cut_log()
+    await venue.join("b")
+    assert lost(await venue.given_up("b")) == lost(await venue.given_up("a")) != ()
+
+
+async def test_members_that_have_lost_their_journals_give_up_what_a_third_has_dropped(venue):
+    await venue.start("a", retention=None)
+    await venue.trade()
+    await venue.snapshot()
+    await venue.restart("a")
+    await venue.cut_log()
+    for name in "bc":
+        await venue.join(name)
+    await venue.lose_journals("bc")
+    for name in "abc":
+        await venue.repaired(name)
+        assert (await venue.trade_ids(name))[0][0] == 3
+
+
+async def test_an_accepted_loss_is_not_missing_on_any_member_and_is_still_copied(venue):
+    await venue.start("a")
+    await venue.join("b")
+    await venue.trade()
+    await venue.lose_journals("ab")
+    loss = (await venue.given_up("a")).missing
+    async with venue.stub("a") as stub:
+        await stub.AcceptLoss(pb.AcceptLossRequest())
+    await venue.restart("a")
+    await until(lambda: venue.journal("b").view.accepted)
+    status = await venue.status("a")
+    assert (status.missing, status.accepted) == ([], loss)
+    await venue.put_journal_back("b")
+    await venue.has_everything("a")
+    await until(lambda: not venue.journal("a").view.accepted)  # another loss of these entries is a new one
+
+
+async def test_no_loss_is_accepted_while_a_member_may_have_the_entries(venue):
+    await venue.start("a")
+    await venue.join("b")
+    await venue.trade()
+    await venue.nodes["b"].stop()
+    await venue.lose_journals("a")
+    await reads(venue.nodes["a"])
+    async with venue.stub("a") as stub:
+        status = await stub.AcceptLoss(pb.AcceptLossRequest())
+    assert status.missing and not status.accepted
+
+
+@pytest.mark.ci
+async def test_commands_name_a_loss_and_status_and_backup_succeed_once_it_is_accepted(venue):
+    node = await venue.start("a")
+    await venue.trade()
+    await venue.lose_journals("a")
+    await venue.trade()
+    entries = f"entries 1 to {(await venue.given_up('a')).missing[0].until}"
+
+    async def command(*words):
+        return await asyncio.to_thread(run_process, *words, "--addresses", node.config.address)
+
+    status, trades = await command("cluster", "status"), await command("trades", "ACME", "--last", "9")
+    assert (status.code, f"a: {entries} of its journal are lost: no member has them" in status.out) == (4, True)
+    assert (trades.code, "the journal has lost entries" in trades.err) == (1, True)
+    accepted = await command("cluster", "accept-loss")
+    assert (accepted.code, accepted.out) == (0, f"the loss of {entries} is accepted\n")
+    status = await command("cluster", "status", "--json")
+    assert (status.code, json.loads(status.out)["journal"]["lost"]) == (0, [])
+    assert (await command("backup", venue.directory / "backup", "--journal")).code == 0
+    audit = await asyncio.to_thread(run_process, "audit", venue.directory / "backup")
+    assert (audit.code, f"{entries}: not confirmed: missing" in audit.out) == (4, True)
+
+
+async def test_entries_from_a_time_with_the_journal_off_are_no_loss(venue):
+    await venue.start("a")
+    for retention in (None, UNLIMITED):
+        await venue.trade()
+        await venue.snapshot()
+        await venue.restart("a", retention=retention)
+    status = await venue.given_up("a")
+    await until(lambda: venue.journal("a").view.accepted)
+    assert not lost(status) and not (await venue.status("a")).missing
+    assert gap_lines(await venue.status("a"))[0].endswith("which no member has recorded")
+
+
+async def test_a_damaged_checkpoint_is_shown_until_it_is_copied_again(venue):
+    await venue.start("a", retention=None)
+    await venue.trade()
+    await venue.snapshot()
+    await venue.restart("a")
+    await venue.cut_log()
+    await venue.join("b")
+    for name in "ab":
+        await venue.repaired(name)
+    checkpoints = venue.journal("a").view.checkpoints
+    await venue.nodes["b"].stop()
+    venue.damage("a", "*.checkpoint")
+    await until(lambda: not venue.journal("a").view.checkpoints)
+    await venue.restart("a")  # which forgets the damage, and takes a checkpoint of the newer snapshot
+    assert gap_lines(await venue.status("a"))[0].startswith("its journal has no checkpoint from which entries")
+    await venue.start("b")
+    await until(lambda: venue.journal("a").view.checkpoints[:1] == checkpoints)
+    assert not gap_lines(await venue.status("a"))
+
+
 async def test_a_journal_that_begins_late_says_so_and_a_new_member_gets_its_checkpoint(venue):
     await venue.start("a", retention=None)
     await venue.trade()
@@ -218,7 +371,8 @@ async def test_a_peer_without_a_journal_is_waited_for(venue, monkeypatch, caplog
         await venue.join("b")
         await until(lambda: "a: it does not answer" in caplog.text)
     await until(lambda: "a: it has no journal; upgrade it" in caplog.text)
-    assert (await venue.status("b")).missing
+    status = await venue.given_up("b")
+    assert status.missing and not lost(status)
     await venue.restart("a")
     await venue.has_everything("b")
 

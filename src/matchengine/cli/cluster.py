@@ -1,4 +1,4 @@
-"""``matchengine cluster status``, with advice on nodes in trouble, ``init`` and ``upgrade``."""
+"""``matchengine cluster status``, with advice on nodes in trouble, ``init``, ``upgrade`` and ``accept-loss``."""
 
 from __future__ import annotations
 
@@ -24,6 +24,7 @@ from matchengine.replication.client.admin import Admin, at_leader
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.founding import Founding
+from matchengine.replication.client.grpc_calls import failure_text
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, MemberSuffrage, probe_cluster
 from matchengine.replication.client.server_role import MemberRole
@@ -32,9 +33,10 @@ from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.replica.clock_comparison import is_wrong, offset_text
 from matchengine.util.printable import json_line, printable
 from matchengine.v1.cluster_pb2 import FeatureLevels, UpgradeResponse
-from matchengine.v1.journal_pb2 import JournalStatus, JournalStatusRequest
+from matchengine.v1.journal_pb2 import AcceptLossRequest, JournalStatus, JournalStatusRequest
 from matchengine.v1.journal_pb2_grpc import JournalStub
-from matchengine.venue.journal_status import lack_of_room, missing_entries, summary
+from matchengine.venue.journal.ranges import Ranges, difference, union
+from matchengine.venue.journal_status import entries_text, gap_lines, lack_of_room, lost, missing_entries, summary
 
 #: By the addresses of the nodes that have one.
 Journals: TypeAlias = Mapping[str, JournalStatus]
@@ -48,7 +50,9 @@ _NUMBERS: Final = ("term", "applied", "lag", "heard")
 _LONG_MS: Final = 10_000
 
 app = App(
-    name="cluster", help="Found a cluster, show its status, and raise its feature level.", result_action="return_value"
+    name="cluster",
+    help="Found a cluster, show its status, raise its feature level, or accept a loss.",
+    result_action="return_value",
 )
 
 
@@ -69,7 +73,7 @@ def status(
     unknown.  Below the table, each node says from when on its journal is complete.
 
     Exit code 1: no leader, state hashes differ, or an address answers for another cluster.  3: no node
-    answers.  4: a voter does not answer, or its clock is wrong.
+    answers.  4: a voter does not answer or has a wrong clock, or entries of the journal are lost.
 
     Parameters
     ----------
@@ -83,7 +87,12 @@ def status(
         run(_watch(known, tls, json))
     found, journals = run(_probe(known, tls))
     _show(found, journals, json)
-    return _verdict(found)
+    if loss := union(*map(lost, journals.values())):
+        complain(
+            f"no member has {entries_text(loss)} of the journal; put their files back on one node (docs/journal.md), "
+            "or run `matchengine cluster accept-loss`"
+        )
+    return _verdict(found) or (Exit.DEGRADED if loss else Exit.OK)
 
 
 def _show(found: ClusterStatus, journals: Journals, json: bool) -> None:
@@ -331,17 +340,69 @@ async def _journals(found: ClusterStatus, channels: Channels) -> Journals:
 
 def _journal_keys(journal: JournalStatus) -> dict[str, object]:
     keys = {field.name: getattr(journal, field.name) for field in journal.DESCRIPTOR.fields}
-    return keys | {"missing": [{"after": each.after, "until": each.until} for each in journal.missing]}
+    ranges = {name: union(keys[name]) for name in ("missing", "accepted", "unrecorded", "without_checkpoint")}
+    return keys | {name: _range_keys(some) for name, some in (ranges | {"lost": lost(journal)}).items()}
+
+
+def _range_keys(ranges: Ranges) -> list[dict[str, int]]:
+    return [each._asdict() for each in ranges]
 
 
 def _journal_lines(found: ClusterStatus, journals: Journals) -> list[str]:
     lines = []
     for node in found.nodes:
         if (journal := journals.get(node.address)) is not None:
-            missing = missing_entries(journal) if journal.is_on_disk else ""
-            lacks = missing and f"its journal lacks {missing}, and copies them from a node that has them"
-            lines += [f"{node.id}: {text}" for text in (summary(journal), lacks, lack_of_room(journal)) if text]
+            texts = (summary(journal), *gap_lines(journal), lack_of_room(journal))
+            lines += [f"{node.id}: {text}" for text in texts if text]
     return lines
+
+
+@app.command
+def accept_loss(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
+    """Accept that the journal has lost the entries which `cluster status` calls lost, so that the alert ends.
+
+    Example: `matchengine cluster accept-loss --addresses 127.0.0.1:50051`
+
+    Nothing is deleted: queries and the audit still name the gap, and the nodes copy the entries if they return.
+    Exit code 1: a node has refused, or another member may still have what it lacks.  3: no node answers.
+
+    """
+    found, journals = run(_probe(parse_addresses(addresses), tls))
+    if not any(node.answers for node in found.nodes) or found.strangers:
+        return _verdict(found)
+    names = {node.address: node.id for node in found.nodes}
+    accepted: list[Ranges] = []
+    troubles = []
+    for address, journal in journals.items():
+        if journal.is_repairing:
+            troubles.append(
+                f"{names[address]} still asks the other members for {missing_entries(journal)}; "
+                "wait, and start or remove those that do not answer"
+            )
+        elif lost(journal):
+            try:
+                accepted.append(difference(run(_accept_loss(address, tls)).accepted, journal.accepted))
+            except grpc.aio.AioRpcError as error:
+                is_older = error.code() is grpc.StatusCode.UNIMPLEMENTED
+                too_old = f"{names[address]} is too old to accept a loss; upgrade it"
+                troubles.append(too_old if is_older else failure_text(names[address], error))
+    ranges = union(*accepted)
+    line = f"the loss of {entries_text(ranges)} is accepted" if ranges else "no loss was accepted"
+    print(json_line({"accepted": _range_keys(ranges)}) if json else line)
+    for trouble in troubles:
+        complain(trouble)
+    return Exit.FAILED if troubles else Exit.OK
+
+
+async def _accept_loss(address: str, tls: str) -> JournalStatus:
+    channels = Channels(tls)
+    try:
+        kept: JournalStatus = await JournalStub(channels.get(address)).AcceptLoss(
+            AcceptLossRequest(), timeout=_TIMEOUT_S
+        )
+        return kept
+    finally:
+        await channels.close()
 
 
 # --- member troubles -----------------------------------------------------------------------

@@ -239,11 +239,11 @@ def row_printer(
 
 async def print_pages(pages: AsyncIterable[Any], print_page: Callable[[Any], None], what: str) -> Exit:
     """Print all pages; ``what`` names the rows that may be no longer kept."""
-    complete_since = 0
+    complete_since, has_loss = 0, False
     async for page in pages:
-        complete_since = max(complete_since, page.complete_since)
+        complete_since, has_loss = max(complete_since, page.complete_since), has_loss or page.has_loss
         print_page(page)
         sys.stdout.flush()
     if complete_since:
-        complain(no_longer_kept(what, complete_since))
+        complain(no_longer_kept(what, complete_since, has_loss=has_loss))
     return Exit.FAILED if complete_since else Exit.OK

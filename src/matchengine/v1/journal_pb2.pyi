@@ -48,18 +48,20 @@ class ReportQuery(_message.Message):
     def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., order_id: _Optional[int] = ..., client_id: _Optional[str] = ..., first_order_id: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., executions: _Optional[bool] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ..., cl_ord_id: _Optional[int] = ...) -> None: ...
 
 class ReportPage(_message.Message):
-    __slots__ = ("reports", "next", "more", "complete_since", "index")
+    __slots__ = ("reports", "next", "more", "complete_since", "index", "has_loss")
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    HAS_LOSS_FIELD_NUMBER: _ClassVar[int]
     reports: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Report]
     next: bytes
     more: bool
     complete_since: int
     index: int
-    def __init__(self, reports: _Optional[_Iterable[_Union[_exchange_pb2.Report, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
+    has_loss: bool
+    def __init__(self, reports: _Optional[_Iterable[_Union[_exchange_pb2.Report, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ..., has_loss: _Optional[bool] = ...) -> None: ...
 
 class MovementQuery(_message.Message):
     __slots__ = ("account", "trader", "all_accounts", "asset", "from_time", "to_time", "paging")
@@ -114,18 +116,20 @@ class Movement(_message.Message):
     def __init__(self, account: _Optional[int] = ..., asset: _Optional[str] = ..., kind: _Optional[_Union[_exchange_pb2.ChangeKind, str]] = ..., amount: _Optional[str] = ..., balance: _Optional[str] = ..., reserved: _Optional[str] = ..., sequence: _Optional[int] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., symbol: _Optional[str] = ..., order_id: _Optional[int] = ..., trade_id: _Optional[int] = ..., other_account: _Optional[int] = ..., source: _Optional[str] = ..., number: _Optional[int] = ...) -> None: ...
 
 class MovementPage(_message.Message):
-    __slots__ = ("movements", "next", "more", "complete_since", "index")
+    __slots__ = ("movements", "next", "more", "complete_since", "index", "has_loss")
     MOVEMENTS_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    HAS_LOSS_FIELD_NUMBER: _ClassVar[int]
     movements: _containers.RepeatedCompositeFieldContainer[Movement]
     next: bytes
     more: bool
     complete_since: int
     index: int
-    def __init__(self, movements: _Optional[_Iterable[_Union[Movement, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
+    has_loss: bool
+    def __init__(self, movements: _Optional[_Iterable[_Union[Movement, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ..., has_loss: _Optional[bool] = ...) -> None: ...
 
 class TradeQuery(_message.Message):
     __slots__ = ("symbol", "from_time", "to_time", "first_trade_id", "paging")
@@ -142,18 +146,20 @@ class TradeQuery(_message.Message):
     def __init__(self, symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ...) -> None: ...
 
 class TradePage(_message.Message):
-    __slots__ = ("trades", "next", "more", "complete_since", "index")
+    __slots__ = ("trades", "next", "more", "complete_since", "index", "has_loss")
     TRADES_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    HAS_LOSS_FIELD_NUMBER: _ClassVar[int]
     trades: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Trade]
     next: bytes
     more: bool
     complete_since: int
     index: int
-    def __init__(self, trades: _Optional[_Iterable[_Union[_exchange_pb2.Trade, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
+    has_loss: bool
+    def __init__(self, trades: _Optional[_Iterable[_Union[_exchange_pb2.Trade, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ..., has_loss: _Optional[bool] = ...) -> None: ...
 
 class CandleQuery(_message.Message):
     __slots__ = ("symbol", "from_time", "to_time", "interval", "origin", "paging")
@@ -200,18 +206,20 @@ class Candle(_message.Message):
     def __init__(self, time: _Optional[int] = ..., open: _Optional[str] = ..., high: _Optional[str] = ..., low: _Optional[str] = ..., close: _Optional[str] = ..., volume: _Optional[str] = ..., notional: _Optional[str] = ..., trades: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., last_trade_id: _Optional[int] = ..., taker_buy_volume: _Optional[str] = ..., taker_buy_notional: _Optional[str] = ...) -> None: ...
 
 class CandlePage(_message.Message):
-    __slots__ = ("candles", "next", "more", "complete_since", "index")
+    __slots__ = ("candles", "next", "more", "complete_since", "index", "has_loss")
     CANDLES_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    HAS_LOSS_FIELD_NUMBER: _ClassVar[int]
     candles: _containers.RepeatedCompositeFieldContainer[Candle]
     next: bytes
     more: bool
     complete_since: int
     index: int
-    def __init__(self, candles: _Optional[_Iterable[_Union[Candle, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
+    has_loss: bool
+    def __init__(self, candles: _Optional[_Iterable[_Union[Candle, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ..., has_loss: _Optional[bool] = ...) -> None: ...
 
 class BatchesRequest(_message.Message):
     __slots__ = ("after", "until", "commands", "reports", "updates")
@@ -269,6 +277,10 @@ class JournalStatusRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class AcceptLossRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class IndexRange(_message.Message):
     __slots__ = ("after", "until")
     AFTER_FIELD_NUMBER: _ClassVar[int]
@@ -278,7 +290,7 @@ class IndexRange(_message.Message):
     def __init__(self, after: _Optional[int] = ..., until: _Optional[int] = ...) -> None: ...
 
 class JournalStatus(_message.Message):
-    __slots__ = ("complete_after", "complete_since", "missing", "durable", "index", "bytes", "dropped", "is_on_disk", "max_bytes", "max_age", "free_bytes", "is_repairing")
+    __slots__ = ("complete_after", "complete_since", "missing", "durable", "index", "bytes", "dropped", "is_on_disk", "max_bytes", "max_age", "free_bytes", "is_repairing", "accepted", "unrecorded", "without_checkpoint")
     COMPLETE_AFTER_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     MISSING_FIELD_NUMBER: _ClassVar[int]
@@ -291,6 +303,9 @@ class JournalStatus(_message.Message):
     MAX_AGE_FIELD_NUMBER: _ClassVar[int]
     FREE_BYTES_FIELD_NUMBER: _ClassVar[int]
     IS_REPAIRING_FIELD_NUMBER: _ClassVar[int]
+    ACCEPTED_FIELD_NUMBER: _ClassVar[int]
+    UNRECORDED_FIELD_NUMBER: _ClassVar[int]
+    WITHOUT_CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
     complete_after: int
     complete_since: int
     missing: _containers.RepeatedCompositeFieldContainer[IndexRange]
@@ -303,7 +318,10 @@ class JournalStatus(_message.Message):
     max_age: int
     free_bytes: int
     is_repairing: bool
-    def __init__(self, complete_after: _Optional[int] = ..., complete_since: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[IndexRange, _Mapping]]] = ..., durable: _Optional[int] = ..., index: _Optional[int] = ..., bytes: _Optional[int] = ..., dropped: _Optional[int] = ..., is_on_disk: _Optional[bool] = ..., max_bytes: _Optional[int] = ..., max_age: _Optional[int] = ..., free_bytes: _Optional[int] = ..., is_repairing: _Optional[bool] = ...) -> None: ...
+    accepted: _containers.RepeatedCompositeFieldContainer[IndexRange]
+    unrecorded: _containers.RepeatedCompositeFieldContainer[IndexRange]
+    without_checkpoint: _containers.RepeatedCompositeFieldContainer[IndexRange]
+    def __init__(self, complete_after: _Optional[int] = ..., complete_since: _Optional[int] = ..., missing: _Optional[_Iterable[_Union[IndexRange, _Mapping]]] = ..., durable: _Optional[int] = ..., index: _Optional[int] = ..., bytes: _Optional[int] = ..., dropped: _Optional[int] = ..., is_on_disk: _Optional[bool] = ..., max_bytes: _Optional[int] = ..., max_age: _Optional[int] = ..., free_bytes: _Optional[int] = ..., is_repairing: _Optional[bool] = ..., accepted: _Optional[_Iterable[_Union[IndexRange, _Mapping]]] = ..., unrecorded: _Optional[_Iterable[_Union[IndexRange, _Mapping]]] = ..., without_checkpoint: _Optional[_Iterable[_Union[IndexRange, _Mapping]]] = ...) -> None: ...
 
 class CheckpointsRequest(_message.Message):
     __slots__ = ()

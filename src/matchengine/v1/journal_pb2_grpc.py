@@ -74,6 +74,11 @@ class JournalStub:
                 request_serializer=matchengine_dot_v1_dot_journal__pb2.JournalStatusRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_journal__pb2.JournalStatus.FromString,
                 _registered_method=True)
+        self.AcceptLoss = channel.unary_unary(
+                '/matchengine.v1.Journal/AcceptLoss',
+                request_serializer=matchengine_dot_v1_dot_journal__pb2.AcceptLossRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_journal__pb2.JournalStatus.FromString,
+                _registered_method=True)
         self.Checkpoints = channel.unary_unary(
                 '/matchengine.v1.Journal/Checkpoints',
                 request_serializer=matchengine_dot_v1_dot_journal__pb2.CheckpointsRequest.SerializeToString,
@@ -142,6 +147,14 @@ class JournalServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def AcceptLoss(self, request, context):
+        """Stop counting as missing what this node lacks and no other member has. The other members take that over, and all
+        still copy the entries if they return. Nothing changes while is_repairing. For administrators.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def Checkpoints(self, request, context):
         """The snapshots of the exchange from which the batches can be executed again, oldest first.
         """
@@ -192,6 +205,11 @@ def add_JournalServicer_to_server(servicer, server):
             'Status': grpc.unary_unary_rpc_method_handler(
                     servicer.Status,
                     request_deserializer=matchengine_dot_v1_dot_journal__pb2.JournalStatusRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_journal__pb2.JournalStatus.SerializeToString,
+            ),
+            'AcceptLoss': grpc.unary_unary_rpc_method_handler(
+                    servicer.AcceptLoss,
+                    request_deserializer=matchengine_dot_v1_dot_journal__pb2.AcceptLossRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_journal__pb2.JournalStatus.SerializeToString,
             ),
             'Checkpoints': grpc.unary_unary_rpc_method_handler(
@@ -398,6 +416,33 @@ class Journal:
             target,
             '/matchengine.v1.Journal/Status',
             matchengine_dot_v1_dot_journal__pb2.JournalStatusRequest.SerializeToString,
+            matchengine_dot_v1_dot_journal__pb2.JournalStatus.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def AcceptLoss(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/matchengine.v1.Journal/AcceptLoss',
+            matchengine_dot_v1_dot_journal__pb2.AcceptLossRequest.SerializeToString,
             matchengine_dot_v1_dot_journal__pb2.JournalStatus.FromString,
             options,
             channel_credentials,

@@ -18,7 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from matchengine.errors import DataDirError
-from matchengine.exchange.levels import TRADING_DAYS
+from matchengine.exchange.levels import RECORDED_ORDERS, TRADING_DAYS
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.contracts.keeper import Job, Keeper
 from matchengine.replication.raft.types import Index
@@ -31,6 +31,7 @@ from matchengine.replication.storage.files import (
     replace_file,
 )
 from matchengine.venue.journal.journal import Journal
+from matchengine.venue.journal.ranges import Range
 from matchengine.venue.journal.records import Gap
 from matchengine.venue.journal.retention import Retention
 
@@ -38,6 +39,9 @@ logger = logging.getLogger(__name__)
 
 #: In the data directory.
 DIRECTORY: Final = "journal"
+#: Says whether the node's last run had a journal.  It is beside the directory, so that it is not lost with it.
+MODE_FILE: Final = "journal-mode"
+_ON, _OFF = b"on\n", b"off\n"
 _OWNER: Final = "owner.json"
 _OWNER_BYTES: Final = 64 * 1024
 #: More than a node keeps snapshots.
@@ -59,7 +63,7 @@ class _Mark(msgspec.Struct, frozen=True):
 
 
 class Owner(msgspec.Struct, frozen=True):
-    """``owner.json``.  ``first_entry`` is the index behind which the node began to record, once it has."""
+    """``owner.json``.  Only versions without the mode file write ``first_entry``, after which they began to record."""
 
     node_id: str
     cluster_id: str = ""
@@ -100,6 +104,8 @@ class JournalKeeper(Keeper):
         #: The exchange's time, for other threads.  The retention counts from it, and not from this node's clock.
         self._time = 0
         self._is_exact = True
+        #: What the mode file has; empty without one.
+        self._mode = b""
         self._has_resumed = self._is_write_asked = self._is_closed = False
 
     @property
@@ -110,10 +116,14 @@ class JournalKeeper(Keeper):
     def open(self, data_dir: str, node_id: str, cluster_id: Callable[[], str], *, is_exact: bool = True) -> None:
         """See :class:`Keeper`."""
         self._is_exact = is_exact
-        if self.retention is None:
-            return
-        directory = Path(data_dir, DIRECTORY)
+        directory, mode_file = Path(data_dir, DIRECTORY), Path(data_dir, MODE_FILE)
         with self._fuse.guard(f"opening {directory}"):
+            if self._fs.exists(mode_file):
+                self._mode = _OFF if read_file(self._fs, mode_file, _OWNER_BYTES) == _OFF else _ON
+            if self.retention is None:
+                if self._mode or self._fs.exists(directory):
+                    self._set_mode(mode_file, _OFF)
+                return
             open_directory(self._fs, directory)
             self.owner = _claim(self._fs, directory, Owner(node_id, cluster_id()))
             self.journal = Journal.open(
@@ -212,10 +222,34 @@ class JournalKeeper(Keeper):
             raise DataDirError(
                 f"{self.directory}: it records another history than the snapshot of entry {state.entry}; {_MOVE_AWAY}"
             )
+        journal.mark_unrecorded(self._unrecorded(state.entry), state.time)
         journal.stand_at(max(own, default=state.entry), state.time)
         journal.reach(state.entry)
-        first_entry = state.entry if self.owner.first_entry is None else self.owner.first_entry
-        self._save(first_entry=first_entry, marks=tuple(each for each in marks if each.entry <= state.entry))
+        self._save(marks=tuple(each for each in marks if each.entry <= state.entry))
+        assert self.directory is not None
+        self._set_mode(self.directory.with_name(MODE_FILE), _ON)
+
+    def _unrecorded(self, index: Index) -> Range:
+        """The entries up to a snapshot that no node may have recorded.  The other members may know better."""
+        view = self.journal.view
+        # The journal's last entry is discarded if the snapshot has come between two of its batches.
+        skipped = Range(max(view.tables[-1].summary.until - 1, 0), index)
+        if self._has_resumed:
+            # Below this level, the leader that has sent the snapshot may be of a version without a journal.
+            is_unrecorded = self._engine.level < RECORDED_ORDERS
+        elif self._mode:
+            is_unrecorded = self._mode == _OFF
+        elif self.owner.first_entry is not None:
+            return Range(0, self.owner.first_entry)
+        else:
+            # A new node, one of a version without a journal, or one that is restored from a backup without it.
+            is_unrecorded = not view.segments
+        return skipped if is_unrecorded and view.tables[-1].summary.until < index else Range(0, 0)
+
+    def _set_mode(self, file: Path, mode: bytes) -> None:
+        if mode != self._mode:
+            replace_file(self._fs, file, mode)
+            self._mode = mode
 
     def _save(self, **changes: object) -> None:
         assert self.directory is not None

@@ -1,4 +1,4 @@
-"""Copies the missing ranges of a journal from nodes: for another node, or for a backup.
+"""Copies the missing ranges and checkpoints of a journal from nodes: for another node, or for a backup.
 
 Rules of this file.  Each segment is durable as soon as it is copied, so the next attempt goes on from there.  Memory
 holds one segment or one checkpoint.
@@ -14,11 +14,13 @@ from typing import Any, Final
 
 import grpc
 
+from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.client.grpc_calls import failure_text
 from matchengine.replication.contracts.keeper import Job
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.journal.journal import TABLE_BYTES, Journal
+from matchengine.venue.journal.ranges import Range, difference, intersection
 from matchengine.venue.journal.records import ExecutedBatch
 
 #: The window of flow control for channels that copy.
@@ -48,19 +50,20 @@ class JournalRepair:
         self._journal = journal
         self._write = write
 
-    async def copy_from(self, nodes: Mapping[str, JournalStub], first_entry: int | None) -> dict[str, str]:
+    async def copy_from(self, nodes: Mapping[str, JournalStub], other_members: int) -> dict[str, str]:
         """Ask each of ``nodes`` once for all that is missing; returns why some of them could not be read, by name.
 
-        If none of them has the oldest range, it is given up as far as they have dropped it, or up to ``first_entry``,
-        behind which the journal began.  What was lost later stays missing, and so does everything without
-        ``first_entry``, which says that further nodes may have it.
+        ``other_members`` is the number of nodes that have to answer before anything is given up; 0 for a backup.  Only
+        entries that are beyond the retention or were never recorded are given up.  Lost ones stay missing.
         """
         before, failures, statuses = self._journal.view.missing, {}, []
         for name, stub in nodes.items():
             try:
                 statuses.append(await stub.Status(pb.JournalStatusRequest(), timeout=_RESPONSE_S))
+                await self._learn(statuses[-1])
                 for gap in self._journal.view.missing:
                     await self._copy(stub, gap.after, min(gap.until, statuses[-1].index))
+                await self._copy_wanted_checkpoints(stub)
                 if any(gap.until > statuses[-1].index for gap in self._journal.view.missing):
                     failures[name] = _IS_BEHIND
             except grpc.aio.AioRpcError as error:
@@ -68,12 +71,41 @@ class JournalRepair:
                 failures[name] = NO_JOURNAL if is_older else failure_text("it", error)
             except TimeoutError:
                 failures[name] = f"it has sent nothing for {_RESPONSE_S:.0f} s"
-        view = self._journal.view
-        if view.missing and view.missing == before and not failures and first_entry is not None:
-            oldest, dropped = view.missing[0], min((each.dropped for each in statuses), default=0)
-            if oldest.after == view.dropped and oldest.until <= max(first_entry, dropped):
-                await self._write(partial(self._journal.drop, oldest.until, oldest.time))
+        if before and self._journal.view.missing == before and not failures and len(nodes) >= other_members:
+            if other_members:
+                dropped = max((each.dropped for each in statuses if self._keeps_as_much(each)), default=0)
+            else:
+                dropped = min((each.dropped for each in statuses), default=0)
+            await self._give_up(dropped)
         return failures
+
+    async def _learn(self, status: pb.JournalStatus) -> None:
+        """Take over what a node knows about the missing entries, so that this knowledge outlives its membership."""
+        view = self._journal.view
+        recorded = difference([Range(status.dropped, status.durable)], status.unrecorded)
+        if intersection(view.unrecorded, recorded):
+            await self._write(partial(self._journal.mark_recorded, recorded))
+        if accepted := difference(intersection(status.accepted, view.missing), view.accepted):
+            await self._write(partial(self._journal.accept, accepted))
+
+    def _keeps_as_much(self, status: pb.JournalStatus) -> bool:
+        """Whether the entries that a node has dropped are also beyond the retention of this journal."""
+        own = self._journal.retention
+        assert own is not None
+        max_bytes, max_age_ns = status.max_bytes or MAX_INT64, status.max_age or MAX_INT64
+        return status.is_on_disk and max_bytes >= own.max_bytes and max_age_ns >= own.max_age_ns
+
+    async def _give_up(self, dropped: int) -> None:
+        """No node has the missing entries.  Those up to ``dropped`` and the unrecorded ones are no loss."""
+        view = self._journal.view
+        oldest = view.missing[0]
+        no_loss = intersection([oldest], [Range(0, dropped), *view.unrecorded])
+        if no_loss and no_loss[0].after == view.dropped:
+            until = no_loss[0].until
+            time = next((each.time for each in view.checkpoints if each.entry == until), oldest.time)
+            await self._write(partial(self._journal.drop, until, time))
+        elif unrecorded := difference(intersection(view.missing, view.unrecorded), view.accepted):
+            await self._write(partial(self._journal.accept, unrecorded))
 
     async def _copy(self, stub: JournalStub, after: int, until: int) -> None:
         """Copy what the node has of a range.  Segments end at its checkpoints, where the retention cuts."""
@@ -82,13 +114,25 @@ class JournalRepair:
         for checkpoint in (each for each in listed.checkpoints if after <= each.index < until):
             await self._copy_batches(stub, after, checkpoint.index, since)
             after, since = checkpoint.index, checkpoint.exchange_time
-            # Before the batches behind it, because only missing ranges are asked for again.
-            view = self._journal.view
-            if after >= view.dropped and all(each.entry != after for each in view.checkpoints):
-                async with aclosing(self._read(stub.Checkpoint(pb.CheckpointRequest(index=after)))) as responses:
-                    chunks = [response.data async for response in responses]
-                await self._write(partial(self._journal.add_checkpoint, after, since, chunks))
+            # Before the batches after it, because only missing ranges are searched for all their checkpoints.
+            await self._copy_checkpoint(stub, checkpoint)
         await self._copy_batches(stub, after, until, since)
+
+    async def _copy_wanted_checkpoints(self, stub: JournalStub) -> None:
+        """Copy those that were damaged here, and the earliest one for entries that have none."""
+        if self._journal.view.without_checkpoint or self._journal.view.damaged_checkpoints:
+            listed = await stub.Checkpoints(pb.CheckpointsRequest(), timeout=_RESPONSE_S)
+            for checkpoint in listed.checkpoints:
+                view, index = self._journal.view, checkpoint.index
+                if index in view.damaged_checkpoints or any(a <= index < b for a, b in view.without_checkpoint):
+                    await self._copy_checkpoint(stub, checkpoint)
+
+    async def _copy_checkpoint(self, stub: JournalStub, checkpoint: pb.JournalCheckpoint) -> None:
+        view, index = self._journal.view, checkpoint.index
+        if index >= view.dropped and all(each.entry != index for each in view.checkpoints):
+            async with aclosing(self._read(stub.Checkpoint(pb.CheckpointRequest(index=index)))) as responses:
+                chunks = [response.data async for response in responses]
+            await self._write(partial(self._journal.add_checkpoint, index, checkpoint.exchange_time, chunks))
 
     async def _copy_batches(self, stub: JournalStub, after: int, until: int, since: int) -> None:
         """``since`` is the exchange's time at ``after``, if it is known."""

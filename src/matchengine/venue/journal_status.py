@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from typing import Final
 
+from matchengine.exchange.types import MAX_INT64
 from matchengine.v1.journal_pb2 import IndexRange, JournalStatus
 from matchengine.venue.journal.journal import Journal
+from matchengine.venue.journal.ranges import Bounds, Ranges, difference, intersection
 
 #: For the log and the snapshots.  ``ops/alerts.yml`` has the same.
 _RESERVE_BYTES: Final = 2 * 10**9
@@ -15,16 +18,33 @@ _RANGES_NAMED: Final = 3
 
 def status_message(journal: Journal, index: int) -> JournalStatus:
     """What the journal has when ``index`` is applied; without the fields that only its node knows."""
-    found = journal.status()
-    return JournalStatus(
+    found, view = journal.status(), journal.view
+    status = JournalStatus(
         complete_after=found.complete_after,
         complete_since=found.complete_since,
-        missing=[IndexRange(after=gap.after, until=gap.until) for gap in found.missing],
+        missing=_messages(difference(found.missing, view.accepted)),
+        accepted=_messages(intersection(found.missing, view.accepted)),
+        unrecorded=_messages(intersection(found.missing, view.unrecorded)),
+        without_checkpoint=_messages(view.without_checkpoint),
         durable=found.durable,
         index=index,
         bytes=found.disk_bytes,
-        dropped=journal.view.dropped,
+        dropped=view.dropped,
     )
+    if (retention := journal.retention) is not None:
+        status.is_on_disk = True
+        status.max_bytes = 0 if retention.max_bytes == MAX_INT64 else retention.max_bytes
+        status.max_age = 0 if retention.max_age_ns == MAX_INT64 else retention.max_age_ns
+    return status
+
+
+def _messages(ranges: Iterable[Bounds]) -> list[IndexRange]:
+    return [IndexRange(after=each.after, until=each.until) for each in ranges]
+
+
+def lost(status: JournalStatus) -> Ranges:
+    """The entries that were recorded and that no member has, unless an operator has accepted that."""
+    return () if status.is_repairing else difference(status.missing, status.unrecorded)
 
 
 def completeness(status: JournalStatus) -> str:
@@ -44,9 +64,30 @@ def summary(status: JournalStatus) -> str:
 
 def missing_entries(status: JournalStatus) -> str:
     """The missing ranges; empty if there are none."""
-    ranges = [f"{each.after + 1} to {each.until}" for each in status.missing[:_RANGES_NAMED]]
-    more = f", and {len(status.missing) - len(ranges)} more ranges" if len(status.missing) > len(ranges) else ""
-    return f"entries {', '.join(ranges)}{more}" if ranges else ""
+    return entries_text(status.missing)
+
+
+def entries_text(ranges: Sequence[Bounds]) -> str:
+    """The first and the last entry of the first few ranges; empty if there are none."""
+    named = [f"{each.after + 1} to {each.until}" for each in ranges[:_RANGES_NAMED]]
+    more = f", and {len(ranges) - len(named)} more ranges" if len(ranges) > len(named) else ""
+    return f"entries {', '.join(named)}{more}" if named else ""
+
+
+def gap_lines(status: JournalStatus) -> list[str]:
+    """A sentence for each kind of entries that the journal lacks within its retention, or cannot execute again."""
+    kinds: list[tuple[Sequence[Bounds], str]]
+    if status.is_repairing:
+        kinds = [(status.missing, "its journal lacks {}, and asks the other members for them")]
+    else:
+        never = intersection([*status.missing, *status.accepted], status.unrecorded)
+        kinds = [
+            (lost(status), "{} of its journal are lost: no member has them"),
+            (difference(status.accepted, never), "{} of its journal are lost; an operator has accepted that"),
+            (never, "its journal lacks {}, which no member has recorded"),
+            (status.without_checkpoint, "its journal has no checkpoint from which {} can be audited"),
+        ]
+    return [text.format(entries_text(ranges)) for ranges, text in kinds if ranges]
 
 
 def lack_of_room(status: JournalStatus) -> str:

@@ -342,7 +342,9 @@ def test_each_node_says_what_its_journal_has(monkeypatch, capsys):
     sizes = {"is_on_disk": True, "bytes": 12 * mib, "max_bytes": 4096 * mib}
     journals = (
         JournalStatus(**sizes, free_bytes=80_000 * mib),
-        JournalStatus(**sizes, free_bytes=5000 * mib, complete_since=1, missing=[{"after": 7, "until": 90}]),
+        JournalStatus(
+            **sizes, free_bytes=5000 * mib, complete_since=1, missing=[{"after": 7, "until": 90}], is_repairing=True
+        ),
         JournalStatus(complete_since=86_400 * 10**9),
     )
     by_address = {node.address: journal for node, journal in zip(found.nodes, journals, strict=False)}
@@ -351,7 +353,7 @@ def test_each_node_says_what_its_journal_has(monkeypatch, capsys):
     assert lines == [
         "journal complete, 12 of 4,096 MiB; 80,000 MiB free",
         "journal complete since 1970-01-01T00:00:01Z, 12 of 4,096 MiB; 5,000 MiB free",
-        "its journal lacks entries 8 to 90, and copies them from a node that has them",
+        "its journal lacks entries 8 to 90, and asks the other members for them",
         "the disk has 5,000 MiB free, and journal and log may need 5,992 more; make room, or lower --journal-size",
         "journal off; memory is complete since 1970-01-02T00:00:00Z",
     ]

@@ -65,6 +65,18 @@ def test_an_answer_that_is_empty_because_of_a_gap_is_an_error_also_behind_pages_
         reader.past_reports()
 
 
+@pytest.mark.parametrize("last", [[3], []])
+async def test_pages_continue_after_a_gap_unless_the_query_names_a_beginning(last):
+    pages = {b"": page(0, next=b"a", more=True), b"a": page(1, next=b"b", more=True)}
+    with serving(Node(pages | {b"b": page(*last, complete_since=T, has_loss=True)})) as addresses:
+        async with asynchronous.ExchangeReader(addresses) as reader:
+            found = [(sequences(each), each.complete_since) async for each in reader.pages(reader.past_reports)]
+            assert found == [([0], 0), ([1], 0), (last, T)]
+            for query in ({"since": 1}, {"after": b"a"}):
+                with pytest.raises(GapError, match="the journal has lost entries"):
+                    _ = [each async for each in reader.pages(reader.past_reports, **query)]
+
+
 def test_all_pages_come_and_none_before_the_last_is_empty():
     node = Node({b"": page(1, next=b"a", more=True), b"a": page(next=b"b", more=True), b"b": page(2, next=b"c")})
     with serving(node) as addresses, ExchangeReader(addresses) as reader:

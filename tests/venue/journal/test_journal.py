@@ -338,6 +338,9 @@ def test_a_damaged_checkpoint_is_refused_and_a_new_one_is_wanted(fs):
     with pytest.raises(DamageError, match="block 1 does not match its checksum"):
         [*journal.read_checkpoint(30)]
     assert journal.wants_checkpoint(6)
+    assert (journal.view.damaged_checkpoints, journal.view.without_checkpoint) == ({30}, ((30, END),))
+    journal.add_checkpoint(30, 5, [b"a"])
+    assert not journal.view.wanted
 
 
 def test_memory_is_bounded_with_and_without_a_disk(fs, monkeypatch):

@@ -21,7 +21,7 @@ from matchengine.testing.simulator.simulated_disk import SimulatedDisk
 from matchengine.testing.simulator.simulated_process import ProcessObserver, SimulatedProcess
 from matchengine.testing.simulator.timeline import EPOCH_NS
 from matchengine.testing.simulator.version_1 import as_version_1
-from matchengine.venue.journal_keeper import DIRECTORY
+from matchengine.venue.journal_keeper import DIRECTORY, MODE_FILE
 
 
 class End(Enum):
@@ -135,6 +135,7 @@ class SimulatedHost:
             return
         self.old_starts += 1
         self.disk.files.remove_directory(Path("/", self.id, DIRECTORY))
+        self.disk.files.remove(Path("/", self.id, MODE_FILE))
         if self.disk.files.recast(Path("/", self.id), as_version_1):
             self._context.count("starts on old files")
             self._context.note(self.id, "finds files of version 1")

@@ -51,7 +51,7 @@ class JournalCopying:
         if process.host.disk.has_rot:  # elsewhere it would only cost time
             keeper.journal.scrub()
         leader = self._cluster.leader()
-        if not keeper.journal.view.missing or leader is None or leader.process is None:
+        if not keeper.journal.view.wanted or leader is None or leader.process is None:
             return
         if self._cluster.network.reaches(leader.id, process.id):
             members = [server.id for server in leader.process.core.membership.latest.servers]
@@ -70,9 +70,8 @@ class JournalCopying:
 
         others = {name: cluster.hosts[name].process for name in members if name != process.id}
         stubs: dict[str, Any] = {name: _Stub(cluster, process, peer) for name, peer in others.items() if peer}
-        first_entry = keeper.owner.first_entry if len(stubs) == len(others) else None
         try:
-            await JournalRepair(keeper.journal, write, lambda stream: stream).copy_from(stubs, first_entry)
+            await JournalRepair(keeper.journal, write, lambda stream: stream).copy_from(stubs, len(others))
         except (StorageError, ValueError) as error:
             process.replica.stop(error)
         self._busy.remove(process)

@@ -138,16 +138,25 @@ class Audit:
                 self.exchange = None
 
     async def _last_before_until(self, times: dict[int, int]) -> int:
-        """The last entry before the time ``until``.  If time has been repaired, earlier ones may have later times."""
-        last = max([self._source.dropped, *(entry for entry, time in times.items() if time < self._until)])
+        """The last entry that is known to be before the time ``until``; 0 if there is none.
+
+        If time has been repaired, earlier ones may have later times.
+        """
+        last = max((entry for entry, time in times.items() if time < self._until), default=0)
         # The time of a checkpoint was not ahead if no later one is behind it.
         end, least = self._source.end, 0
         for entry in sorted((each for each in times if last < each <= end), reverse=True):
             end, least = entry if times[entry] <= least else end, min(times[entry], least or MAX_INT64)
-        if last < end:
-            async with aclosing(self._source.batches(last, end)) as stream:
+        after = max(last, self._source.dropped)
+        while after < end:
+            # A stream ends with each gap.
+            async with aclosing(self._source.batches(after, end)) as stream:
+                after = end
                 async for found in stream:
                     last = max([last, *(each.index for each in found.batches if each.time < self._until)])
+                    if found.complete_since:
+                        after = found.until
+                        last = after if found.complete_since <= self._until else last
         return last
 
     async def _reach(self, stop: int) -> bool:

@@ -1,7 +1,7 @@
 """Queries of the journal, from the node that keeps most of what they ask for.
 
-Rules of this file.  A page is empty only if no row exists.  It lacks rows only if the query has named neither a
-beginning nor an id, and then it has ``complete_since``.  Everything else is a GapError.
+Rules of this file.  The first page is empty only if no row exists.  A page lacks rows only if the query has named
+neither a beginning nor an id, and then it has ``complete_since``.  Everything else is a GapError.
 """
 
 from __future__ import annotations
@@ -41,7 +41,16 @@ class NoJournalError(RefusedError):
         super().__init__(f"{what}: no node that answers has a journal; upgrade the nodes to this version")
 
 
-def no_longer_kept(what: str, complete_since: int) -> GapError:
+class _Continuation(bytes):
+    """The ``next`` of a page, which names no beginning: the caller has all earlier pages of the query."""
+
+
+def next_after(after: object, page: AnyPage) -> bytes:
+    """The argument ``after`` for the page that follows ``page``, which was read with this ``after``."""
+    return page.next if after and not isinstance(after, _Continuation) else _Continuation(page.next)
+
+
+def no_longer_kept(what: str, complete_since: int, *, has_loss: bool = False) -> GapError:
     """The error of every route for ``what`` is beyond the retention; its text serves where nothing is raised.
 
     The time is rounded up to a millisecond, so that a query from the time in the text is answered.  Nodes without a
@@ -51,7 +60,8 @@ def no_longer_kept(what: str, complete_since: int) -> GapError:
         return GapError(f"{what}: no longer kept")
     time = datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=-(-complete_since // 1_000_000))
     text = time.replace(tzinfo=None).isoformat(timespec="milliseconds").removesuffix(".000")
-    return GapError(f"{what}: no longer kept, complete since {text}Z", complete_since)
+    loss = "; the journal has lost entries, which `matchengine cluster status` names" if has_loss else ""
+    return GapError(f"{what}: no longer kept, complete since {text}Z{loss}", complete_since)
 
 
 def lacks_journal(error: Exception) -> bool:
@@ -69,13 +79,13 @@ class JournalQueries:
         """A page of reports."""
         query = _report_query(account, trader, **arguments)
         what = _describe("executions" if query.executions else "reports", query)
-        page: pb.ReportPage = await self._page("Reports", query, "reports", what)
+        page: pb.ReportPage = await self._page("Reports", query, "reports", what, arguments)
         return page
 
     async def orders(self, account: int, trader: str, **arguments: Any) -> pb.ReportPage:
         """A page of the last reports of orders."""
         query = _report_query(account, trader, **arguments)
-        page: pb.ReportPage = await self._page("Orders", query, "reports", _describe("orders", query))
+        page: pb.ReportPage = await self._page("Orders", query, "reports", _describe("orders", query), arguments)
         return page
 
     async def movements(
@@ -91,7 +101,7 @@ class JournalQueries:
         )
         what = f"movements of {_owner(query)}"
         try:
-            page: pb.MovementPage = await self._page("Movements", query, "movements", what)
+            page: pb.MovementPage = await self._page("Movements", query, "movements", what, arguments)
         except NoJournalError:
             raise RefusedError(
                 f"{what}: no node that answers knows balances; upgrade the nodes to this version"
@@ -101,7 +111,7 @@ class JournalQueries:
     async def trades(self, symbol: str, first_trade_id: int, **arguments: Any) -> pb.TradePage:
         """A page of trades."""
         query = pb.TradeQuery(symbol=symbol, first_trade_id=first_trade_id, **_range(**arguments))
-        page: pb.TradePage = await self._page("Trades", query, "trades", f"trades of {symbol}")
+        page: pb.TradePage = await self._page("Trades", query, "trades", f"trades of {symbol}", arguments)
         return page
 
     async def candles(self, symbol: str, interval: Duration, origin: Time | None, **arguments: Any) -> pb.CandlePage:
@@ -113,7 +123,7 @@ class JournalQueries:
             origin = 0 if interval_ns % _WEEK_NS else _MONDAY_NS
         origin_ns = time_ns("origin", origin) % interval_ns
         query = pb.CandleQuery(symbol=symbol, interval=interval_ns, origin=origin_ns, **_range(**arguments))
-        page: pb.CandlePage = await self._page("Candles", query, "candles", f"candles of {symbol}")
+        page: pb.CandlePage = await self._page("Candles", query, "candles", f"candles of {symbol}", arguments)
         return page
 
     async def statuses(self, *, required: bool) -> dict[str, pb.JournalStatus]:
@@ -127,9 +137,11 @@ class JournalQueries:
             return found
         raise NoJournalError("the status of the journal")
 
-    async def _page(self, method: str, query: Any, rows: str, what: str) -> Any:
+    async def _page(self, method: str, query: Any, rows: str, what: str, arguments: dict[str, Any]) -> Any:
         """The next page that has ``rows``, or else the last one."""
-        must_be_whole, complete_since = _names_beginning(query), 0
+        is_first = not isinstance(arguments.get("after"), _Continuation)
+        must_be_whole = _names_beginning(query) or (is_first and bool(query.paging.after))
+        complete_since, has_loss = 0, False
         while True:
             page = await self._reads.read_remembered(
                 lambda stub: _unless_older(getattr(stub, method)(query, timeout=_QUERY_S)),
@@ -139,8 +151,9 @@ class JournalQueries:
             if page is None:
                 raise NoJournalError(what)
             page.complete_since = complete_since = max(complete_since, page.complete_since)
-            if complete_since and (must_be_whole or not (getattr(page, rows) or page.more)):
-                raise no_longer_kept(what, complete_since)
+            page.has_loss = has_loss = has_loss or page.has_loss
+            if complete_since and (must_be_whole or (is_first and not (getattr(page, rows) or page.more))):
+                raise no_longer_kept(what, complete_since, has_loss=has_loss)
             if getattr(page, rows) or not page.more:
                 return page
             # A node bounds its work for a page, and may not have come to the first row.
@@ -159,7 +172,7 @@ async def _unless_older(call: Awaitable[T]) -> T | None:
 
 def _names_beginning(query: Any) -> bool:
     fields = ("from_time", "order_id", "client_id", "first_order_id", "first_trade_id")
-    return bool(query.paging.after) or any(getattr(query, field, 0) for field in fields)
+    return any(getattr(query, field, 0) for field in fields)
 
 
 def _range(

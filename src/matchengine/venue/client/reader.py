@@ -37,7 +37,7 @@ from matchengine.venue.client.feeds import (
     trade_batches,
     trades,
 )
-from matchengine.venue.client.journal_queries import NEVER, AnyPage, JournalQueries, no_longer_kept
+from matchengine.venue.client.journal_queries import NEVER, AnyPage, JournalQueries, next_after, no_longer_kept
 from matchengine.venue.client.landmarks import Landmark
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
 from matchengine.venue.client.order_tracker import OrderTracker, changes_order
@@ -327,14 +327,15 @@ class ExchangeReader:
     ) -> AsyncGenerator[AnyPage]:
         """All pages of a query: ``async for page in reader.pages(reader.past_trades, "ACME", since=noon)``.
 
-        Each is read when it is needed.  ``limit`` is the size of a page.
+        Each is read when it is needed.  ``limit`` is the size of a page.  A query without a beginning continues after
+        a gap; the page that passes it has ``complete_since``.
         """
         while True:
             page = await query(*args, **kwargs)
             yield page
             if not page.more:
                 return
-            kwargs["after"] = page.next
+            kwargs["after"] = next_after(kwargs.get("after"), page)
 
     def drop_copy(
         self,

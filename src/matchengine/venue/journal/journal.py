@@ -21,6 +21,7 @@ from matchengine.replication.storage.files import FileSystem, open_directory
 from matchengine.venue.journal import catalog, retention, segment
 from matchengine.venue.journal.block_files import DamageError, JournalDirectory
 from matchengine.venue.journal.catalog import Catalog
+from matchengine.venue.journal.ranges import Bounds, Ranges, difference, intersection, union
 from matchengine.venue.journal.records import ExecutedBatch, Gap, Search
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.journal.segment import JournalSegment, compress, decompress
@@ -40,6 +41,7 @@ _MAX_UNWRITTEN: Final = 8
 _TABLES: Final = 8
 
 _DROPPED: Final = "dropped"
+_EXCUSED: Final = "excused"
 _CHECKPOINT: Final = ".checkpoint"
 #: Of a segment that cannot be read.  Its owner may still want it: it may be of another journal, or of a newer version.
 _SET_ASIDE: Final = ".damaged"
@@ -169,6 +171,11 @@ class Journal:
         after = view.gaps[-1].until if view.gaps else 0
         return Holdings(after, view.complete_since(view.gaps), view.missing, view.durable, view.disk_bytes)
 
+    @property
+    def retention(self) -> Retention | None:
+        """None for a journal in memory."""
+        return None if self._directory is None else self._retention
+
     def wants_checkpoint(self, time: int) -> bool:
         """Whether a snapshot of this exchange time should be kept."""
         return self._directory is not None and self._retention.wants_checkpoint(self.view, time)
@@ -247,7 +254,24 @@ class Journal:
             added = Checkpoint(index, time, self._disk.write(_checkpoint_name(index), blocks()))
             with self._changing:
                 others = [each for each in self.view.checkpoints if each.entry != index]
-                self.view = replace(self.view, checkpoints=tuple(sorted([*others, added])))
+                damaged = self.view.damaged_checkpoints - {index}
+                self.view = replace(self.view, checkpoints=tuple(sorted([*others, added])), damaged_checkpoints=damaged)
+
+    def mark_unrecorded(self, entries: Bounds, time: int) -> None:
+        """Note that no node may have recorded these entries, before they become missing at this exchange time."""
+        with self._writing:
+            self._excuse(union(self.view.unrecorded, [entries]), self.view.accepted, time)
+
+    def mark_recorded(self, entries: Iterable[Bounds]) -> None:
+        """Note that some node has recorded these entries, so that their absence is a loss."""
+        with self._writing:
+            self._excuse(difference(self.view.unrecorded, entries), self.view.accepted)
+
+    def accept(self, entries: Iterable[Bounds]) -> None:
+        """Accept that no member has these entries, as far as they are missing."""
+        with self._writing:
+            view = self.view
+            self._excuse(view.unrecorded, union(view.accepted, intersection(entries, view.missing)))
 
     def drop(self, until: int, time: int) -> None:
         """Give up the entries up to an index, at which the exchange had this time; no segment is divided."""
@@ -265,7 +289,7 @@ class Journal:
             self._disk.write(_DROPPED, [msgspec.msgpack.encode((until, time))])
             self._keep(
                 lambda each: each.summary.after >= until,
-                lambda each: each.entry >= until,
+                lambda entry: entry >= until,
                 dropped=until,
                 dropped_time=time,
             )
@@ -281,6 +305,9 @@ class Journal:
                 self.read(self._merge)
                 self.read(self._enter_in_catalogs)
                 self.drop(*self._retention.cut(self.view, now_ns))
+                # Entries that have been copied are not excused if they get lost later.
+                view = self.view
+                self._excuse(intersection(view.unrecorded, view.missing), intersection(view.accepted, view.missing))
 
     def scrub(self) -> None:
         """Verify the checksums of the next file, so that damage is found while other nodes still have its range."""
@@ -302,7 +329,8 @@ class Journal:
 
     def _load(self, directory: JournalDirectory) -> None:
         names = set(directory.fs.listdir(directory.path))
-        directory.recognize(sorted(name for name in names if name.endswith((segment.SUFFIX, _CHECKPOINT, _DROPPED))))
+        witnesses = (segment.SUFFIX, _CHECKPOINT, _DROPPED, _EXCUSED)
+        directory.recognize(sorted(name for name in names if name.endswith(witnesses)))
 
         def opened(suffix: str, opener: Callable[[JournalDirectory, str], R], known: Iterable[str] = ()) -> Iterator[R]:
             for name in sorted(names.difference(known)):
@@ -325,8 +353,19 @@ class Journal:
                 end, time = each.summary.until, each.summary.time
         self._table = Table(end, time)
         checkpoints = tuple(opened(_CHECKPOINT, _open_checkpoint))
+        unrecorded, accepted = next(opened(_EXCUSED, _open_excused, names - {_EXCUSED}), ((), ()))
+        damaged = _checkpoint_indexes(names) - {each.entry for each in checkpoints}
         self.view = JournalView((self._table,), tuple(found), catalogs, checkpoints, end, dropped, dropped_time)
-        self._keep(kept.__contains__, lambda each: each.entry >= dropped)
+        self.view = replace(self.view, unrecorded=unrecorded, accepted=accepted, damaged_checkpoints=damaged)
+        self._keep(kept.__contains__, lambda entry: entry >= dropped)
+
+    def _excuse(self, unrecorded: Ranges, accepted: Ranges, time: int = 0) -> None:
+        if (unrecorded, accepted) != (self.view.unrecorded, self.view.accepted):
+            # This may be the first file, whose first block gives the journal its identity.
+            blocks = (time or self._table.summary.time, (unrecorded, accepted))
+            self._disk.write(_EXCUSED, map(msgspec.msgpack.encode, blocks))
+            with self._changing:
+                self.view = replace(self.view, unrecorded=unrecorded, accepted=accepted)
 
     def _add(self, added: JournalSegment) -> None:
         """Put a new segment in the place of those whose entries it has."""
@@ -336,7 +375,7 @@ class Journal:
     def _keep(
         self,
         keeps_segment: Callable[[JournalSegment], bool],
-        keeps_checkpoint: Callable[[Checkpoint], bool] = lambda _checkpoint: True,
+        keeps_checkpoint: Callable[[int], bool] = lambda _index: True,
         added: JournalSegment | None = None,
         **changes: Any,
     ) -> None:
@@ -351,7 +390,9 @@ class Journal:
             if added is not None:
                 segments = sorted([*segments, added], key=lambda each: each.summary.after)
                 changes["durable"] = max(before.durable, added.summary.until)
-            checkpoints = tuple(filter(keeps_checkpoint, before.checkpoints))
+            checkpoints = tuple(each for each in before.checkpoints if keeps_checkpoint(each.entry))
+            damaged = (each for each in before.damaged_checkpoints if keeps_checkpoint(each))
+            changes["damaged_checkpoints"] = frozenset(damaged)
             view = replace(before, segments=tuple(segments), catalogs=catalogs, checkpoints=checkpoints, **changes)
             self.view = self._trimmed(view)
         if len(segments) - (added is not None) < len(before.segments) or checkpoints != before.checkpoints:
@@ -381,7 +422,7 @@ class Journal:
         for each in view.segments:
             if each.summary.after < index < each.summary.until:
                 self._add(JournalSegment.write(self._disk, _up_to(each, index)))
-        self._keep(lambda each: each.summary.until <= index, lambda each: each.entry <= index)
+        self._keep(lambda each: each.summary.until <= index, lambda entry: entry <= index)
 
     def _merge(self, view: JournalView) -> None:
         for some in retention.mergeable(view, self._table_bytes):
@@ -406,6 +447,7 @@ class Journal:
             if (segments, catalogs, checkpoints) != (view.segments, view.catalogs, view.checkpoints):
                 # Before the range is seen to be missing: the segment that fills it may have the same name.
                 self._set_aside(error)
+                view = replace(view, damaged_checkpoints=view.damaged_checkpoints | _checkpoint_indexes([error.name]))
                 self.view = replace(view, segments=segments, catalogs=catalogs, checkpoints=checkpoints)
 
     def _set_aside(self, error: DamageError) -> None:
@@ -439,11 +481,21 @@ def _checkpoint_name(index: int) -> str:
     return f"{index:020}{_CHECKPOINT}"
 
 
+def _checkpoint_indexes(names: Iterable[str]) -> frozenset[int]:
+    stems = (name.removesuffix(_CHECKPOINT) for name in names if name.endswith(_CHECKPOINT))
+    return frozenset(int(stem) for stem in stems if stem.isdecimal())
+
+
 def _open_checkpoint(directory: JournalDirectory, name: str) -> Checkpoint:
     with directory.open(name) as file:
         return Checkpoint(
             int(name.removesuffix(_CHECKPOINT)), msgspec.msgpack.decode(file.block(0), type=int), file.size
         )
+
+
+def _open_excused(directory: JournalDirectory, name: str) -> tuple[Ranges, Ranges]:
+    with directory.open(name) as file:
+        return msgspec.msgpack.decode(file.block(1), type=tuple[Ranges, Ranges])
 
 
 def _open_dropped(directory: JournalDirectory, name: str) -> tuple[int, int]:

@@ -8,6 +8,7 @@ from functools import cached_property
 from typing import NamedTuple, TypeAlias
 
 from matchengine.venue.journal import catalog
+from matchengine.venue.journal.ranges import Range, Ranges, difference, union
 from matchengine.venue.journal.records import Gap
 from matchengine.venue.journal.segment import JournalSegment
 from matchengine.venue.journal.table import Table
@@ -29,6 +30,9 @@ class JournalView:
 
     ``tables`` are consecutive, and those behind the index ``durable`` are in no segment yet.  The entries up to
     ``dropped``, at which the exchange's time was ``dropped_time``, are beyond the retention.
+
+    Two kinds of missing entries need no operator.  No node is known to have recorded the ``unrecorded`` ones, and the
+    absence of the ``accepted`` ones from all members is known and accepted.  Both are copied if a member has them.
     """
 
     tables: tuple[Table, ...]
@@ -38,6 +42,10 @@ class JournalView:
     durable: int = 0
     dropped: int = 0
     dropped_time: int = 0
+    unrecorded: Ranges = ()
+    accepted: Ranges = ()
+    #: The indexes of the checkpoints that were found damaged since the journal was opened, and are not back yet.
+    damaged_checkpoints: frozenset[int] = frozenset()
 
     @cached_property
     def parts(self) -> Sequence[Part]:
@@ -58,6 +66,25 @@ class JournalView:
     def gaps(self) -> Sequence[Gap]:
         """All that is not here."""
         return [Gap(0, self.dropped, 0, self.dropped_time), *self.missing] if self.dropped else self.missing
+
+    @property
+    def has_loss(self) -> bool:
+        """Whether entries are missing that were recorded."""
+        return bool(difference(self.missing, self.unrecorded))
+
+    @cached_property
+    def without_checkpoint(self) -> Ranges:
+        """The durable entries that cannot be executed again, because they follow a gap and no checkpoint."""
+        found = []
+        for kept in difference([Range(0, self.durable)], self.gaps):
+            first = next((each.entry for each in self.checkpoints if each.entry >= kept.after), kept.until)
+            found.append(Range(kept.after, min(first, kept.until) if kept.after else 0))
+        return union(found)
+
+    @property
+    def wanted(self) -> tuple[object, ...]:
+        """All that other members are asked for, to be compared; empty if there is nothing."""
+        return (*self.missing, *self.without_checkpoint, *sorted(self.damaged_checkpoints))
 
     @property
     def unnumbered(self) -> Gap:

@@ -235,7 +235,8 @@ class JournalPages:
     def _ends(self, page: queries.Page[Any]) -> dict[str, Any]:
         """The fields that all pages have."""
         token = self._cluster + page.next if page.next else b""
-        return {"next": token, "more": page.more, "complete_since": page.complete_since}
+        has_loss = bool(page.complete_since) and self._exchange.journal.view.has_loss
+        return {"next": token, "more": page.more, "complete_since": page.complete_since, "has_loss": has_loss}
 
     @property
     def _cluster(self) -> bytes:

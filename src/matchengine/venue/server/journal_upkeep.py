@@ -6,13 +6,13 @@ import asyncio
 import contextlib
 import logging
 import shutil
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import grpc
 
 from matchengine.errors import MatchEngineError
-from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.ingress.request_errors import NotFoundError
 from matchengine.replication.server.errors import streaming, unary
 from matchengine.replication.transport.cluster_calls import for_cluster
@@ -23,12 +23,18 @@ from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.journal_pb2_grpc import JournalServicer, JournalStub
 from matchengine.venue.journal.block_files import DamageError
 from matchengine.venue.journal_repair import NO_JOURNAL, UNREAD_BYTES, JournalRepair
-from matchengine.venue.journal_status import completeness, lack_of_room, missing_entries, status_message
+from matchengine.venue.journal_status import (
+    completeness,
+    entries_text,
+    lack_of_room,
+    lost,
+    missing_entries,
+    status_message,
+)
 
 if TYPE_CHECKING:
     from matchengine.replication.contracts.keeper import Job
     from matchengine.replication.host.raft_node import RaftNode
-    from matchengine.venue.journal.records import Gap
     from matchengine.venue.journal_keeper import JournalKeeper
 
 logger = logging.getLogger(__name__)
@@ -52,6 +58,13 @@ class JournalUpkeep(JournalServicer):
 
     @unary
     async def Status(self, _request: pb.JournalStatusRequest) -> pb.JournalStatus:
+        return await status_of(self._node, self._keeper)
+
+    @unary
+    async def AcceptLoss(self, _request: pb.AcceptLossRequest) -> pb.JournalStatus:
+        if ranges := lost(_status(self._node, self._keeper)):
+            await asyncio.to_thread(self._keeper.write, partial(self._keeper.journal.accept, ranges))
+            logger.warning("an operator has accepted the loss of %(entries)s", {"entries": entries_text(ranges)})
         return await status_of(self._node, self._keeper)
 
     @unary
@@ -87,12 +100,8 @@ async def status_of(node: RaftNode, keeper: JournalKeeper) -> pb.JournalStatus:
 
 
 def _status(node: RaftNode, keeper: JournalKeeper) -> pb.JournalStatus:
-    status, retention = status_message(keeper.journal, node.applied), keeper.retention
-    if retention is not None:
-        status.is_on_disk = True
-        status.is_repairing = bool(status.missing) and keeper.journal.view.missing != keeper.lost
-        status.max_bytes = 0 if retention.max_bytes == MAX_INT64 else retention.max_bytes
-        status.max_age = 0 if retention.max_age_ns == MAX_INT64 else retention.max_age_ns
+    status = status_message(keeper.journal, node.applied)
+    status.is_repairing = bool(status.missing) and keeper.journal.view.missing != keeper.lost
     return status
 
 
@@ -110,7 +119,7 @@ def _add_metrics(node: RaftNode, status: Callable[[], pb.JournalStatus]) -> None
     node.add_metric("journal_limit_bytes", "The most that it may take; 0 for no limit.", lambda: status().max_bytes)
     text = "From when on the journal lacks nothing; 0 if it has everything."
     node.add_metric("journal_complete_since_timestamp_seconds", text, lambda: status().complete_since / 1e9)
-    text = "Entries within the retention that the journal lacks."
+    text = "Entries within the retention that the journal lacks, except for an accepted loss."
     node.add_metric("journal_missing_entries", text, lambda: sum(each.until - each.after for each in status().missing))
 
 
@@ -128,21 +137,24 @@ async def _or_stop(
 
 async def _repair(node: RaftNode, keeper: JournalKeeper) -> None:
     clock = asyncio.get_running_loop().time
-    tried: Sequence[Gap] = ()
+    tried: tuple[object, ...] = ()
     pause_s = next_s = 0.0
     told: dict[str, str] = {}
     while True:
         await asyncio.sleep(_POLL_S)
-        missing = keeper.journal.view.missing
-        if not missing or (missing == tried and clock() < next_s):
+        view = keeper.journal.view
+        if not view.wanted:
+            tried = ()
+        if not view.wanted or (view.wanted == tried and clock() < next_s):
             continue
-        pause_s = min(2 * pause_s, _MAX_PAUSE_S) if missing == tried else _POLL_S
+        pause_s = min(2 * pause_s, _MAX_PAUSE_S) if view.wanted == tried else _POLL_S
         reasons = await _copy_from_members(node, keeper)
-        tried, next_s, status = missing, clock() + pause_s, _status(node, keeper)
-        if not status.missing:
+        tried, next_s, status = view.wanted, clock() + pause_s, _status(node, keeper)
+        has_changed = keeper.journal.view.missing != view.missing
+        if has_changed and not status.missing:
             logger.info("the journal is %(completeness)s", {"completeness": completeness(status)})
-            tried, told = (), {}
-        elif keeper.journal.view.missing == missing:
+            told = {}
+        elif status.missing and not has_changed:
             lack = {"entries": missing_entries(status), "reasons": "; ".join(reasons) or "none of them has these"}
             # The first reason may be a passing one, such as a member that is slow to answer.
             if lack != told:
@@ -171,7 +183,7 @@ async def _copy_from_members(node: RaftNode, keeper: JournalKeeper) -> list[str]
             else:
                 absent[server.id] = "it does not answer"
         repair, missing = JournalRepair(keeper.journal, write), keeper.journal.view.missing
-        failures = absent | await repair.copy_from(stubs, None if absent else keeper.owner.first_entry)
+        failures = absent | await repair.copy_from(stubs, len(others))
     if keeper.journal.view.missing == missing and all(reason == NO_JOURNAL for reason in failures.values()):
         keeper.lost = missing
     return [f"{name}: {reason}" for name, reason in failures.items()]
