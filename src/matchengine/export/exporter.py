@@ -150,6 +150,7 @@ class Exporter:
         kinds = sorted(kind for kind, end in writer.refills.items() if end == first)
         names = " and ".join(kinds)
         self._tell(f"{self._target.name} has lost its {names} after log index {first.log_index}; writing them again")
+        self._report(ExportPosition(writer.position.cluster, first.log_index))
         if first.generation < writer.generation:
             earlier = LogEntries(first.log_index, await writer.generation_start(), [], {})
             lost = GapError(f"{names} before generation {writer.generation}: they came from another cluster")
