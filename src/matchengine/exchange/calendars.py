@@ -23,12 +23,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import IntEnum
 from itertools import pairwise
 from struct import Struct
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple, Protocol, TypeAlias
 
 import msgspec
 from msgspec.structs import replace
 
-from matchengine.exchange.books import Books
 from matchengine.exchange.codec import BATCH_HEADER_BYTES, pack_batch_header
 from matchengine.exchange.layout import KIND_CALENDAR
 from matchengine.exchange.levels import SCHEDULED_UNCROSSINGS
@@ -63,12 +62,20 @@ class RuleChange(NamedTuple):
     value: int
 
 
+class _Books(Protocol):
+    """The part of :class:`~.books.Books` that calendars use."""
+
+    def end_day_at(self, instrument: int, time: int, *, is_close: bool) -> None: ...
+
+    def may_trade_at_opening(self, instrument: int) -> bool: ...
+
+
 class Market(NamedTuple):
     """What calendars act on.  ``phase_of`` raises KeyError for an unknown instrument."""
 
     level: int
     time: int
-    books: Books
+    books: _Books
     phase_of: Callable[[int], int]
 
     @property
@@ -151,27 +158,30 @@ class Calendars:
 
     def pass_time(self, market: Market) -> _Settings:
         """What the instants up to now bring about.  Of several, only one end of a day and the last phase count."""
-        wanted: dict[str, list[int]] = {}
-        for name, timetable in sorted(self.timetables.items()):
-            passed, rest = timetable.split(market.time)
-            events = [event for _, event in passed]
-            endings = [event for event in events if event in (Phase.CLOSED, DAY_END)][:1]
-            phases = [rest.phase] if any(event != DAY_END for event in events) else []
-            if not market.is_strict:
-                wanted[name] = endings + phases if endings != phases else phases
-            elif market.time > timetable.until:
-                # The phase of now is unknown until the leader has sent more instants.
-                rest = replace(rest, phase=Phase.CLOSED if Phase.CLOSED in events else timetable.phase)
-            elif phases != [Phase.CLOSED]:
-                wanted[name] = phases
-            for number in self.instruments(name) if market.is_strict and endings else ():
-                market.books.end_day_at(number, passed[0].time, is_close=Phase.CLOSED in events)
-            self.timetables[name] = rest
+        wanted = {name: self._advance(name, market) for name in sorted(self.timetables)}
         self._note_due()
         if market.is_strict:
             yield None
         for name, events in wanted.items():
             yield from _settings(self.instruments(name) if events else (), events, market)
+
+    def _advance(self, name: str, market: Market) -> list[int]:
+        """Drop the instants of a calendar that have passed; returns the events that settings have to bring about."""
+        old = self.timetables[name]
+        passed, new = old.split(market.time)
+        self.timetables[name], events = new, [event for _, event in passed]
+        ending = [event for event in events if event in (Phase.CLOSED, DAY_END)][:1]
+        phase = [new.phase] if any(event != DAY_END for event in events) else []
+        if not market.is_strict:
+            return phase if ending == phase else ending + phase
+        has_closed = Phase.CLOSED in events
+        for number in self.instruments(name) if ending else ():
+            market.books.end_day_at(number, passed[0].time, is_close=has_closed)
+        # Beyond the instants in the log, the phase of now is unknown until the leader has sent more.
+        if market.time > old.until:
+            self.timetables[name] = replace(new, phase=Phase.CLOSED if has_closed else old.phase)
+            return []
+        return [] if new.phase == Phase.CLOSED else phase
 
     def turn_back(self) -> None:
         """Forget all instants, which are those of a wrong time; the leader sends the right ones."""
