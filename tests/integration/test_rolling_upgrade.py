@@ -212,6 +212,16 @@ async def assets_are_added(cluster, _channel):
     return True
 
 
+async def calendars_have_special_days(cluster, _channel):
+    """Before, the request is refused with the level that it needs."""
+    async with ExchangeClient(cluster.addresses) as client:
+        try:
+            await client.set_calendar("FX", phases=["17:00 day-end", "fri: 16:00 day-end"])
+        except RefusedError as error:
+            return "needs feature level" not in str(error)
+    return True
+
+
 FEATURES = [
     Feature("the level in force is told", Levels(1, 0), level_is_told),
     Feature("session ids are random", Levels(1, 0), session_ids_are_random),
@@ -237,6 +247,7 @@ FEATURES = [
     Feature("market orders have amounts", Levels(0, 6), market_orders_have_amounts),
     Feature("traders of gateways need grants", Levels(0, 7), traders_of_gateways_need_grants),
     Feature("assets are added", Levels(0, 7), assets_are_added),
+    Feature("calendars have special days", Levels(0, 8), calendars_have_special_days),
 ]
 
 

@@ -2,10 +2,10 @@
 
 import re
 import tomllib
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, date, datetime, timedelta
 
 import pytest
-from exchange_tools import BUY, SELL, batch, instrument_batch, listed, new, reports, rules_batch, terms
+from exchange_tools import BUY, SELL, batch, cancel, instrument_batch, listed, new, reports, rules_batch, terms
 from implementations import every_build
 from tests.docs.page_blocks import run_by
 
@@ -145,11 +145,51 @@ def test_a_week_in_sydney_tokyo_and_new_york(build, start, closes):
 
 
 def test_the_file_of_the_manual_has_a_holiday_and_a_half_day():
-    (block,) = run_by(__file__, "docs/calendars.md")
+    block, _ = run_by(__file__, "docs/calendars.md")
     assert instants("2027-11-24T20:55", 6, **tomllib.loads(block.text)) == [
         *("Wed 24 21:00 closed", "Fri 26 11:30 pre-open", "Fri 26 14:30 continuous"),
         *("Fri 26 17:50 closing-auction", "Fri 26 18:00 closed", "Mon 29 11:30 pre-open"),
     ]
+
+
+@pytest.mark.parametrize(
+    ("start", "expected"),
+    [
+        ("2027-01-10", ["Sun 10 22:00 pre-open", "Sun 10 23:00 continuous", "Mon 11 22:00 closed"]),
+        ("2027-01-18", ["Mon 18 19:30 closed", "Mon 18 22:45 pre-open", "Mon 18 23:00 continuous"]),
+        ("2027-03-26", ["Fri 26 13:15 closed", "Sun 28 21:00 pre-open"]),
+        ("2027-11-26", ["Fri 26 18:45 closed"]),
+        ("2027-12-23", ["Thu 23 22:00 closed", "Mon 27 10:45 pre-open", "Mon 27 11:00 continuous"]),
+    ],
+)
+def test_the_futures_of_the_manual_have_three_early_closes_and_a_late_opening(start, expected):
+    _, block = run_by(__file__, "docs/calendars.md")
+    assert instants(start, len(expected), **tomllib.loads(block.text)) == expected
+
+
+def test_a_date_and_a_holiday_take_precedence_over_a_weekday():
+    short = ["fri sat: 09:00 continuous, 13:00 closed", "2027-01-15: 09:00 continuous, 11:00 closed"]
+    days = {
+        "holidays": ["2027-01-22"],
+        "half_days": ["2027-01-23"],
+        "half_day_phases": ["9:00 pre-open", "10:00 closed"],
+    }
+    found = instants("2027-01-08", 99, phases=[*PLAIN["phases"], *short], weekdays=["thu", "fri"], **days)
+    assert [each.removesuffix(" closed") for each in found if each.endswith("closed")][:7] == [
+        *("Fri 08 13:00", "Sat 09 13:00", "Thu 14 16:10", "Fri 15 11:00", "Sat 16 13:00", "Thu 21 16:10"),
+        "Sat 23 10:00",
+    ]
+
+
+def test_equal_special_days_have_one_spelling():
+    typed = [
+        "2027-05-03, Friday : 9:00 Continuous,13:00 closed",
+        *PLAIN["phases"],
+        "mon:09:00 continuous, 13:00 closed",
+    ]
+    fields = TradingDays({"phases": typed}).fields()
+    assert fields["phases"] == [*PLAIN["phases"], "mon fri 2027-05-03: 09:00 continuous, 13:00 closed"]
+    assert TradingDays(fields).fields() == fields
 
 
 def test_a_day_has_the_date_on_which_it_ends():
@@ -226,6 +266,65 @@ def test_only_a_change_brings_the_phase_of_now():
     assert venue.phase() == Phase.CLOSED
 
 
+def collecting(build, start):
+    """A venue whose book has a crossed pair of DAY orders, and one of GTC orders."""
+    venue = Venue(start, PLAIN, build=build)
+    for tif in (DAY, TimeInForce.GTC):
+        venue.order(BUY, 100, tif=tif), venue.order(SELL, 100, tif=tif)
+    return venue
+
+
+@every_build
+@pytest.mark.parametrize(
+    ("back", "phase", "open_orders", "trades"),
+    [
+        ("2027-01-04T16:25:00", Phase.CLOSED, 0, 2),
+        ("2027-01-04T16:25:01", Phase.CLOSED, 2, 0),
+        ("2027-01-05T08:30", Phase.PRE_OPEN, 2, 0),
+        ("2027-01-05T12:00", Phase.CONTINUOUS, 0, 1),
+        # The instants in the log end during a closing auction.
+        ("2027-06-05T12:00", Phase.CLOSED, 2, 0),
+    ],
+)
+def test_an_outage_spans_the_closing_auction(build, back, phase, open_orders, trades):
+    venue = collecting(build, "2027-01-04T16:05")
+    venue.now = at(back)
+    venue.put(batch())
+    venue.lead_until(back)
+    venue.restart()
+    assert (venue.phase(), venue.engine.totals()) == (phase, (open_orders, 4, trades))
+
+
+@every_build
+def test_a_close_in_the_pre_open_leaves_the_crossed_book_for_the_next_opening(build):
+    venue = collecting(build, "2027-01-04T08:30")
+    venue.put(rules_batch((Rule.PHASE, Phase.CLOSED)))
+    venue.restart()
+    assert venue.engine.totals() == (2, 4, 0)
+    venue.lead_until("2027-01-04T09:00")
+    assert venue.engine.totals() == (0, 4, 1)
+
+
+@every_build
+def test_a_change_opens_an_instrument_only_if_nothing_trades(build):
+    venue = collecting(build, "2027-01-04T08:30")
+    earlier = {"phases": ["08:15 continuous", "16:10 closed"]}
+    steps = (({**PLAIN, "holidays": ["2027-01-04"]}, Phase.CLOSED), (earlier, Phase.PRE_OPEN), (PLAIN, Phase.PRE_OPEN))
+    for fields, phase in steps:
+        venue.set("C1", fields)
+        assert (venue.phase(), venue.engine.totals()) == (phase, (2, 4, 0))
+    venue.put(batch(cancel(4)))
+    venue.set("C1", earlier)
+    assert venue.phase() == Phase.CONTINUOUS
+
+
+def test_another_calendar_with_the_same_phase_of_now_leaves_the_phase_of_an_operator():
+    venue = Venue("2027-01-04T15:00", PLAIN, NEW_YORK)
+    venue.put(rules_batch((Rule.PHASE, Phase.OPENING_AUCTION)))
+    venue.assign("C2", 1)
+    assert venue.phase() == Phase.OPENING_AUCTION
+
+
 def test_a_calendar_takes_the_place_of_daily_times_until_it_is_released():
     venue, daily = Venue("2027-01-04T12:00", PLAIN), rules_batch((Rule.CLOSED_AT, 13 * 3600 * SECOND))
     assert reports(venue.put(daily))[0].reason == Reason.INVALID_RULE
@@ -273,12 +372,40 @@ def test_nothing_of_it_exists_below_level_7():
         assert (reports(engine.execute(packed, 5))[0].reason, engine.time) == (Reason.MALFORMED_BATCH, 9)
 
 
+SHORT = "09:00 continuous, 13:00 closed"
+LONG = ", ".join(f"10:{minute:02}:01 opening-auction" for minute in range(31))
+
+
+def special(*entries):
+    return {"phases": [*PLAIN["phases"], *entries]}
+
+
+def dates(first, end):
+    return " ".join(str(date(2027, 1, 1) + timedelta(days=number)) for number in range(first, end))
+
+
 @pytest.mark.parametrize(
     ("fields", "words"),
     [
         ({"timezone": "UTC"}, "timezone: a calendar has no such field"),
         ({"time_zone": "Sydney"}, "time_zone: 'Sydney' is not a time zone"),
         ({"time_zone": "../etc"}, "time_zone: '../etc' is not a time zone"),
+        ({"time_zone": ""}, "time_zone: '' is not a time zone of the IANA database"),
+        ({"time_zone": False}, "time_zone: 'False' is not a time zone"),
+        (special("fr: 9:00 continuous, 13:00 closed"), "phases: 'fr' is not a date or a weekday"),
+        (special("fri 9:00 continuous, 13:00 closed"), "phases: '9' is not a date or a weekday, as in"),
+        (special(": 9:00 continuous, 13:00 closed"), "phases: '' is not a date or a weekday"),
+        (special("fri: 9:00 continuous"), "phases: on fri: '09:00 continuous' is the last one"),
+        (special("fri: 13:00 closed"), "phases: on fri: '13:00 closed' is the only one"),
+        (special("fri: 13:00 day-end"), "phases: '13:00 day-end' alone does not open the market"),
+        (special(f"fri: {SHORT}", "fri: 9:00 pre-open, 13:00 closed"), "phases: fri is in two entries"),
+        ({"phases": [f"fri: {SHORT}"]}, "phases: none is given"),
+        ({**special(f"2027-02-03: {SHORT}"), "holidays": ["2027-02-03"]}, "holidays: 2027-02-03 has its own entry"),
+        (special(f"{dates(0, 600)}: {SHORT}", f"{dates(600, 1001)}: {SHORT}"), "name more than 1000 days"),
+        (
+            special(*(f"{dates(n, n + 1)}: {LONG}, 20:{n // 2:02}:{n % 2:02} closed" for n in range(100))),
+            "limit of 65535",
+        ),
         ({"weekdays": "mon"}, "weekdays: 'mon' is not a list"),
         ({"weekdays": ["mo"]}, "weekdays: 'mo' is not one of mon, tue"),
         ({"holidays": ["2027-02-30"]}, "holidays: '2027-02-30' is not a date"),
@@ -291,7 +418,7 @@ def test_nothing_of_it_exists_below_level_7():
         ({"phases": ["11:00 closed", "12:00 continuous", "15:00 closed"]}, "a break is 'pre-open'"),
         ({"phases": ["10:00 pre-open", "09:00 continuous", "15:00 closed"]}, "'10:00 pre-open' is out of order"),
         ({"half_days": ["2027-02-03"]}, "half_day_phases: none is given"),
-        ({"half_day_phases": ["12:00 day-end"]}, "does not open a market that closes"),
+        ({"half_day_phases": ["12:00 day-end"]}, "half_day_phases: '12:00 day-end' alone does not open"),
         ({"phases": ["17:00 day-end"], "half_day_phases": PLAIN["phases"]}, "does not open the market after"),
         (
             {"half_days": ["2027-02-03"], "holidays": ["2027-02-03"], "half_day_phases": PLAIN["phases"]},

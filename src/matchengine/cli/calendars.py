@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any, Final
@@ -15,15 +15,16 @@ from matchengine.cli.exits import Exit
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console, to_json
-from matchengine.util.user_files import read_toml
+from matchengine.tools.venue_file.tables import read_table
 from matchengine.v1 import trading_time_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
-from matchengine.venue.trading_days import TradingDays
+from matchengine.venue.trading_days import TradingDays, is_special
 
 app = App(name="calendar", help="Say when instruments trade.", result_action="return_value")
 
 #: Instants that are shown after a change.
 _FEW: Final = 5
+_COLLECTING: Final = frozenset({"pre-open", "opening-auction", "closing-auction"})
 
 
 @app.command(name="set")
@@ -46,8 +47,8 @@ def set_(
 
     Example: `matchengine calendar set NYSE ACME --time-zone America/New_York --phases "09:30 continuous, 16:00 closed"`
 
-    A change puts its instruments into the phase of now. To repeat the command changes nothing. Lists are separated by
-    commas; docs/calendars.md has the rules.
+    If this changes the scheduled phase of now, its instruments get that phase, but nothing trades. To repeat the
+    command changes nothing. Lists are separated by commas; docs/calendars.md has the rules.
 
     Parameters
     ----------
@@ -61,21 +62,22 @@ def set_(
         Of the IANA database. The default is UTC.
     phases
         Local times in order, each with pre-open, opening-auction, continuous or closing-auction. The last one has
-        closed, or day-end for a market that stays open.
+        closed, or day-end for a market that stays open. Weekdays and dates with other phases follow, each group after a
+        semicolon: `09:30 continuous, 16:00 closed; fri 2027-11-24: 09:30 continuous, 13:00 closed`.
     weekdays
         Such as `mon,tue,wed`. The default is Monday to Friday for a market that closes, otherwise every day.
     holidays
         Dates without a trading day, such as `2027-12-25`. A trading day has the date on which it ends.
     half_days
-        Dates that have other phases.
+        Dates that have the phases of `--half-day-phases`.
     half_day_phases
-        Those phases.
+        The phases of the half days.
 
     """
     lists = dict(zip(TradingDays.FIELDS[1:], (phases, weekdays, holidays, half_days, half_day_phases), strict=True))
     given: dict[str, Any] = {} if time_zone is None else {"time_zone": time_zone}
-    given |= {field: text.split(",") if text else [] for field, text in lists.items() if text is not None}
-    stored = read_toml(file) if file else {}
+    given |= {field: _entries(text) for field, text in lists.items() if text is not None}
+    stored = read_table(file).values if file else {}
     try:
         fields: dict[str, Any] = TradingDays(stored | given).fields()
     except ValueError as error:
@@ -104,7 +106,7 @@ def assign(
 
     Example: `matchengine calendar assign NYSE ACME GLOBEX`
 
-    They lose their daily times, and get the phase of now unless they are halted.
+    They lose their daily times, and get the scheduled phase of now, unless they are halted or that could make a trade.
 
     Parameters
     ----------
@@ -208,17 +210,34 @@ def show(
     if json:
         print(to_json(calendar))
         return Exit.OK
-    rows = [(field.name, value) for field, value in calendar.definition.ListFields()]
-    rows += [("instruments", calendar.symbols or "none"), ("phase", calendar.phase)]
     summary = Table.grid(padding=(0, 2))
-    for field, value in rows:
-        summary.add_row(field.replace("_", " "), value if isinstance(value, str) else ", ".join(value))
+    for row in _summary(calendar):
+        summary.add_row(*row)
     instants = Table("local time", "UTC", "begins")
     for instant in calendar.instants:
         in_utc = datetime.fromtimestamp(instant.time // 10**9, UTC)
         instants.add_row(_local(calendar, instant.time), f"{in_utc:%Y-%m-%d %H:%M:%S}", instant.event)
     console().print(summary, instants)
+    if calendar.phase == "continuous" and not _COLLECTING.isdisjoint(calendar.other_phases.values()):
+        console().print("`matchengine instrument set SYMBOL --phase continuous` uncrosses an instrument and opens it")
     return Exit.OK
+
+
+def _entries(text: str) -> list[str]:
+    """The list in an option.  A group of phases that names its days is one entry."""
+    groups = filter(str.strip, text.split(";"))
+    return [entry for group in groups for entry in ([group] if is_special(group) else group.split(","))]
+
+
+def _summary(calendar: pb.Calendar) -> Iterator[tuple[str, str]]:
+    """Rows of a name and a value.  Each group of phases that names its days has its own."""
+    for field, value in calendar.definition.ListFields():
+        entries = [value] if isinstance(value, str) else value
+        yield field.name.replace("_", " "), ", ".join(each for each in entries if not is_special(each))
+        yield from (("", each) for each in entries if is_special(each))
+    yield "instruments", ", ".join(calendar.symbols) or "none"
+    yield "phase", calendar.phase
+    yield from ((f"phase of {symbol}", phase) for symbol, phase in sorted(calendar.other_phases.items()))
 
 
 def _local(calendar: pb.Calendar, time_ns: int) -> str:

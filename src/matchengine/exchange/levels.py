@@ -113,3 +113,5 @@ FREEZES: Final = 8
 SCHEDULED_UNCROSSINGS: Final = 8
 #: There are twice as many sources of funding, and ``auto`` is accepted beyond their limit.
 MORE_SOURCES: Final = 8
+#: Calendars have phases by date and by weekday.  Every leader has to understand them, to compute the next instants.
+SPECIAL_DAYS: Final = 8

@@ -25,39 +25,43 @@ _sym_db = _symbol_database.Default()
 from matchengine.v1 import machine_pb2 as matchengine_dot_v1_dot_machine__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!matchengine/v1/trading_time.proto\x12\x0ematchengine.v1\x1a\x1cmatchengine/v1/machine.proto\"\x87\x01\n\x12\x43\x61lendarDefinition\x12\x11\n\ttime_zone\x18\x01 \x01(\t\x12\x0e\n\x06phases\x18\x02 \x03(\t\x12\x10\n\x08weekdays\x18\x03 \x03(\t\x12\x10\n\x08holidays\x18\x04 \x03(\t\x12\x11\n\thalf_days\x18\x05 \x03(\t\x12\x17\n\x0fhalf_day_phases\x18\x06 \x03(\t\".\n\x0f\x43\x61lendarInstant\x12\x0c\n\x04time\x18\x01 \x01(\x03\x12\r\n\x05\x65vent\x18\x02 \x01(\t\"\xb2\x01\n\x08\x43\x61lendar\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x36\n\ndefinition\x18\x02 \x01(\x0b\x32\".matchengine.v1.CalendarDefinition\x12\x0f\n\x07symbols\x18\x03 \x03(\t\x12\r\n\x05phase\x18\x04 \x01(\t\x12\x31\n\x08instants\x18\x05 \x03(\x0b\x32\x1f.matchengine.v1.CalendarInstant\x12\r\n\x05until\x18\x06 \x01(\x03\" \n\x10\x43\x61lendarsRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"O\n\x11\x43\x61lendarsResponse\x12\r\n\x05index\x18\x01 \x01(\x04\x12+\n\tcalendars\x18\x02 \x03(\x0b\x32\x18.matchengine.v1.Calendar\"\x96\x01\n\x12SetCalendarRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x10\n\x08sequence\x18\x02 \x01(\x04\x12\x14\n\x0c\x61\x63knowledged\x18\x03 \x01(\x04\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x36\n\ndefinition\x18\x05 \x01(\x0b\x32\".matchengine.v1.CalendarDefinition\"r\n\x15\x41ssignCalendarRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x10\n\x08sequence\x18\x02 \x01(\x04\x12\x14\n\x0c\x61\x63knowledged\x18\x03 \x01(\x04\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x0f\n\x07symbols\x18\x05 \x03(\t\"a\n\x15RemoveCalendarRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x10\n\x08sequence\x18\x02 \x01(\x04\x12\x14\n\x0c\x61\x63knowledged\x18\x03 \x01(\x04\x12\x0c\n\x04name\x18\x04 \x01(\t\"b\n\x0e\x43\x61lendarChange\x12\x10\n\x08sequence\x18\x01 \x01(\x04\x12-\n\x06status\x18\x02 \x01(\x0e\x32\x1d.matchengine.v1.SessionStatus\x12\x0f\n\x07refusal\x18\x03 \x01(\t\"\x15\n\x13\x45xchangeTimeRequest\"R\n\x14\x45xchangeTimeResponse\x12\x15\n\rexchange_time\x18\x01 \x01(\x03\x12\x14\n\x0c\x63luster_time\x18\x02 \x01(\x03\x12\r\n\x05\x61head\x18\x03 \x01(\x03\"O\n\x11RepairTimeRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x10\n\x08sequence\x18\x02 \x01(\x04\x12\x14\n\x0c\x61\x63knowledged\x18\x03 \x01(\x04\"g\n\x12RepairTimeResponse\x12\x10\n\x08sequence\x18\x01 \x01(\x04\x12-\n\x06status\x18\x02 \x01(\x0e\x32\x1d.matchengine.v1.SessionStatus\x12\x10\n\x08set_back\x18\x03 \x01(\x03\x32\xa0\x04\n\x0bTradingTime\x12R\n\tCalendars\x12 .matchengine.v1.CalendarsRequest\x1a!.matchengine.v1.CalendarsResponse\"\x00\x12S\n\x0bSetCalendar\x12\".matchengine.v1.SetCalendarRequest\x1a\x1e.matchengine.v1.CalendarChange\"\x00\x12Y\n\x0e\x41ssignCalendar\x12%.matchengine.v1.AssignCalendarRequest\x1a\x1e.matchengine.v1.CalendarChange\"\x00\x12Y\n\x0eRemoveCalendar\x12%.matchengine.v1.RemoveCalendarRequest\x1a\x1e.matchengine.v1.CalendarChange\"\x00\x12[\n\x0c\x45xchangeTime\x12#.matchengine.v1.ExchangeTimeRequest\x1a$.matchengine.v1.ExchangeTimeResponse\"\x00\x12U\n\nRepairTime\x12!.matchengine.v1.RepairTimeRequest\x1a\".matchengine.v1.RepairTimeResponse\"\x00\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n!matchengine/v1/trading_time.proto\x12\x0ematchengine.v1\x1a\x1cmatchengine/v1/machine.proto\"\x9a\x01\n\x12\x43\x61lendarDefinition\x12\x16\n\ttime_zone\x18\x01 \x01(\tH\x00\x88\x01\x01\x12\x0e\n\x06phases\x18\x02 \x03(\t\x12\x10\n\x08weekdays\x18\x03 \x03(\t\x12\x10\n\x08holidays\x18\x04 \x03(\t\x12\x11\n\thalf_days\x18\x05 \x03(\t\x12\x17\n\x0fhalf_day_phases\x18\x06 \x03(\tB\x0c\n\n_time_zone\".\n\x0f\x43\x61lendarInstant\x12\x0c\n\x04time\x18\x01 \x01(\x03\x12\r\n\x05\x65vent\x18\x02 \x01(\t\"\xa7\x02\n\x08\x43\x61lendar\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x36\n\ndefinition\x18\x02 \x01(\x0b\x32\".matchengine.v1.CalendarDefinition\x12\x0f\n\x07symbols\x18\x03 \x03(\t\x12\r\n\x05phase\x18\x04 \x01(\t\x12\x31\n\x08instants\x18\x05 \x03(\x0b\x32\x1f.matchengine.v1.CalendarInstant\x12\r\n\x05until\x18\x06 \x01(\x03\x12?\n\x0cother_phases\x18\x07 \x03(\x0b\x32).matchengine.v1.Calendar.OtherPhasesEntry\x1a\x32\n\x10OtherPhasesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\" \n\x10\x43\x61lendarsRequest\x12\x0c\n\x04name\x18\x01 \x01(\t\"O\n\x11\x43\x61lendarsResponse\x12\r\n\x05index\x18\x01 \x01(\x04\x12+\n\tcalendars\x18\x02 \x03(\x0b\x32\x18.matchengine.v1.Calendar\"\x96\x01\n\x12SetCalendarRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x10\n\x08sequence\x18\x02 \x01(\x04\x12\x14\n\x0c\x61\x63knowledged\x18\x03 \x01(\x04\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x36\n\ndefinition\x18\x05 \x01(\x0b\x32\".matchengine.v1.CalendarDefinition\"r\n\x15\x41ssignCalendarRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x10\n\x08sequence\x18\x02 \x01(\x04\x12\x14\n\x0c\x61\x63knowledged\x18\x03 \x01(\x04\x12\x0c\n\x04name\x18\x04 \x01(\t\x12\x0f\n\x07symbols\x18\x05 \x03(\t\"a\n\x15RemoveCalendarRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x10\n\x08sequence\x18\x02 \x01(\x04\x12\x14\n\x0c\x61\x63knowledged\x18\x03 \x01(\x04\x12\x0c\n\x04name\x18\x04 \x01(\t\"b\n\x0e\x43\x61lendarChange\x12\x10\n\x08sequence\x18\x01 \x01(\x04\x12-\n\x06status\x18\x02 \x01(\x0e\x32\x1d.matchengine.v1.SessionStatus\x12\x0f\n\x07refusal\x18\x03 \x01(\t\"\x15\n\x13\x45xchangeTimeRequest\"R\n\x14\x45xchangeTimeResponse\x12\x15\n\rexchange_time\x18\x01 \x01(\x03\x12\x14\n\x0c\x63luster_time\x18\x02 \x01(\x03\x12\r\n\x05\x61head\x18\x03 \x01(\x03\"O\n\x11RepairTimeRequest\x12\x12\n\nsession_id\x18\x01 \x01(\x04\x12\x10\n\x08sequence\x18\x02 \x01(\x04\x12\x14\n\x0c\x61\x63knowledged\x18\x03 \x01(\x04\"g\n\x12RepairTimeResponse\x12\x10\n\x08sequence\x18\x01 \x01(\x04\x12-\n\x06status\x18\x02 \x01(\x0e\x32\x1d.matchengine.v1.SessionStatus\x12\x10\n\x08set_back\x18\x03 \x01(\x03\x32\xa0\x04\n\x0bTradingTime\x12R\n\tCalendars\x12 .matchengine.v1.CalendarsRequest\x1a!.matchengine.v1.CalendarsResponse\"\x00\x12S\n\x0bSetCalendar\x12\".matchengine.v1.SetCalendarRequest\x1a\x1e.matchengine.v1.CalendarChange\"\x00\x12Y\n\x0e\x41ssignCalendar\x12%.matchengine.v1.AssignCalendarRequest\x1a\x1e.matchengine.v1.CalendarChange\"\x00\x12Y\n\x0eRemoveCalendar\x12%.matchengine.v1.RemoveCalendarRequest\x1a\x1e.matchengine.v1.CalendarChange\"\x00\x12[\n\x0c\x45xchangeTime\x12#.matchengine.v1.ExchangeTimeRequest\x1a$.matchengine.v1.ExchangeTimeResponse\"\x00\x12U\n\nRepairTime\x12!.matchengine.v1.RepairTimeRequest\x1a\".matchengine.v1.RepairTimeResponse\"\x00\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
 _builder.BuildTopDescriptorsAndMessages(DESCRIPTOR, 'matchengine.v1.trading_time_pb2', _globals)
 if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
+  _globals['_CALENDAR_OTHERPHASESENTRY']._loaded_options = None
+  _globals['_CALENDAR_OTHERPHASESENTRY']._serialized_options = b'8\001'
   _globals['_CALENDARDEFINITION']._serialized_start=84
-  _globals['_CALENDARDEFINITION']._serialized_end=219
-  _globals['_CALENDARINSTANT']._serialized_start=221
-  _globals['_CALENDARINSTANT']._serialized_end=267
-  _globals['_CALENDAR']._serialized_start=270
-  _globals['_CALENDAR']._serialized_end=448
-  _globals['_CALENDARSREQUEST']._serialized_start=450
-  _globals['_CALENDARSREQUEST']._serialized_end=482
-  _globals['_CALENDARSRESPONSE']._serialized_start=484
-  _globals['_CALENDARSRESPONSE']._serialized_end=563
-  _globals['_SETCALENDARREQUEST']._serialized_start=566
-  _globals['_SETCALENDARREQUEST']._serialized_end=716
-  _globals['_ASSIGNCALENDARREQUEST']._serialized_start=718
-  _globals['_ASSIGNCALENDARREQUEST']._serialized_end=832
-  _globals['_REMOVECALENDARREQUEST']._serialized_start=834
-  _globals['_REMOVECALENDARREQUEST']._serialized_end=931
-  _globals['_CALENDARCHANGE']._serialized_start=933
-  _globals['_CALENDARCHANGE']._serialized_end=1031
-  _globals['_EXCHANGETIMEREQUEST']._serialized_start=1033
-  _globals['_EXCHANGETIMEREQUEST']._serialized_end=1054
-  _globals['_EXCHANGETIMERESPONSE']._serialized_start=1056
-  _globals['_EXCHANGETIMERESPONSE']._serialized_end=1138
-  _globals['_REPAIRTIMEREQUEST']._serialized_start=1140
-  _globals['_REPAIRTIMEREQUEST']._serialized_end=1219
-  _globals['_REPAIRTIMERESPONSE']._serialized_start=1221
-  _globals['_REPAIRTIMERESPONSE']._serialized_end=1324
-  _globals['_TRADINGTIME']._serialized_start=1327
-  _globals['_TRADINGTIME']._serialized_end=1871
+  _globals['_CALENDARDEFINITION']._serialized_end=238
+  _globals['_CALENDARINSTANT']._serialized_start=240
+  _globals['_CALENDARINSTANT']._serialized_end=286
+  _globals['_CALENDAR']._serialized_start=289
+  _globals['_CALENDAR']._serialized_end=584
+  _globals['_CALENDAR_OTHERPHASESENTRY']._serialized_start=534
+  _globals['_CALENDAR_OTHERPHASESENTRY']._serialized_end=584
+  _globals['_CALENDARSREQUEST']._serialized_start=586
+  _globals['_CALENDARSREQUEST']._serialized_end=618
+  _globals['_CALENDARSRESPONSE']._serialized_start=620
+  _globals['_CALENDARSRESPONSE']._serialized_end=699
+  _globals['_SETCALENDARREQUEST']._serialized_start=702
+  _globals['_SETCALENDARREQUEST']._serialized_end=852
+  _globals['_ASSIGNCALENDARREQUEST']._serialized_start=854
+  _globals['_ASSIGNCALENDARREQUEST']._serialized_end=968
+  _globals['_REMOVECALENDARREQUEST']._serialized_start=970
+  _globals['_REMOVECALENDARREQUEST']._serialized_end=1067
+  _globals['_CALENDARCHANGE']._serialized_start=1069
+  _globals['_CALENDARCHANGE']._serialized_end=1167
+  _globals['_EXCHANGETIMEREQUEST']._serialized_start=1169
+  _globals['_EXCHANGETIMEREQUEST']._serialized_end=1190
+  _globals['_EXCHANGETIMERESPONSE']._serialized_start=1192
+  _globals['_EXCHANGETIMERESPONSE']._serialized_end=1274
+  _globals['_REPAIRTIMEREQUEST']._serialized_start=1276
+  _globals['_REPAIRTIMEREQUEST']._serialized_end=1355
+  _globals['_REPAIRTIMERESPONSE']._serialized_start=1357
+  _globals['_REPAIRTIMERESPONSE']._serialized_end=1460
+  _globals['_TRADINGTIME']._serialized_start=1463
+  _globals['_TRADINGTIME']._serialized_end=2007
 # @@protoc_insertion_point(module_scope)

@@ -32,20 +32,29 @@ class CalendarInstant(_message.Message):
     def __init__(self, time: _Optional[int] = ..., event: _Optional[str] = ...) -> None: ...
 
 class Calendar(_message.Message):
-    __slots__ = ("name", "definition", "symbols", "phase", "instants", "until")
+    __slots__ = ("name", "definition", "symbols", "phase", "instants", "until", "other_phases")
+    class OtherPhasesEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     NAME_FIELD_NUMBER: _ClassVar[int]
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     SYMBOLS_FIELD_NUMBER: _ClassVar[int]
     PHASE_FIELD_NUMBER: _ClassVar[int]
     INSTANTS_FIELD_NUMBER: _ClassVar[int]
     UNTIL_FIELD_NUMBER: _ClassVar[int]
+    OTHER_PHASES_FIELD_NUMBER: _ClassVar[int]
     name: str
     definition: CalendarDefinition
     symbols: _containers.RepeatedScalarFieldContainer[str]
     phase: str
     instants: _containers.RepeatedCompositeFieldContainer[CalendarInstant]
     until: int
-    def __init__(self, name: _Optional[str] = ..., definition: _Optional[_Union[CalendarDefinition, _Mapping]] = ..., symbols: _Optional[_Iterable[str]] = ..., phase: _Optional[str] = ..., instants: _Optional[_Iterable[_Union[CalendarInstant, _Mapping]]] = ..., until: _Optional[int] = ...) -> None: ...
+    other_phases: _containers.ScalarMap[str, str]
+    def __init__(self, name: _Optional[str] = ..., definition: _Optional[_Union[CalendarDefinition, _Mapping]] = ..., symbols: _Optional[_Iterable[str]] = ..., phase: _Optional[str] = ..., instants: _Optional[_Iterable[_Union[CalendarInstant, _Mapping]]] = ..., until: _Optional[int] = ..., other_phases: _Optional[_Mapping[str, str]] = ...) -> None: ...
 
 class CalendarsRequest(_message.Message):
     __slots__ = ("name",)

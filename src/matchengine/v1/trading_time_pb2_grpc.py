@@ -82,7 +82,8 @@ class TradingTimeServicer:
         raise NotImplementedError('Method not implemented!')
 
     def SetCalendar(self, request, context):
-        """Adds a calendar, or changes it. A change puts its instruments into the phase of now.
+        """Adds a calendar, or changes it. If that changes the scheduled phase of now, its instruments get that phase.
+        From machine level 8 on, this makes no trade; see Calendar.other_phases.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -10,10 +10,10 @@ import contextlib
 import logging
 import re
 from bisect import bisect_left
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, time, timedelta
 from functools import lru_cache
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import msgspec
@@ -33,21 +33,23 @@ logger = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-#: The names of the events of instants.
+#: The names of all phases, and of the end of a day.
 EVENT_NAMES: Final[dict[int, str]] = {
-    **{phase: phase.name.lower().replace("_", "-") for phase in SCHEDULED_PHASES},
+    **{phase: phase.name.lower().replace("_", "-") for phase in Phase},
     DAY_END: "day-end",
 }
 #: The leader sends the instants of five weeks, whenever fewer than four are left.
 _PLANNED_NS, _LEFT_NS = 35 * A_DAY, 28 * A_DAY
 #: So a definition and its instants fit a log entry.
-_MAX_PHASES, _MAX_DATES = 32, 1000
+_MAX_PHASES, _MAX_DATES, _MAX_SPECIAL_ENTRIES, _MAX_BYTES = 32, 1000, 100, 2**16 - 1
 
-_EVENTS: Final = {name: event for event, name in EVENT_NAMES.items()}
+_EVENTS: Final = {EVENT_NAMES[event]: event for event in (*SCHEDULED_PHASES, DAY_END)}
 _ENDINGS: Final = (Phase.CLOSED, DAY_END)
 _WEEKDAYS: Final = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
 _SHORT_WEEKDAYS: Final = tuple(name[:3] for name in _WEEKDAYS)
 _PHASE: Final = re.compile(r"(\d\d?):([0-5]\d)(?::([0-5]\d))? +(\S+)", re.ASCII)
+#: The beginning of an entry of ``phases`` that names its own days: a colon that is not that of a time.
+_SPECIAL: Final = re.compile(r"(?!\s*\d{1,3}:)[^:]*:", re.ASCII)
 _SECOND_NS: Final = 10**9
 _DAY_S: Final = A_DAY // _SECOND_NS
 _ONE_DAY: Final = timedelta(days=1)
@@ -66,6 +68,10 @@ class _Change(NamedTuple):
         return f"{clock} {EVENT_NAMES[self.event]}"
 
 
+#: A date, or the number of a weekday.
+_Day: TypeAlias = date | int
+
+
 class TradingDays:
     """A valid calendar.  ``fields`` are those of ``CalendarDefinition``; ValueError names a mistake in them."""
 
@@ -75,24 +81,42 @@ class TradingDays:
         for field in fields:
             if field not in self.FIELDS:
                 raise ValueError(f"{field[:_SHOWN]}: a calendar has no such field, only {', '.join(self.FIELDS)}")
-        self._zone = _zone(fields.get("time_zone") or "UTC")
-        self._phases = _day("phases", _each(fields, "phases", _change, _MAX_PHASES))
+        self._zone = _zone(fields.get("time_zone", "UTC"))
+        entries = _each(fields, "phases", str, _MAX_PHASES + _MAX_SPECIAL_ENTRIES)
+        self._phases = _phases("phases", [each for each in entries if not is_special(each)])
+        self._special = _special_days(filter(is_special, entries))
         usual = range(5 if self._phases[-1].event == Phase.CLOSED else 7)
         self._weekdays = set(_each(fields, "weekdays", _weekday, len(_WEEKDAYS)) or usual)
         self._holidays = set(_each(fields, "holidays", _date, _MAX_DATES))
         self._half_days = set(_each(fields, "half_days", _date, _MAX_DATES))
-        half_day = _each(fields, "half_day_phases", _change, _MAX_PHASES)
-        self._half_day_phases = _day("half_day_phases", half_day) if half_day or self._half_days else []
+        half_day = _each(fields, "half_day_phases", str, _MAX_PHASES)
+        self._half_day_phases = _phases("half_day_phases", half_day) if half_day or self._half_days else ()
+        self._check_days()
+        self._definition = msgspec.json.encode(self.fields()).decode()
+        if (size := len(self._definition.encode())) > _MAX_BYTES:
+            raise ValueError(f"phases: with them the calendar has {size} bytes, above the limit of {_MAX_BYTES}")
+
+    def _check_days(self) -> None:
         if both := self._holidays & self._half_days:
             raise ValueError(f"half_days: {min(both)} is among the holidays as well")
-        if len(half_day) == 1 and self._phases[-1].event == Phase.CLOSED:
-            raise ValueError(f"half_day_phases: {str(half_day[0])!r} alone does not open a market that closes")
-        if half_day and len(self._phases) == 1 and half_day[-1].event == Phase.CLOSED:
-            raise ValueError(f"phases: {str(self._phases[0])!r} alone does not open the market after a half day")
+        for field, dates in ("holidays", self._holidays), ("half_days", self._half_days):
+            if both := dates.intersection(self._special):
+                raise ValueError(f"{field}: {min(both)} has its own entry in phases as well")
+        days = [("phases", each) for each in (self._phases, *self._special.values())]
+        days += [("half_day_phases", self._half_day_phases)] if self._half_day_phases else []
+        if any(phases[-1].event == Phase.CLOSED for _, phases in days):
+            for field, phases in days:
+                if len(phases) == 1:
+                    raise ValueError(f"{field}: {str(phases[0])!r} alone does not open the market after a close")
+
+    @property
+    def has_special_days(self) -> bool:
+        """Whether an entry of ``phases`` names its own days."""
+        return bool(self._special)
 
     def fields(self) -> dict[str, object]:
         """The arguments in their canonical spelling."""
-        lists = (self._phases, [_SHORT_WEEKDAYS[each] for each in sorted(self._weekdays)])
+        lists = ([*self._phases, *_special_entries(self._special)], map(_day_name, sorted(self._weekdays)))
         others = (sorted(self._holidays), sorted(self._half_days), self._half_day_phases)
         texts = ([*map(str, each)] for each in (*lists, *others))
         return dict(zip(self.FIELDS, (self._zone.key, *texts), strict=True))
@@ -101,8 +125,7 @@ class TradingDays:
         """The batch that gives a calendar this definition, and the instants of the next weeks."""
         # From yesterday on, so that it holds whichever clock stamps the batch.
         since, until = max(now - A_DAY, 0), min(now + _PLANNED_NS, MAX_INT64)
-        definition = msgspec.json.encode(self.fields()).decode()
-        timetable = Timetable(definition, Phase.CONTINUOUS, tuple(self._instants(since, until)), until)
+        timetable = Timetable(self._definition, Phase.CONTINUOUS, tuple(self._instants(since, until)), until)
         return pack_change(action, name, timetable=timetable.split(since)[1].pack(since))
 
     def _instants(self, since: int, until: int) -> Iterator[Instant]:
@@ -112,16 +135,19 @@ class TradingDays:
             day -= _ONE_DAY
         while self._moment(day, -_DAY_S) <= until:
             for second, event in self._changes(day):
-                # A day may begin on its eve, before a half day of that date has ended.  Then it waits for that.
+                # A day may begin on its eve, before the day of that date has ended.  Then it waits for that.
                 last = max(last, self._moment(day, second))
                 if last <= until:
                     yield Instant(last, event)
             day += _ONE_DAY
 
     def _changes(self, day: date) -> Sequence[_Change]:
+        if day in self._holidays:
+            return ()
         if day in self._half_days:
             return self._half_day_phases
-        return self._phases if day.weekday() in self._weekdays and day not in self._holidays else ()
+        usual = self._phases if day.weekday() in self._weekdays else ()
+        return self._special.get(day) or self._special.get(day.weekday()) or usual
 
     def _moment(self, day: date, second: int) -> int:
         """The first time at which the local clock shows a second of a day, or a later one."""
@@ -140,6 +166,11 @@ def extensions(calendars: Calendars, now: int) -> list[bytes]:
         for name, timetable in calendars.timetables.items()
         if timetable.until < min(now + _LEFT_NS, MAX_INT64) and (days := _stored(name, timetable.definition))
     ]
+
+
+def is_special(entry: str) -> bool:
+    """Whether an entry of ``phases`` names its own days, as in ``fri: 09:00 continuous, 13:00 closed``."""
+    return bool(_SPECIAL.match(entry))
 
 
 def stored_fields(definition: str) -> dict[str, Any]:
@@ -176,6 +207,10 @@ def _each(fields: Mapping[str, object], field: str, parse: Callable[[str], T], m
     values = fields.get(field, ())
     if isinstance(values, str) or not isinstance(values, Sequence):
         raise ValueError(f"{field}: {_shown(values)} is not a list")  # noqa: TRY004 - a mistake in a user's file
+    return _parsed(field, values, parse, most)
+
+
+def _parsed(field: str, values: Sequence[object], parse: Callable[[str], T], most: int) -> list[T]:
     if len(values) > most:
         raise ValueError(f"{field}: {len(values)} entries are above the limit of {most}")
     found = []
@@ -203,6 +238,40 @@ def _date(text: str) -> date:
     raise ValueError("is not a date such as 2027-12-24")
 
 
+def _day(text: str) -> _Day:
+    for parse in (_weekday, _date):
+        with contextlib.suppress(ValueError):
+            return parse(text)
+    raise ValueError("is not a date or a weekday, as in '2027-11-26 fri: 09:30 continuous, 13:00 closed'")
+
+
+def _day_name(day: _Day) -> str:
+    return _SHORT_WEEKDAYS[day] if isinstance(day, int) else str(day)
+
+
+def _special_days(entries: Iterable[str]) -> dict[_Day, tuple[_Change, ...]]:
+    """The phases of each day that the entries name."""
+    special: dict[_Day, tuple[_Change, ...]] = {}
+    for entry in entries:
+        names, _, texts = entry.partition(":")
+        days = _parsed("phases", names.replace(",", " ").split() or [""], _day, _MAX_DATES)
+        phases = _phases(f"phases: on {_day_name(days[0])}", [each.strip() for each in texts.split(",")])
+        for day in days:
+            if special.setdefault(day, phases) != phases:
+                raise ValueError(f"phases: {_day_name(day)} is in two entries with different phases")
+        if len(special) > _MAX_DATES:
+            raise ValueError(f"phases: its entries name more than {_MAX_DATES} days, which is the limit")
+    return special
+
+
+def _special_entries(special: Mapping[_Day, tuple[_Change, ...]]) -> list[str]:
+    """One entry for all days that have the same phases; weekdays come before dates."""
+    names: dict[tuple[_Change, ...], list[str]] = {}
+    for day in sorted(special, key=lambda day: (isinstance(day, date), str(day))):
+        names.setdefault(special[day], []).append(_day_name(day))
+    return [f"{' '.join(days)}: {', '.join(map(str, phases))}" for phases, days in names.items()]
+
+
 def _change(text: str) -> _Change:
     parts = _PHASE.fullmatch(text)
     if not parts or (second := int(parts[1]) * 3600 + int(parts[2]) * 60 + int(parts[3] or 0)) > _DAY_S:
@@ -212,8 +281,9 @@ def _change(text: str) -> _Change:
     return _Change(second, event)
 
 
-def _day(field: str, changes: list[_Change]) -> list[_Change]:
+def _phases(field: str, texts: Sequence[str]) -> tuple[_Change, ...]:
     """The changes of a day, with those before midnight moved to the eve."""
+    changes = _parsed(field, texts, _change, _MAX_PHASES)
     if not changes or changes[-1].event not in _ENDINGS:
         last = f"{str(changes[-1])!r} is the last one" if changes else "none is given"
         raise ValueError(f"{field}: {last}; a day ends with 'closed' or 'day-end', as in '16:00 closed'")
@@ -229,4 +299,4 @@ def _day(field: str, changes: list[_Change]) -> list[_Change]:
         if day[-1].second - second > _DAY_S:
             raise ValueError(f"{field}: {str(change)!r} is out of order, or more than 24 hours before the day's end")
         day.insert(0, _Change(second, change.event))
-    return day
+    return tuple(day)

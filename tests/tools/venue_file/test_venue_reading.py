@@ -43,6 +43,7 @@ MISTAKES = [
         '7: instruments.ACME.calendar: "day" is not declared in [calendars]; did you mean DAY?',
     ),
     ('calendar = "DAY"\nclosed_at = "17:00"\n' + DAY, '8: instruments.ACME.closed_at: "17:00" is a daily time'),
+    (DAY + 'time_zone = ""', "12: calendars.DAY.time_zone: '' is not a time zone of the IANA database"),
     (DAY + "holidays = [\n  5,\n]", "12: calendars.DAY.holidays: '5' is not a date"),
     ('[instruments.B]\nbase = "B"\nquote = "USD"', '8: instruments.B.base: "B" is not declared in [assets]; add it'),
     ('[instruments.B]\nbase = "ACME"', "7: instruments.B.quote: is missing"),

@@ -14,7 +14,7 @@ from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.types import Entry
 from matchengine.service import exchange_services
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.server import node_exchange
 
 HOUR = 3600 * 10**9
@@ -58,6 +58,7 @@ async def test_a_calendar_is_set_assigned_read_and_removed(venue):
             (partial(client.assign_calendar, "X", ["NONE"]), "NONE"),
             (partial(client.set_calendar, "a b", **NEVER_OPEN), "name: 'a b' is not 1 to 32"),
             (partial(client.set_calendar, "X", time_zone="Mars", **NEVER_OPEN), "time_zone: 'Mars' is not"),
+            (partial(client.set_calendar, "X", time_zone="", **NEVER_OPEN), "time_zone: '' is not"),
             (partial(client.set_rules, "ACME", closed_at=HOUR), "closed_at: ACME follows a calendar"),
             (partial(reader.calendars, "Y"), "there is no calendar 'Y'"),
         ):
@@ -66,6 +67,28 @@ async def test_a_calendar_is_set_assigned_read_and_removed(venue):
         await client.assign_calendar("", ["ACME"])
         await client.remove_calendar("X")
         assert not (await reader.calendars()).calendars
+
+
+async def test_special_days_need_their_level(venue):
+    phases = [*NEVER_OPEN["phases"], "fri 2027-11-24: 00:00 pre-open, 13:00 day-end"]
+    async with venue() as (client, reader, node):
+        await client.set_calendar("X", phases=phases)
+        assert (await reader.calendars("X")).calendars[0].definition.phases == phases
+        node.machine.levels = Levels(4, 7)
+        with pytest.raises(RefusedError, match=r"phases by date or weekday: this needs feature level 0\.8"):
+            await client.set_calendar("Y", phases=phases)
+
+
+async def test_an_instrument_that_cannot_open_without_a_trade_is_listed(venue):
+    async with venue() as (client, reader, _):
+        await client.set_rules("ACME", phase=pb.PHASE_OPENING_AUCTION)
+        await client.new_order("ACME", BUY, "1", "1", cl_ord_id=1)
+        await client.new_order("ACME", SELL, "1", "1", cl_ord_id=2)
+        await client.set_calendar("X", phases=["17:00 day-end"])
+        await client.assign_calendar("X", ["ACME"])
+        assert (await reader.calendars("X")).calendars[0].other_phases == {"ACME": "opening-auction"}
+        await client.set_rules("ACME", phase=pb.PHASE_CONTINUOUS)
+        assert not (await reader.calendars("X")).calendars[0].other_phases
 
 
 async def test_the_largest_calendar_fits_an_entry(venue):

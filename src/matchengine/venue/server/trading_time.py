@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 from matchengine.exchange.calendars import MAX_CALENDARS, MAX_NAME_BYTES, CalendarAction, is_name, pack_change
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES, pack_batch
 from matchengine.exchange.layout import KIND_TIME, MAX_INSTRUMENTS
-from matchengine.exchange.levels import TRADING_DAYS
-from matchengine.exchange.types import Reason
+from matchengine.exchange.levels import SPECIAL_DAYS, TRADING_DAYS
+from matchengine.exchange.types import Reason, Rule
 from matchengine.replication.contracts.levels import TIME_REPAIR
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.replication.ingress.session_requests import NumberedRequest, SessionRequests
@@ -71,6 +71,8 @@ class TradingTimeService(TradingTimeServicer):
         except ValueError as error:
             raise InvalidArgumentError(str(error)) from None
         engine = await self._prepare(request, "calendars")
+        if days.has_special_days:
+            await require_level(self._node, "phases by date or weekday", machine=SPECIAL_DAYS)
         packed = days.pack(CalendarAction.SET, request.name, max(self._node.group.clock.read_ns(), engine.time))
         return await self._change(request, packed, f"there are {MAX_CALENDARS} calendars, or time was just set back")
 
@@ -141,12 +143,16 @@ def _check_name(name: str) -> None:
 
 def _wire_calendar(engine: MatchingEngine, name: str, most_instants: int | None) -> pb.Calendar:
     timetable, instruments = engine.calendars.timetables[name], engine.instruments
+    phases = {
+        instruments[each - 1].symbol: engine.rule(each, Rule.PHASE) for each in engine.calendars.instruments(name)
+    }
     calendar = pb.Calendar(
         name=name,
-        symbols=[instruments[number - 1].symbol for number in engine.calendars.instruments(name)],
+        symbols=[*phases],
         phase=EVENT_NAMES[timetable.phase],
         instants=[pb.CalendarInstant(time=at, event=EVENT_NAMES[it]) for at, it in timetable.instants[:most_instants]],
         until=timetable.until,
+        other_phases={symbol: EVENT_NAMES[each] for symbol, each in phases.items() if each != timetable.phase},
     )
     # A raw command can store any text.  Such a calendar is shown without a definition.
     with contextlib.suppress(ValueError, TypeError):
