@@ -28,7 +28,17 @@ from matchengine.exchange.money_codec import (
     pack_naming,
 )
 from matchengine.exchange.reference.funds import fee_of
-from matchengine.exchange.types import CommandType, ExecType, MovementKind, OrdType, Phase, Rule, Side, TimeInForce
+from matchengine.exchange.types import (
+    MAX_INT64,
+    CommandType,
+    ExecType,
+    MovementKind,
+    OrdType,
+    Phase,
+    Rule,
+    Side,
+    TimeInForce,
+)
 from matchengine.replication.sessions import SessionAnswer
 from matchengine.testing.simulator.clients import SimulatedClient, Ticket
 from matchengine.testing.simulator.cluster import Cluster
@@ -147,7 +157,7 @@ class BackOffice(SimulatedClient):
         name, now = f"calendar{self.submitted}.{instrument}", self._exchange.engine.time
         events = [*self._chance.sample((*SCHEDULED_PHASES, DAY_END), 3), Phase.CONTINUOUS]
         instants = tuple(Instant(now + place * _SECOND_NS // 4, event) for place, event in enumerate(events, 1))
-        timetable = Timetable(name, Phase.CONTINUOUS, instants, instants[-1].time)
+        timetable = Timetable(name, Phase.CONTINUOUS, instants, MAX_INT64)
         yield pack_change(CalendarAction.SET, name, timetable=timetable.pack(now))
         yield pack_change(CalendarAction.ASSIGN, name, [instrument])
 
