@@ -138,7 +138,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The journal of {{ $labels.instance }} lacks {{ $value | humanize }} entries, and gets them from no other node"
-          action: Start the nodes that are down, and upgrade older ones. `matchengine cluster status` shows what each node has (docs/journal.md).
+          action: Start the nodes that are down, and upgrade older ones. If `matchengine cluster status` calls entries lost, put their files back or run `matchengine cluster accept-loss` (docs/journal.md).
 
       - alert: MatchengineExportDown
         # Service discovery drops the target of a pod that does not run, so the last hour counts too.

@@ -57,7 +57,7 @@ def test_a_path_that_is_not_utf_8_is_json_as_well():
     progress = ArchiveProgress("trades", "ACME", 3, 17, os.fsdecode(b"caf\xe9/\x1b"))
     assert json_line(progress) == (
         r'{"feed":"trades","name":"ACME","rows":3,"sequence":17,"file":"caf\udce9/\u001b","missing":0,'
-        r'"complete_since":0}'
+        r'"complete_since":0,"lost_file":null}'
     )
 
 
@@ -99,7 +99,7 @@ def test_an_order_that_waits_is_shown_with_its_stop_price(capsys, price, shown):
 
 
 def test_trades_go_on_behind_those_that_are_no_longer_kept(monkeypatch, capsys):
-    async def responses(_nodes, _open_stream, _after):
+    async def responses(_nodes, _open_stream, _after, **_options):
         yield pb.TradesResponse(sequence=40, gap=True, complete_since=10**18)
         yield pb.TradesResponse(sequence=43, trades=[pb.Trade(trade_id=9, price="1.00", quantity="5")])
 

@@ -3,8 +3,8 @@
 import asyncio
 import errno
 import io
+import json
 import random
-import shutil
 from contextlib import suppress
 from decimal import Decimal
 from itertools import count
@@ -14,16 +14,19 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
-from matchengine.data.archive import ArchivedBooks, ArchivedFeed, Archiver, FeedRows
+from matchengine.data.archive import Archiver
+from matchengine.data.archive_feeds import ArchivedBooks, ArchivedFeed, FeedRows
 from matchengine.data.archive_files import ArchiveFiles
-from matchengine.data.tables import decimals, trade_table
+from matchengine.data.archive_format import read_rows
+from matchengine.data.tables import decimals, joined, trade_table
 from matchengine.errors import CorruptionError, DataDirError, RefusedError
-from matchengine.replication.storage.files import OsFileSystem
+from matchengine.replication.storage.files import OsFileSystem, replace_file
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
 from matchengine.v1 import exchange_pb2 as pb
 
 ROOT, FEED = Path("/archive"), Path("trades/ACME")
 DIRECTORY = ROOT / FEED
+STATE = ROOT / ".state" / "trades" / "ACME.json"
 MIDNIGHT_NS = 1_790_380_800_000_000_000
 TRADES = 60
 
@@ -40,13 +43,18 @@ class RecordedFeed(ArchivedFeed):
     cluster = "a" * 16
 
     def __init__(self, seed=0):
-        super().__init__(None, "ACME")
+        super().__init__(None, "ACME", None)
         self.chance = random.Random(seed)
 
     async def end(self):
         return TRADES // 3 * 5
 
-    async def follow(self, after):
+    async def has_history(self, _position, _last):
+        return True
+
+    _check = None
+
+    async def follow(self, after, _last=None):
         if after < self.known_from:
             after = self.known_from
             yield FeedRows(trade_table([]), after, True)
@@ -190,7 +198,7 @@ def test_a_gap_begins_a_new_file_and_every_later_run_tells_it():
     assert gaps(fs, feed) == gaps(fs, feed) == [(15, 25)]
     assert [*found(fs).values()] == [[*range(1, 10)], [*range(16, 31)], [*range(31, 61)]]
     # Earlier versions have left no state, only files that do not follow each other.
-    fs.unlink(ROOT / ".state" / "trades" / "ACME.json")
+    fs.unlink(STATE)
     assert gaps(fs, feed) == gaps(fs, feed) == [(15, 25)]
 
 
@@ -224,10 +232,124 @@ def test_no_crash_hides_a_gap():
     assert step > 20
 
 
-def test_a_feed_whose_directory_was_removed_begins_again(directory):
-    files_in(directory).add(trades(1, 3), 5)
-    shutil.rmtree(directory)
-    assert files_in(directory).sequence == 0
+def archived_in_four_files():
+    fs = SimulatedFileSystem()
+    files = ArchiveFiles(fs, ROOT, FEED, "trade_id", most_rows=15)
+    for last in (15, 30, 45, 60):
+        files.add(trades(1, last), last // 3 * 5)
+    return fs, [DIRECTORY / name for name in found(fs)]
+
+
+def as_an_earlier_version_has_left_it(fs):
+    state = json.loads(fs.peek(STATE))
+    fs.poke(STATE, json.dumps({key: state[key] for key in ("format", "cluster", "sequence", "gaps")}).encode())
+
+
+@pytest.mark.parametrize("places", [[0], [1], [3], [1, 2], [0, 1, 2, 3]], ids=str)
+def test_lost_files_are_written_again(places):
+    fs, paths = archived_in_four_files()
+    before = found(fs)
+    for place in places:
+        fs.unlink(paths[place])
+    assert gaps(fs, RecordedFeed()) == []
+    assert found(fs) == before
+
+
+def test_an_older_copy_of_a_file_gets_the_rest_of_its_rows():
+    fs = SimulatedFileSystem()
+    files = ArchiveFiles(fs, ROOT, FEED, "trade_id")
+    files.add(trades(1, 9), 15)
+    path, older = files.path, fs.peek(files.path)
+    files.add(trades(1, TRADES), 100)
+    fs.poke(path, older)
+    assert gaps(fs, RecordedFeed()) == []
+    assert ids(fs) == [*range(1, TRADES + 1)]
+
+
+@pytest.mark.parametrize(
+    ("place", "known_from", "gap", "lost"),
+    [(1, 60, (25, 50), range(16, 31)), (1, 35, (25, 35), range(16, 22)), (3, 100, (75, 100), range(46, 61))],
+)
+def test_what_the_journal_lacks_of_a_lost_file_is_a_gap_until_the_file_is_restored(place, known_from, gap, lost):
+    (fs, paths), feed = archived_in_four_files(), RecordedFeed()
+    feed.known_from, backup = known_from, fs.peek(paths[place])
+    fs.unlink(paths[place])
+    assert gaps(fs, feed) == gaps(fs, feed) == [gap]
+    assert ids(fs) == [each for each in range(1, TRADES + 1) if each not in lost]
+    ArchiveFiles(fs, ROOT, FEED, "trade_id").add(trades(61, 61), 100)
+    replace_file(fs, paths[place], backup)
+    assert gaps(fs, feed) == []
+    assert ids(fs) == [*range(1, TRADES + 2)]
+
+
+def test_the_oldest_files_may_be_moved_away_when_the_journal_has_dropped_their_rows():
+    (fs, paths), feed = archived_in_four_files(), RecordedFeed()
+    feed.known_from = 60
+    fs.unlink(paths[0])
+    assert [gaps(fs, feed), gaps(fs, feed)] == [[(25, 25)], []]
+
+
+@pytest.mark.ci
+def test_no_crash_hides_a_lost_file():
+    feed = RecordedFeed()
+    feed.known_from = 35
+    for step in count(1):
+        (fs, paths), calls = archived_in_four_files(), count(1)
+        fs.unlink(paths[1])
+        fs.unlink(paths[3])
+        fs.fsync_dir(DIRECTORY)
+
+        def crash(_operation, _path, calls=calls, step=step):
+            if next(calls) >= step:
+                raise PowerLoss
+
+        fs.fault = crash
+        with suppress(PowerLoss):
+            archive(fs, feed)
+            break
+        fs.fault = lambda _operation, _path: None
+        fs.lose_power(random.Random(step))
+        archive(fs, feed)
+        assert gaps(fs, feed) == [(25, 35)]
+        assert ids(fs) == [*range(1, 16), *range(22, TRADES + 1)]
+    assert step > 20
+
+
+def test_the_position_of_an_earlier_version_is_trusted_only_as_far_as_the_files_go():
+    fs, paths = archived_in_four_files()
+    as_an_earlier_version_has_left_it(fs)
+    fs.unlink(paths[1])
+    fs.unlink(paths[3])
+    assert gaps(fs, RecordedFeed()) == gaps(fs, RecordedFeed()) == [(25, 50)]
+    assert ids(fs) == [*range(1, 16), *range(31, TRADES + 1)]
+
+
+@pytest.mark.parametrize(("known_from", "expected"), [(50, []), (70, [(60, 70)])])
+def test_a_quiet_time_that_an_earlier_version_has_passed_is_no_gap(known_from, expected):
+    fs, feed = SimulatedFileSystem(), RecordedFeed()
+    feed.known_from = known_from
+    files = ArchiveFiles(fs, ROOT, FEED, "trade_id")
+    files.add(trades(1, 3), 5)
+    files.add(trades(1, 0), 60)
+    as_an_earlier_version_has_left_it(fs)
+    assert gaps(fs, feed) == gaps(fs, feed) == expected
+
+
+def test_no_flipped_bit_changes_a_row_without_an_error():
+    fs = SimulatedFileSystem()
+    files = ArchiveFiles(fs, ROOT, FEED, "trade_id")
+    rows = trades(1, 3).select(["time", "trade_id", "price"])
+    files.add(rows, 5)
+    good, noticed = fs.peek(files.path), 0
+    for place in range(0, len(good), 3):
+        fs.poke(files.path, good[:place] + bytes([good[place] ^ 4]) + good[place + 1 :])
+        try:
+            assert ArchiveFiles(fs, ROOT, FEED, "trade_id").sequence == 5
+        except CorruptionError:
+            noticed += 1
+        else:
+            assert read_rows(fs, files.path).equals(rows), place
+    assert noticed > len(good) // 6
 
 
 def test_the_files_follow_a_feed_without_rows():
@@ -256,11 +378,24 @@ def test_older_files_get_the_columns_of_a_newer_version(directory):
     assert pq.read_table(directory)["price"].to_pylist() == [None] * 3 + [Decimal("1.25")] * 30
 
 
-@pytest.mark.parametrize("amounts", [("9" * 37, "0.001"), ("0.001", "9" * 37)])
-def test_an_amount_that_needs_more_than_38_digits_stops_nothing(directory, amounts):
-    for number, amount in zip((1, 31), amounts, strict=True):
-        files_in(directory).add(trades(number, number).append_column("fee", decimals([amount])), number)
-    assert pq.read_table(directory)["fee"].to_pylist() == [*map(Decimal, amounts)]
+@pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.parametrize(
+    ("amounts", "is_text"),
+    [
+        (("9" * 37, "0.001"), False),
+        (("9" * 34, f"0.{1:042}"), False),
+        (("-" + "9" * 35, f"0.{1:042}"), True),
+        (("9" * 80, "0.001"), True),
+    ],
+)
+def test_amounts_that_fit_no_decimal_type_together_become_texts(directory, amounts, is_text, order):
+    amounts, tables = [*amounts[::order], "2"], []
+    for number, amount in zip((1, 31, 32), amounts, strict=True):
+        tables.append(trades(number, number).append_column("fee", decimals([amount])))
+        files_in(directory).add(tables[-1], number)
+    for fees in (pq.read_table(directory)["fee"], joined(tables)["fee"]):
+        assert [*map(Decimal, fees.to_pylist())] == [*map(Decimal, amounts)]
+        assert pa.types.is_string(fees.type) == is_text
 
 
 def test_all_files_get_more_decimal_places_even_if_a_crash_interrupts_it():
@@ -298,7 +433,7 @@ class EndedFeed(RecordedFeed):
     async def end(self):
         return self.last
 
-    async def follow(self, after):
+    async def follow(self, after, _last=None):
         if after < 100:
             yield FeedRows(trades(1, TRADES), 100, False)
         raise RefusedError("symbol: 'ACME' was delisted")
@@ -361,7 +496,7 @@ def test_a_damaged_file_is_named(content):
         pq.write_table(trades(1, 3), sink)
         content = sink.getvalue().to_pybytes()
     fs.poke(files.path, content)
-    with pytest.raises(CorruptionError, match="2026-09-25-001"):
+    with pytest.raises(CorruptionError, match=r"2026-09-25-001.*; restore it from a backup, or remove it"):
         ArchiveFiles(fs, ROOT, FEED, "trade_id")
 
 

@@ -4,6 +4,7 @@ import asyncio
 import os
 import shutil
 import sys
+import urllib.request
 
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
@@ -11,7 +12,9 @@ import pytest
 from exchange_under_test import Exchange
 
 from command_line import run_here
-from matchengine import data
+from matchengine import HistoryChangedError, data
+from matchengine.cluster.processes import free_addresses
+from matchengine.data.archive import ArchiveSettings, archive
 from matchengine.data.tables import widened
 from matchengine.sync import ExchangeReader
 from matchengine.testing import Venue
@@ -19,6 +22,7 @@ from matchengine.tools.demo.agents import MarketSettings
 from matchengine.tools.demo.market import run_market
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, ExchangeClient
+from rewound_exchange import RewoundExchange
 
 pytestmark = pytest.mark.ci
 
@@ -185,3 +189,75 @@ def test_an_archive_that_is_far_behind_gets_every_change_and_outlives_its_instru
             done = run_here("archive", "ACME", "--books", "--dir", tmp_path / "archive", "--once", *node)
             assert (done.code, done.err) == (0, "")
     assert pq.read_table(tmp_path / "archive/books/ACME")["action"].to_pylist() == ["added", "traded"] * 6000
+
+
+def archiving(exchange, directory, *symbols, on_progress=lambda _: None, **more):
+    settings = ArchiveSettings(directory, symbols, [7] if symbols else [], has_books=True, every_s=0, **more)
+    return archive(exchange.address, settings, on_progress)
+
+
+def contents(directory):
+    """The rows of each file.  A book's rows have the time and sequence of their message, which may end elsewhere."""
+    tables = {path: pq.read_table(path) for path in directory.glob("*/*/*.parquet")}
+    return {
+        path: table.drop_columns(["time", "sequence"]) if path.parts[-3] == "books" else table
+        for path, table in tables.items()
+    }
+
+
+def reported_index(probes):
+    with urllib.request.urlopen(f"http://{probes}/metrics") as page:
+        lines = page.read().decode().splitlines()
+    return max((float(line.split()[1]) for line in lines if line.startswith("matchengine_export_index ")), default=0)
+
+
+@pytest.mark.parametrize("symbols", [(), ("ACME",)])
+async def test_a_running_archive_stops_when_the_cluster_loses_its_rows(tmp_path, monkeypatch, symbols):
+    monkeypatch.setattr("matchengine.data.archive._MONITOR_S", 0.05)
+    directory, (probes,), written = tmp_path / "archive", free_addresses(1), asyncio.Event()
+    async with RewoundExchange(tmp_path) as exchange, asyncio.timeout(120):
+        await exchange.trade(21, 22)
+        end = (await exchange.reader.instruments()).index
+        running = asyncio.create_task(
+            archiving(exchange, directory, *symbols, probes=probes, on_progress=lambda _: written.set())
+        )
+        await written.wait()
+        while True:
+            if await asyncio.to_thread(reported_index, probes) >= end:
+                break
+            await asyncio.sleep(0.05)
+        await exchange.rewind()
+        await exchange.trade(*range(31, 37))
+        for run in (running, archiving(exchange, directory, *symbols, once=True)):
+            with pytest.raises(HistoryChangedError, match="use another directory"):
+                await run
+    trades = pq.read_table(directory / ("trades/ACME" if symbols else "all/trades"))
+    assert trades["price"].to_pylist() == [11, 21, 22]
+
+
+async def test_an_archive_of_books_notices_lost_orders_although_no_trade_is_lost(tmp_path):
+    settings = ArchiveSettings(tmp_path / "archive", ["ACME"], has_books=True, once=True)
+    async with RewoundExchange(tmp_path) as exchange:
+        await exchange.rest(1, 2)
+        await archive(exchange.address, settings, print)
+        await exchange.rewind()
+        await exchange.rest(3, 4, 5)
+        with pytest.raises(HistoryChangedError, match="books of ACME"):
+            await archive(exchange.address, settings, print)
+
+
+async def test_the_lost_files_of_every_table_are_written_again(tmp_path):
+    directory = tmp_path / "archive"
+    async with RewoundExchange(tmp_path) as exchange:
+        for symbols in ((), ("ACME",)):
+            await archiving(exchange, directory, *symbols, once=True)
+        before = contents(directory)
+        assert len(before) == 6
+        for path in before:
+            shutil.rmtree(path.parent)
+        await exchange.trade(12)
+        for symbols in ((), ("ACME",)):
+            await archiving(exchange, directory, *symbols, once=True)
+        after = contents(directory)
+        assert {path: after[path].slice(0, table.num_rows) for path, table in before.items()} == before
+        assert all(after[path].num_rows == 2 * table.num_rows for path, table in before.items())

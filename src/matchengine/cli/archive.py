@@ -12,7 +12,7 @@ from cyclopts import Parameter
 
 from matchengine.cli.exits import Exit, complain, missing_package
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
+from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, ProbesAndMetrics, Tls
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.util.printable import json_line
 from matchengine.util.user_files import expand_home
@@ -30,6 +30,7 @@ def archive(
     once: Annotated[bool, Parameter(negative="")] = False,
     allow_gaps: Annotated[bool, Parameter(negative="")] = False,
     every: float = 10.0,
+    probes: ProbesAndMetrics = "",
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
     json: Json = False,
@@ -38,8 +39,9 @@ def archive(
 
     Example: `matchengine archive --dir archive`
 
-    Start it again at any time: it goes on where the files end. However it was stopped, each row is in them once. Exit
-    code 1 if rows are missing because no node kept them, also in every later run.
+    Start it again at any time: it continues where the files end, and writes lost files again. However it was stopped,
+    each row is in them once. Exit code 1 if the cluster has lost rows that the archive has, or if rows are missing
+    because no node kept them, also in every later run.
 
     Parameters
     ----------
@@ -67,7 +69,7 @@ def archive(
     if not 0 <= every <= 3600:
         complain(f"--every {every:g} is not from 0 to 3600")
         return Exit.USAGE
-    settings = ArchiveSettings(Path(expand_home(dir)), symbols, [*map(_number, account)], books, every, once)
+    settings = ArchiveSettings(Path(expand_home(dir)), symbols, [*map(_number, account)], books, every, once, probes)
     is_complete = True
 
     def on_progress(progress: ArchiveProgress) -> None:
@@ -80,7 +82,10 @@ def archive(
             await run_archive(addresses, settings, on_progress, tls)
 
     run(work())
-    return Exit.OK if is_complete or allow_gaps else Exit.FAILED
+    if is_complete or allow_gaps:
+        return Exit.OK
+    complain("the archive is incomplete; to accept that, run it with --allow-gaps")
+    return Exit.FAILED
 
 
 def _number(account: str) -> int:
@@ -99,4 +104,6 @@ def _print(progress: ArchiveProgress, *, json: bool) -> None:
         begin = f"after position {progress.sequence - progress.missing} and " if progress.missing else ""
         state = "has a gap" if progress.missing else "begins late"
         lost = no_longer_kept(f"what came {begin}up to position {progress.sequence}", progress.complete_since)
-        complain(f"{what}: the archive {state}; {lost}")
+        file = f"; {progress.lost_file} had these rows" if progress.lost_file else ""
+        remedy = ", so restore it from a backup" if file and progress.missing else ""
+        complain(f"{what}: the archive {state}; {lost}{file}{remedy}")

@@ -1,7 +1,8 @@
 """The messages of the exchange as tables.
 
 Rules of this file.  Prices and quantities are decimals with as many places as the exchange has sent, never floats.  A
-field without a value, such as the price of a market order, is null.
+column whose numbers fit no decimal type together has their texts.  A field without a value, such as the price of a
+market order, is null.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from functools import reduce
 from typing import TYPE_CHECKING, Any, Final
 
 import pyarrow as pa
+import pyarrow.compute as pc
 
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Candle
@@ -20,9 +22,9 @@ from matchengine.venue.typed_records import AnyReport, TradeRow
 if TYPE_CHECKING:
     from matchengine.sync import ExchangeReader
 
-#: Digits of a decimal column.  Any price and quantity fits: 19 digits before the point, and up to 18 after it.
+#: Digits of a decimal column.  They are enough for 20 digits before the point, and 18 after it.
 DIGITS: Final = 38
-#: Of a column with a notional that does not fit these.
+#: Of a column whose numbers do not fit these.  Arrow has no wider type.
 _WIDE_DIGITS: Final = 76
 _TIME: Final = pa.timestamp("ns", "UTC")
 _TYPES: Final = {
@@ -116,10 +118,13 @@ def order_table(response: pb.BookByOrderResponse) -> pa.Table:
 
 def joined(tables: Sequence[pa.Table]) -> pa.Table:
     """All rows.  Decimals get the places of the table with the most, because a tick size may have changed."""
-    schema = reduce(_wider, (table.schema for table in tables))
-    tables = [widened(table, schema) for table in tables]
-    schema = reduce(_wider, (table.schema for table in tables))  # some may have needed more digits for those places
-    return pa.concat_tables([widened(table, schema) for table in tables])
+    # Some numbers may need more digits with those places, and then all tables do.
+    while any(table.schema != tables[0].schema for table in tables):
+        schema = reduce(_wider, (table.schema for table in tables))
+        before, tables = tables, [widened(table, schema) for table in tables]
+        if all(old.schema == new.schema for old, new in zip(before, tables, strict=True)):
+            break
+    return pa.concat_tables(tables)
 
 
 def widened(table: pa.Table, other: pa.Schema) -> pa.Table:
@@ -128,19 +133,27 @@ def widened(table: pa.Table, other: pa.Schema) -> pa.Table:
         return table
     for place, field in enumerate(_wider(table.schema, other)):
         if field.type != table.field(place).type:
-            try:
-                column = table[place].cast(field.type)
-            except pa.ArrowInvalid:
-                column = table[place].cast(_decimal(_WIDE_DIGITS, field.type.scale))
-            table = table.set_column(place, field.name, column)
+            table = table.set_column(place, field.name, _converted(table[place], field.type))
     return table
+
+
+def _converted(column: pa.ChunkedArray, kind: pa.DataType) -> pa.ChunkedArray | pa.Array:
+    """The decimals in this type, or in a wider one if they need that."""
+    if pa.types.is_decimal(kind):
+        whole = max((each.adjusted() + 1 for each in pc.min_max(column).as_py().values() if each), default=0)
+        kind = _decimal(max(kind.precision, whole + kind.scale), kind.scale)
+    if pa.types.is_decimal(kind):
+        return column.cast(kind)
+    # Arrow would write small numbers with an exponent.
+    return pa.array([None if each is None else f"{each:f}" for each in column.to_pylist()], kind)
 
 
 def _wider(schema: pa.Schema, other: pa.Schema) -> pa.Schema:
     for place, field in enumerate(schema):
         if pa.types.is_decimal(field.type) and field.name in other.names:
-            types = (field.type, other.field(field.name).type)
-            wider = _decimal(max(each.precision for each in types), max(each.scale for each in types))
+            wider = other.field(field.name).type
+            if pa.types.is_decimal(wider):
+                wider = _decimal(max(field.type.precision, wider.precision), max(field.type.scale, wider.scale))
             schema = schema.set(place, field.with_type(wider))
     return schema
 
@@ -154,6 +167,8 @@ def decimals(texts: Sequence[str | None]) -> pa.Array:
 
 
 def _decimal(digits: int, places: int) -> pa.DataType:
+    if digits > _WIDE_DIGITS:
+        return pa.string()
     # polars and DuckDB have no wide decimals, so these are used only where they are needed.
     return pa.decimal128(DIGITS, places) if digits <= DIGITS else pa.decimal256(_WIDE_DIGITS, places)
 

@@ -40,6 +40,10 @@ class ExportMonitor(Collector):
         if index != self._index:
             self._index, self._stalled_since_s = index, None
 
+    def note_progress(self) -> None:
+        """Report progress of which the log index is not known."""
+        self._stalled_since_s = None
+
     @asynccontextmanager
     async def serving(self, address: str, nodes: str | Sequence[str], tls: str = "") -> AsyncIterator[None]:
         """Serve ``/livez``, ``/readyz`` and ``/metrics`` at ``address``, unless it is empty."""

@@ -9,6 +9,8 @@ from matchengine import HistoryChangedError
 from matchengine.export.following import ExportPosition, has_history_of, journal_after, last_index
 from rewound_exchange import RewoundExchange
 
+pytestmark = pytest.mark.ci
+
 FEEDS = {
     "trades": lambda reader: reader.trade_batches("ACME"),
     "reports": lambda reader: reader.report_batches(),

@@ -6,7 +6,7 @@ from contextlib import AsyncExitStack, aclosing, asynccontextmanager
 import pytest
 from feed_market import Market, order, take
 
-from matchengine.data.archive import ArchivedBooks
+from matchengine.data.archive_feeds import ArchivedBooks
 from matchengine.errors import BusyError
 from matchengine.exchange.types import Side
 from matchengine.replication.raft.types import Server, Suffrage

@@ -24,7 +24,7 @@ from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.venue.client.journal_queries import NoJournalError, lacks_journal, no_longer_kept
 from matchengine.venue.client.landmarks import NO_LANDMARK, Landmark, has_reports, has_trades
 from matchengine.venue.client.read_nodes import ReadNodes
-from matchengine.venue.client.reads_in_turn import journal_status, still_repairing
+from matchengine.venue.client.reads_in_turn import ReadsInTurn, journal_status, still_repairing
 
 #: Opens a stream (a grpc.aio.UnaryStreamCall) on a stub, which begins after a sequence, or now for None.
 StreamOpener: TypeAlias = Callable[[Any, int | None], Any]
@@ -136,6 +136,11 @@ class FeedNodes:
                     if call is not None:
                         call.cancel()
                 await pause()
+
+    async def has_history(self, check: HistoryCheck) -> bool:
+        """The result of a check at the first node that can tell; True if none can."""
+        reads = ReadsInTurn(self._nodes, self._timeout_s)
+        return await reads.read_remembered(check, lambda found: found is None, lambda channel: channel) is not False
 
     async def _require_history(self, address: str, has_history: HistoryCheck | None) -> None:
         if has_history is None or await has_history(self._channels.get(address)) is not False:

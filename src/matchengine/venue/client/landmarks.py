@@ -6,7 +6,7 @@ that was received, with the same time, also has everything before it.
 
 Rules of this file.  Each check returns True or False, or None if the node no longer keeps what it would take to know.
 A position may lie after its landmark, so a check also makes sure that no record has appeared between the two.  Errors
-of the calls leave as AioRpcError or TimeoutError, as those of a stream do.
+of the calls leave as AioRpcError.
 """
 
 from __future__ import annotations
@@ -197,5 +197,8 @@ async def _responses(call: Any) -> AsyncGenerator[Any]:
             if response is grpc.aio.EOF:
                 return
             yield response
+    except TimeoutError:
+        nothing = grpc.aio.Metadata()
+        raise grpc.aio.AioRpcError(grpc.StatusCode.DEADLINE_EXCEEDED, nothing, nothing, "it hangs") from None
     finally:
         call.cancel()
