@@ -300,7 +300,10 @@ async def test_commands_name_a_loss_and_status_and_backup_succeed_once_it_is_acc
     assert (accepted.code, accepted.out) == (0, f"the loss of {entries} is accepted\n")
     status = await command("cluster", "status", "--json")
     assert (status.code, json.loads(status.out)["journal"]["lost"]) == (0, [])
-    assert (await command("backup", venue.directory / "backup", "--journal")).code == 0
+    saved = await command("backup", venue.directory / "backup", "--journal")
+    assert (saved.code, f"and lacks {entries}\n" in saved.out) == (0, True)
+    new = ("--id", "c", "--address", "127.0.0.1:1", "--data-dir", venue.directory / "c")
+    assert f"and lacks {entries}\n" in run_here("restore", venue.directory / "backup", *new).out
     audit = await asyncio.to_thread(run_process, "audit", venue.directory / "backup")
     assert (audit.code, f"{entries}: not confirmed: missing" in audit.out) == (4, True)
 

@@ -49,9 +49,10 @@ from matchengine.v1.journal_pb2 import JournalStatus
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.exchange_machine import ExchangeStateMachine
 from matchengine.venue.journal.journal import Journal
+from matchengine.venue.journal.ranges import union
 from matchengine.venue.journal_keeper import DIRECTORY, Owner
 from matchengine.venue.journal_repair import UNREAD_BYTES, JournalRepair
-from matchengine.venue.journal_status import completeness, missing_entries, status_message
+from matchengine.venue.journal_status import completeness, entries_text, missing_entries, status_message
 
 _HASH_DIGITS: Final = 8
 #: Rounds over all nodes that bring nothing of the journal, and the pause behind each.
@@ -91,7 +92,7 @@ def backup(
         The new file, or `-` for standard output.  A backup has the ids of open sessions, so only its owner may read it.
     journal
         Also save the journal up to the same entry: all past orders, executions and trades.  Exit code 4: the backup is
-        written and can be restored, but no node that answers has some entries.
+        written and can be restored, but no node that answers has some entries, and their loss is not accepted.
 
     """
     known, cluster = parse_addresses(addresses), ClusterIdentity()
@@ -120,7 +121,7 @@ def backup(
         saved, report = f"{file}: {file.stat().st_size:,} bytes", sys.stdout
     print(printable(f"{saved} from {header.node}, {_state(header)}"), file=report)
     if kept is not None:
-        print(f"its journal is {completeness(kept)}", file=report)
+        print(_journal_text(kept), file=report)
         if kept.missing:
             complain(f"no node that answers has {missing_entries(kept)}")
             return Exit.DEGRADED
@@ -252,15 +253,19 @@ def restore(
     except OSError as error:
         raise StorageError(f"{data_dir}: {error}; correct that, and restore again") from error
     print(printable(f"{data_dir}: {_state(done.header)} of {done.header.time}; sessions closed: {done.sessions}"))
-    print(f"its journal is {completeness(kept)}")
-    if kept.missing and done.header.state_bytes is not msgspec.UNSET:
-        complain(f"the journal of the backup lacks {missing_entries(kept)}")
+    print(f"its journal is {completeness(kept)}" if done.header.state_bytes is msgspec.UNSET else _journal_text(kept))
     print(f"the new cluster has the identity {done.cluster_id}")
     command = ["matchengine", "node", "--id", id, "--address", address, "--data-dir", str(data_dir)]
     if engine != BackendName.MATCHENGINE:
         command += ["--engine", engine]
     print(printable(f"start it with: {shlex.join(command)}"))
     return Exit.OK
+
+
+def _journal_text(kept: JournalStatus) -> str:
+    """Also names the entries whose loss an operator has accepted."""
+    gaps = entries_text(union(kept.missing, kept.accepted))
+    return f"its journal is {completeness(kept)}" + (f", and lacks {gaps}" if gaps else "")
 
 
 def _state(header: BackupHeader) -> str:
