@@ -57,7 +57,8 @@ NO_LANDMARK: Final = Landmark()
 
 async def has_batches(channel: grpc.aio.Channel, request: BatchesRequest, last: Landmark) -> bool | None:
     """Whether the log is as a drop copy that continues with ``request`` has received it."""
-    if (await MarketDataStub(channel).Instruments(pb.InstrumentsRequest(), timeout=ATTEMPT_S)).index < request.after:
+    end = await _if_known(MarketDataStub(channel).Instruments(pb.InstrumentsRequest(), timeout=ATTEMPT_S))
+    if end is not None and end.index < request.after:
         return False
 
     async def has_any(after: int, until: int, time: int | None = None) -> bool | None:
