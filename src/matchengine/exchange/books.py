@@ -154,9 +154,9 @@ class Books(Protocol):
         """Whether an order of the account would not be rejected with TOO_MANY_ACCOUNTS."""
 
     def unbook(
-        self, account: int, instrument: int, side: int, lots: int, notional: int, fee: int, quote_fee: int
+        self, account: int, instrument: int, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int
     ) -> None:
-        """Take a busted fill out of a position, if that exists and has at least these lots, notional and fee."""
+        """Take a busted fill out of a position, if that exists; see :func:`~.positions.unbooked`."""
 
     # --- the state as a whole ----------------------------------------------------------------
 

@@ -38,6 +38,7 @@ from matchengine.exchange.movements import movements
 from matchengine.exchange.queries import InstrumentAssets
 from matchengine.exchange.types import (
     MAX_AMOUNT_UNITS,
+    WHOLE_RATE,
     CommandType,
     ExecType,
     MovementKind,
@@ -90,6 +91,9 @@ class Busts:
         """Bust the trade with these reports, in steps; the account ``cover`` pays what others cannot."""
         instruments, books = setting.instruments, setting.bookings.books
         fills, last_reports = (reports[:2], reports[2:]) if setting.is_fair else (reports, ())
+        if setting.bookings.level < levels.RUNNING_FEES:
+            # Older nodes do not see this part of a report.
+            fills = [replace(fill, fee_rounding=0) for fill in fills]
         if not _is_trade(fills, instruments, books) or not all(_is_of_order(each, fills) for each in last_reports):
             return MoneyOutcome(Reason.INVALID_TRADE)
         trade_id = fills[0].trade_id
@@ -97,7 +101,7 @@ class Busts:
             return MoneyOutcome(Reason.ALREADY_BUSTED, trade_id)
         if len(self._ids) == MAX_BUSTS:
             return MoneyOutcome(Reason.TOO_MANY_BUSTS, trade_id)
-        corrections = {fill.side: _correction(fill, instruments, books) for fill in fills if fill.fee is not None}
+        corrections = {fill.side: _correction(fill, setting) for fill in fills if fill.fee is not None}
         if None in corrections.values():
             return MoneyOutcome(Reason.UNITS_DO_NOT_FIT, trade_id)
         if any(each.leaves_qty and _open_order(each.order_id, books) is None for each in last_reports):
@@ -156,6 +160,7 @@ def _is_fill(fill: FullReport, books: Books) -> bool:
         0 < fill.order_id <= books.totals()[1]
         and books.account_sequence(fill.account) > 0
         and (fill.fee or 0) <= fill.last_px * fill.last_qty
+        and fill.fee_rounding < (WHOLE_RATE if fill.fee else 1)
         and max(len(fill.text_id), len(fill.orig_text_id)) <= MAX_TEXT_ID
         and fill.movement is None
     )
@@ -360,29 +365,31 @@ class _Correction(msgspec.Struct, frozen=True):
     instrument: int
     lots: int
     notional: int
-    fee: int
+    exact_fee: int
     quote_fee: int
 
 
-def _correction(fill: FullReport, instruments: InstrumentTable, books: Books) -> _Correction | None:
+def _correction(fill: FullReport, setting: BustSetting) -> _Correction | None:
     """That of a booked fill; None if a change of tick or lot has left no whole numbers for it."""
+    instruments, books = setting.instruments, setting.bookings.books
     # Such a change moves the positions to the next instrument with the symbol.
     traded, *_ = heirs = _with_symbol(fill.instrument, instruments)
     heir = next((each for each in heirs if books.position(fill.account, each.number) is not None), traded)
     up, down = ratios(traded, heir)
-    booked = (fill.last_qty, Unit.LOTS), (fill.last_px * fill.last_qty, Unit.AMOUNT), (fill.fee or 0, Unit.AMOUNT)
+    booked = (fill.last_qty, Unit.LOTS), (fill.last_px * fill.last_qty, Unit.AMOUNT), (fill.exact_fee, Unit.AMOUNT)
     (lots, notional, fee), rests = zip(*(divmod(value * up[unit], down[unit]) for value, unit in booked), strict=True)
     settled, assets = fill.settlement, books.assets(fill.instrument)
     quote_fee = settled.fee if settled and assets and settled.fee_asset == assets.quote else 0
-    return None if any(rests) else _Correction(heir.number, lots, notional, fee, quote_fee)
+    has_fraction = any(rests) or (fee % WHOLE_RATE and setting.bookings.level < levels.RUNNING_FEES)
+    return None if has_fraction else _Correction(heir.number, lots, notional, fee, quote_fee)
 
 
 def _unbook(report: FullReport, correction: _Correction, books: Books) -> FullReport:
     """Correct a position, and return the report of the bust with it."""
-    instrument, lots, notional, fee, quote_fee = astuple(correction)
-    books.unbook(report.account, instrument, report.side, lots, notional, fee, quote_fee)
+    instrument, lots, notional, exact_fee, quote_fee = astuple(correction)
+    books.unbook(report.account, instrument, report.side, lots, notional, exact_fee, quote_fee)
     position = books.position(report.account, instrument)
     # A position in other units than those of the report's instrument would be misread.
     if position is None or instrument != report.instrument:
-        return replace(report, fee=None, position=None)
+        return replace(report, fee=None, fee_rounding=0, position=None)
     return replace(report, position=position.bought - position.sold)

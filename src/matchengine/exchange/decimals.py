@@ -84,6 +84,19 @@ def format_amount(instrument: Instrument, amount: int) -> str:
     return format_units(units, instrument.price_decimals + instrument.quantity_decimals)
 
 
+def format_fee(instrument: Instrument, millionths: int) -> str:
+    """An amount in millionths of a tick times a lot, with as many more decimals than an amount as it needs."""
+    decimals = instrument.price_decimals + instrument.quantity_decimals
+    return format_millionths(millionths * instrument.tick_size * instrument.lot_size, decimals)
+
+
+def format_millionths(millionths: int, decimals: int) -> str:
+    """Millionths of 10^-decimals, with at least these decimals: 1500000 at 2 decimals is ``"0.015"``."""
+    units, rest = divmod(abs(millionths), 10**6)
+    more = f"{rest:06}".rstrip("0")
+    return "-" * (millionths < 0) + format_units(units, decimals) + "." * bool(more and not decimals) + more
+
+
 def format_average(instrument: Instrument, amount: int, lots: int) -> str:
     """The average price of trades with an amount in ticks times lots, with two decimals more; "" for no lots."""
     if not lots:

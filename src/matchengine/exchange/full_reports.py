@@ -15,7 +15,7 @@ import msgspec
 
 from matchengine.exchange.codec import Attributes, ReportRecord, unpack_attributes
 from matchengine.exchange.layout import REPORT, TERMS
-from matchengine.exchange.types import OrderFlag
+from matchengine.exchange.types import WHOLE_RATE, OrderFlag
 
 #: Behind the report: sequence, index, exchange time, order quantity, entry time,
 #: size, parts, order type, time in force, flags, liquidity
@@ -31,6 +31,7 @@ HAS_NOTIONAL: Final = 1
 HAS_BOOKING: Final = 2
 HAS_ATTRIBUTES: Final = 4
 HAS_TEXTS: Final = 8
+HAS_FEE_ROUNDING: Final = 16
 HAS_BALANCE: Final = 32
 HAS_SETTLEMENT: Final = 64
 HAS_MOVEMENT: Final = 128
@@ -43,6 +44,8 @@ BALANCE: Final = struct.Struct("<I4x16s16s")
 SETTLEMENT: Final = struct.Struct("<16s16s16sII16s16s")
 #: amount, kind, length of the source's name, other account, number, the source's name
 MOVEMENT: Final = struct.Struct("<16sBB2xIQ16s")
+#: It comes last, in spite of its bit, so that readers from before machine level 8 find all other parts.
+FEE_ROUNDING: Final = struct.Struct("<I4x")
 
 #: The bits of ``flags``, beside POST_ONLY: the order waits for its stop price, and its SelfTrade.
 WAITS: Final = 1
@@ -145,6 +148,7 @@ class FullReport(ReportRecord, frozen=True, gc=False, repr_omit_defaults=True):
     A rejection has the ``sequence`` 0.  ``ord_type`` is 0 if there is no order, and ``entry_time`` if that is not
     known.  ``cum_notional`` and ``fee`` are in ticks times lots.  The first is None without a fill, or if an earlier
     fill is not known; ``fee`` and ``position`` are None unless this is a booked fill.  The text of a number is empty.
+    ``fee`` is rounded up, by ``fee_rounding`` millionths.
 
     In an instrument with assets, reports of orders have a ``balance``, and fills a ``settlement`` with the fee.
     """
@@ -167,6 +171,12 @@ class FullReport(ReportRecord, frozen=True, gc=False, repr_omit_defaults=True):
     balance: BalancePart | None = None
     settlement: SettlementPart | None = None
     movement: MovementPart | None = None
+    fee_rounding: int = 0
+
+    @property
+    def exact_fee(self) -> int:
+        """``fee`` without its rounding, in millionths of a tick times a lot; 0 if there is none."""
+        return (self.fee or 0) * WHOLE_RATE - self.fee_rounding
 
     @property
     def self_trade(self) -> int:
@@ -199,6 +209,9 @@ class FullReport(ReportRecord, frozen=True, gc=False, repr_omit_defaults=True):
             if part is not None:
                 parts |= bit
                 rest += part.pack()
+        if self.fee_rounding:
+            parts |= HAS_FEE_ROUNDING
+            rest += FEE_ROUNDING.pack(self.fee_rounding)
         fields = msgspec.structs.astuple(self)
         return _FIXED.pack(*fields[:_SIZE], MIN_FULL_BYTES + len(rest), parts, *fields[_SIZE : _SIZE + 4]) + rest
 
@@ -268,6 +281,8 @@ def _unpack(records: bytes | memoryview, start: int) -> tuple[FullReport, int]:
     if at > end:
         raise ValueError(f"full reports: {end - rest} bytes do not hold the parts {parts:#x} of a record")
     fields: tuple[Any, ...] = (*_unpack_fields(records, start), notional, fee, position, attributes, text, orig_text)
+    if parts & HAS_FEE_ROUNDING and (at := at + (start - at) % 8) + FEE_ROUNDING.size <= end:
+        money = *(money or (None, None, None)), *FEE_ROUNDING.unpack_from(records, at)
     return FullReport(*fields, *money), end
 
 

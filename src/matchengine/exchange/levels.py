@@ -115,3 +115,11 @@ SCHEDULED_UNCROSSINGS: Final = 8
 MORE_SOURCES: Final = 8
 #: Calendars have phases by date and by weekday.  Every leader has to understand them, to compute the next instants.
 SPECIAL_DAYS: Final = 8
+#: An order's fee is rounded as a running total, and so is its hold; the fees of instruments without assets are exact.
+RUNNING_FEES: Final = 8
+#: A market buy counts, in auctions and at a band, only for what it can pay, and is stopped for nothing that it can pay.
+PAYABLE_ORDERS: Final = 8
+#: A REPLACE can keep the order's self-trade prevention and post-only.
+KEPT_CHOICES: Final = 8
+#: Two OCO legs count once for a position limit.
+LEGS_COUNT_ONCE: Final = 8

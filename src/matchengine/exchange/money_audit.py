@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
+from matchengine.exchange import levels
 from matchengine.exchange.full_reports import WAITS, FullReport, SettlementPart
 from matchengine.exchange.movements import movements
 from matchengine.exchange.queries import InstrumentAssets, OpenOrder
@@ -39,24 +40,31 @@ class ImbalanceError(Exception):
 
 @dataclass(slots=True)
 class _Balance:
-    """``unpriced`` counts the orders whose holds are only known to be at least what ``held`` has for them."""
+    """``unpriced`` counts the orders whose holds are only known to be at least what ``held`` has for them.
+
+    The holds of the other orders may be more than ``held`` by ``leeway``.
+    """
 
     total: int = 0
     reserved: int = 0
     held: int = 0
     unpriced: int = 0
+    leeway: int = 0
 
 
 @dataclass(slots=True)
 class _Order:
-    """``name`` is its account and client id."""
+    """``name`` is its account and client id.  It holds from ``hold`` to ``hold`` + ``leeway``."""
 
     order_id: int
     name: tuple[int, int]
     assets: InstrumentAssets
     balance: _Balance
     hold: int
+    leeway: int
     is_priced: bool
+    #: Whether it may still hold its fee for each lot, as all orders do below the level RUNNING_FEES.
+    may_hold_per_lot: bool
     oco_leg: _Order | None = None
 
 
@@ -71,7 +79,8 @@ class MoneyAudit:
     - The movements add up to the balances, and those of a fill are its price and quantity.
 
     No report tells the price at which a market buy is held in an auction, or a trailing buy without a limit that was
-    amended or is older than the audit.  While an account has such an order, it may have locked more.
+    amended or is older than the audit.  While an account has such an order, it may have locked more.  Nor does a report
+    tell how an order's fees were rounded, so the hold of a buy that has traded is known to within one unit.
 
     ``assets`` gives those of an instrument as they are behind the batch that is fed.
     """
@@ -80,14 +89,15 @@ class MoneyAudit:
         #: What all accounts have together, by asset.
         self.totals = Counter[int]()
         self._assets = assets
+        self._level = 0
         self._balances = defaultdict[tuple[int, int], _Balance](_Balance)
         self._orders: dict[int, _Order] = {}
         self._names: dict[tuple[int, int], _Order] = {}
         self._last_prices: dict[int, int] = {}
 
-    def begin_with(self, balances: Iterable[BalanceRow], orders: Iterable[OpenOrder]) -> None:
-        """Take the state of a snapshot, before anything is fed; its holds are checked."""
-        balances = [*balances]
+    def begin_with(self, balances: Iterable[BalanceRow], orders: Iterable[OpenOrder], level: int) -> None:
+        """Take the state of a snapshot at a machine level, before anything is fed; its holds are checked."""
+        balances, self._level = [*balances], level
         for account, asset, free, locked, reserved in balances:
             self._balances[account, asset] = _Balance(free + locked, reserved)
             self.totals[asset] += free + locked
@@ -96,13 +106,13 @@ class MoneyAudit:
                 # The stop price of a trailing buy has only fallen since the hold was made.
                 price = each.price or each.stop_price
                 is_priced = bool(each.price or (price and not each.trail))
-                order = self._order(each, assets, price, is_priced=is_priced)
+                order = self._order(each, assets, price, is_priced=is_priced, may_hold_per_lot=True)
                 self._add(order, self._orders.get(each.partner))
         self.compare(balances)
 
-    def feed(self, reports: Iterable[FullReport]) -> int:
-        """Check the reports of the next batch; returns the number of their movements."""
-        made, count = Counter[int](), 0
+    def feed(self, reports: Iterable[FullReport], level: int) -> int:
+        """Check the reports of the next batch, which has a machine level; returns the number of their movements."""
+        made, count, self._level = Counter[int](), 0, level
         for report in reports:
             if not report.sequence:
                 continue
@@ -159,11 +169,12 @@ class MoneyAudit:
     def _check_balance(self, account: int, asset: int, free: int, locked: int, priced: int = 0) -> None:
         """So many of its unpriced orders are known to hold no more than is counted for them."""
         own = self._balances[account, asset]
+        most = own.held + own.leeway + own.reserved
         if min(free, locked, own.total, own.reserved) < 0:
             fault = f"nothing may be below 0; its movements leave {own.total}, with {own.reserved} reserved"
         elif free + locked != own.total:
             fault = f"its movements add up to {own.total}"
-        elif locked < own.held + own.reserved or (locked > own.held + own.reserved and own.unpriced == priced):
+        elif locked < own.held + own.reserved or (locked > most and own.unpriced == priced):
             fault = f"its orders hold {own.held} and its withdrawals {own.reserved}"
         else:
             return
@@ -180,7 +191,8 @@ class MoneyAudit:
         self._remove(before, leg)
         if report.ord_status in _OPEN:
             price, is_priced = self._hold_price(report)
-            self._add(order := self._order(report, assets, price, is_priced=is_priced), None)
+            is_old = before is not None and before.may_hold_per_lot and report.exec_type != ExecType.TRADE
+            self._add(order := self._order(report, assets, price, is_priced=is_priced, may_hold_per_lot=is_old), None)
             # The other leg holds nothing from this one's trade or trigger on, although its cancel is yet to come.
             if leg and report.exec_type not in (ExecType.TRADE, ExecType.TRIGGERED):
                 self._add(leg, order)
@@ -201,15 +213,28 @@ class MoneyAudit:
         )
         return mark + distance, True
 
-    def _order(self, each: FullReport | OpenOrder, assets: InstrumentAssets, price: int, *, is_priced: bool) -> _Order:
-        notional = price * assets.quote_per_amount
-        per_lot = notional if assets.is_fee_received else notional + _rounded_up(notional * assets.max_fee, WHOLE_RATE)
+    def _order(
+        self,
+        each: FullReport | OpenOrder,
+        assets: InstrumentAssets,
+        price: int,
+        *,
+        is_priced: bool,
+        may_hold_per_lot: bool,
+    ) -> _Order:
+        lots, per_lot = each.leaves_qty, price * assets.quote_per_amount
+        rate = 0 if assets.is_fee_received else assets.max_fee
         if each.side == Side.SELL:
-            per_lot, is_priced = assets.base_per_lot, True
-        balance = self._balances[each.account, _paid_with(each.side, assets)]
-        return _Order(
-            each.order_id, (each.account, each.cl_ord_id), assets, balance, each.leaves_qty * per_lot, is_priced
-        )
+            per_lot, rate, is_priced = assets.base_per_lot, 0, True
+        least = most = lots * _rounded_up(per_lot * rate, WHOLE_RATE)
+        if self._level < levels.RUNNING_FEES:
+            may_hold_per_lot = True
+        else:
+            fee = _rounded_up(lots * per_lot * rate, WHOLE_RATE)
+            least, most = max(fee - bool(each.cum_qty), 0), most if may_hold_per_lot else fee
+        name, balance = (each.account, each.cl_ord_id), self._balances[each.account, _paid_with(each.side, assets)]
+        hold = lots * per_lot + least
+        return _Order(each.order_id, name, assets, balance, hold, most - least, is_priced, may_hold_per_lot)
 
     def _add(self, order: _Order, leg: _Order | None) -> None:
         """``leg`` is counted already."""
@@ -219,6 +244,7 @@ class MoneyAudit:
             leg.oco_leg = order
         order.balance.held += max(order.hold - leg.hold, 0) if leg else order.hold
         order.balance.unpriced += not order.is_priced
+        order.balance.leeway += order.leeway
 
     def _remove(self, *legs: _Order | None) -> None:
         """Take out an order, or both of a pair."""
@@ -227,6 +253,7 @@ class MoneyAudit:
         for order in orders:
             del self._orders[order.order_id], self._names[order.name]
             order.balance.unpriced -= not order.is_priced
+            order.balance.leeway -= order.leeway
 
 
 def _paid_with(side: int, assets: InstrumentAssets) -> int:

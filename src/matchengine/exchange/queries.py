@@ -6,7 +6,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from matchengine.exchange.types import TimeInForce
+from matchengine.exchange.types import WHOLE_RATE, TimeInForce
 
 #: (price, quantity, number of orders).  The quantity is a sum and may exceed 2^63 - 1.
 Level: TypeAlias = tuple[int, int, int]
@@ -72,7 +72,8 @@ class Position(msgspec.Struct, frozen=True, gc=False):
     """What an account has bought and sold in an instrument, the fees, and its limits there (0: none).
 
     Amounts are in ticks times lots.  Sums may exceed 64 bits.  ``fees`` is for fills without assets; ``quote_fees`` is
-    what the others have paid in the quote asset, less rebates, in its units.
+    what the others have paid in the quote asset, less rebates, in its units.  ``fees`` is rounded up, by
+    ``fee_rounding`` millionths.
     """
 
     bought: int
@@ -84,6 +85,12 @@ class Position(msgspec.Struct, frozen=True, gc=False):
     max_order_amount: int
     max_position: int
     quote_fees: int = 0
+    fee_rounding: int = 0
+
+    @property
+    def exact_fees(self) -> int:
+        """``fees`` without its rounding, in millionths of a tick times a lot."""
+        return self.fees * WHOLE_RATE - self.fee_rounding
 
 
 class Asset(msgspec.Struct, frozen=True, gc=False):

@@ -29,15 +29,17 @@
     orders     = block*, of 4,096 orders each, then one of fewer: bids, then asks, each side in price-time order
     block      = u16 orders | u16 terms | order* | terms*
     order      = u64 order id | u64 cl_ord_id | u32 account | i64 key | i64 leaves | i64 cum | u8 flags
+                 | i32 fee rounding
     terms      = i64 display | i64 hidden | i64 limit | i32 self-trade prevention | i64 OCO leg's order id
                  | i64 hold price
     limits     = u32 limits | (u32 account | u32 limit | i64 value)*, those of all instruments that are not 0
-    positions  = u32 positions | (u32 account | u32 instrument | i64 limit * 3 | sum of 24 bytes * 6)*; the last one,
-                 the fees in the quote asset, is signed
+    positions  = u32 positions | (u32 account | u32 instrument | i64 limit * 3 | sum of 24 bytes * 6
+                 | i32 fee rounding)*; the last sum, the fees in the quote asset, is signed
     timers     = u32 timers | (u32 account | i64 time)*: whose orders are all cancelled when; the first one first
     endings    = block* of (u64 order id | i64 time), as above: who ends first stands first
     a hidden order = u64 order id | u64 cl_ord_id | u32 account | u32 instrument | i64 limit | i64 display | i64 leaves
                       | i64 cum | i64 turn | u8 reference | i8 offset | u8 side | u8 self-trade prevention | u8 flags
+                      | i32 fee rounding
     trailing   = block* of (u64 order id | i64 mark | i64 distance): buys, then sells, the first to be moved first
     recorded   = (u32 bytes | up to 4,096 recorded orders)* | u32 0: all open orders, by id
     a recorded order = u64 order id | i64 quantity | i64 entry time | i64 time of the last report | u8 parts
@@ -52,8 +54,9 @@ buys first; their key is the activation price, negated for buys, and ``hidden`` 
 There is one format for each feature level, which is lower by one.  Format 1 has neither ``sequences`` nor stops,
 endings and terms, format 2 has no statistics, rules, timers, limits, positions, client ids, grants and OCO legs, format
 3 has neither ``steps`` nor ``unseen``, format 4 has no ``sessions``, and format 7 has no ``recorded``,
-assets, balances, treasury, flags, hold prices and sixth sums.  Among the parts of a recorded order, 16 says that it has
-had fills that are not known.
+assets, balances, treasury, flags, hold prices and sixth sums.  Format 8 has no fee roundings, which are the millionths
+of a unit by which fees were rounded up.  Among the parts of a recorded order, 16 says that it has had fills that are
+not known.
 
 The hash is taken over ``state`` and, if any was ever claimed, ``sessions``.  Without time, statistics and
 ``recorded``, it does not depend on how commands were batched and stamped.
@@ -85,6 +88,9 @@ OPENING_ONLY: Final = 9
 FOR_DAY: Final = 1
 TAKES_PROFIT: Final = 2
 NOT_ACTIVE: Final = 4
+#: In the place of an order's fee rounding: it was entered below the level RUNNING_FEES, and has not traded at that
+#: level.  It still holds the fee for each lot, so that a rise of the level changes no balance.
+PER_LOT: Final = -1
 
 _MAGIC: Final = b"MEXCHNGE"
 _HEADER: Final = Struct("<8sHq")
@@ -100,7 +106,6 @@ ACCOUNT: Final = Struct("<Iq")
 RULE: Final = Struct("<IIq")
 LIMIT: Final = Struct("<IIq")
 STEP: Final = Struct("<Iqq")
-POSITION: Final = Struct("<IIqqq")
 STATISTICS: Final = Struct("<Iqqqq")
 SUM_BYTES: Final = 24
 #: Without their flags.
@@ -119,12 +124,21 @@ _MAX_RECORDED_BYTES: Final = 100 * RECORDED_PER_BLOCK
 
 def order_layout(level: int) -> Struct:
     """The record of a displayed order or a stop."""
-    return Struct(ORDER.format + "B" * (level >= levels.TRADING_DAYS))
+    return Struct(ORDER.format + "B" * (level >= levels.TRADING_DAYS) + _fee_rounding(level))
 
 
 def hidden_layout(level: int) -> Struct:
     """The record of a hidden order."""
-    return Struct(UNSEEN.format + "B" * (level >= levels.TRADING_DAYS))
+    return Struct(UNSEEN.format + "B" * (level >= levels.TRADING_DAYS) + _fee_rounding(level))
+
+
+def position_layout(level: int) -> Struct:
+    """The record of a position."""
+    return Struct("<IIqqq" + f"{SUM_BYTES}s" * (6 if level >= levels.BALANCES else 5) + _fee_rounding(level))
+
+
+def _fee_rounding(level: int) -> str:
+    return "i" * (level >= levels.RUNNING_FEES)
 
 
 def terms_layout(level: int) -> Struct:
@@ -277,17 +291,17 @@ class ExchangeSnapshotReader:
     def positions(self) -> Iterator[tuple[int, int, Position]]:
         """(account, instrument, position) of all positions."""
         seen = set()
-        layout = Struct(POSITION.format + f"{SUM_BYTES}s" * (6 if self.level >= levels.BALANCES else 5))
-        for account, instrument, *fields in self._records(layout, levels.RULES_AND_LIMITS):
+        for account, instrument, *fields in self._records(position_layout(self.level), levels.RULES_AND_LIMITS):
             limits, sums = fields[:3], [int.from_bytes(each, "little") for each in fields[3:8]]
-            quote_fees = int.from_bytes(b"".join(fields[8:]), "little", signed=True)
+            quote_fees = int.from_bytes(b"".join(fields[8:9]), "little", signed=True)
+            position = Position(*sums, *limits, quote_fees, *fields[9:])
             key = account << 32 | instrument
             is_new = account in self._accounts and 0 < instrument <= self._instruments and key not in seen
-            if not is_new or min(limits) < 0 or max(*sums, abs(quote_fees)) > _MAX_SUM:
+            is_rounded = 0 <= position.fee_rounding < WHOLE_RATE and position.exact_fees >= 0
+            if not (is_new and is_rounded) or min(limits) < 0 or max(*sums, abs(quote_fees)) > _MAX_SUM:
                 raise ValueError(f"snapshot: account {account} cannot have a position in instrument {instrument}")
             seen.add(key)
-            numbers = [*sums, *limits, quote_fees]
-            yield account, instrument, Position(*numbers)
+            yield account, instrument, position
 
     def client_ids(self) -> Iterator[bytes]:
         """Blocks of the records of all client ids that are texts."""

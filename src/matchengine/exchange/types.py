@@ -88,6 +88,20 @@ class OrderFlag(IntEnum):
     KEEP_QUANTITY = 128
 
 
+class ReplaceFlag(IntEnum):
+    """What a REPLACE may have in the place of an order type, from level 8 on.
+
+    All have the bit 8, which no order type has, because older senders may repeat the order's type there.
+    """
+
+    #: The order has exactly the self-trade prevention and post-only of the command afterwards, also if it keeps its
+    #: price or waits for its stop price.  This turns both off for good.
+    SET_CHOICES = 8
+    #: The same, but the command takes that choice from the order.  The two can be combined.
+    KEEP_SELF_TRADE = 9
+    KEEP_POST_ONLY = 10
+
+
 class AttributeFlag(IntEnum):
     """Bits of the flags in the attributes of an order, from level 7 on."""
 

@@ -14,6 +14,7 @@ from matchengine.exchange.codec import MAX_SHORTFALL, Attributes, ReportRecord, 
 from matchengine.exchange.decimals import (
     format_amount,
     format_avg_px,
+    format_fee,
     format_offset,
     format_price,
     format_quantity,
@@ -254,8 +255,8 @@ def _add_amounts(row: ReportRow, report: FullReport, instrument: Instrument) -> 
         row.cum_notional = format_amount(instrument, report.cum_notional)
         row.avg_px = format_avg_px(instrument, report.cum_notional, report.cum_qty)
     if report.fee is not None and report.position is not None:
-        fee = -report.fee if report.exec_type == ExecType.TRADE_CANCEL else report.fee
-        row.fee, row.position = format_amount(instrument, fee), format_quantity(instrument, report.position)
+        fee = -report.exact_fee if report.exec_type == ExecType.TRADE_CANCEL else report.exact_fee
+        row.fee, row.position = format_fee(instrument, fee), format_quantity(instrument, report.position)
 
 
 def _add_money(row: ReportRow, report: FullReport, assets: Assets) -> None:

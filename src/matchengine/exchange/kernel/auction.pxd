@@ -1,16 +1,12 @@
 # A change of phase: the orders that cross trade at one price, and those for one auction end or join the book.
-#
-# The price is found in four steps, as at ASX and Xetra: the largest volume; of those prices, the least surplus; then
-# the side with the surplus has its way; then the price that is nearest to the last trade.  Pairing the best bids with
-# the best asks, as long as they cross, gives the largest volume.  It can be had at all prices between the last bid and
-# the last ask of that, so no table of prices is necessary.
 
 from libc.stdint cimport int64_t, uint8_t, uint32_t
 
 from matchengine.exchange.kernel cimport book, mass_cancel, money, report, reserve, rules, settle
+from matchengine.exchange.kernel.auction_price cimport begin_price, find_price, market_orders
 from matchengine.exchange.kernel.codes cimport *
-from matchengine.exchange.kernel.ladder cimport Level, level_at, worst_of
-from matchengine.exchange.kernel.records cimport smaller, uint128_t
+from matchengine.exchange.kernel.ladder cimport Level
+from matchengine.exchange.kernel.records cimport uint128_t
 from matchengine.exchange.kernel.state cimport *
 
 cdef enum:
@@ -40,7 +36,7 @@ cdef inline void go_on(State* state) noexcept:
     if auction.stage == PRICING:
         if find_price(state, instrument, &auction.found):
             auction.stage, auction.is_cut = CUTTING, False
-            auction.order = _market_orders(state, instrument, BUY).first if auction.found.price else 0
+            auction.order = market_orders(state, instrument, BUY).first if auction.found.price else 0
     elif auction.stage == CUTTING:
         _cut(state, instrument, auction.found.price)
     elif auction.stage == CROSSING:
@@ -59,7 +55,7 @@ cdef inline void _begin_pricing(State* state, const Instrument* instrument) noex
 
 
 cdef inline void _cut(State* state, Instrument* instrument, int64_t price) noexcept:
-    """Let the next market buy hold at the price, for as much as it may buy there.  Then the price may be another."""
+    """Let the next market buy hold at the price, for as much as it may buy there."""
     cdef Order* order = order_at(state, state.auction.order)
     if not state.auction.order:
         if state.auction.is_cut:
@@ -70,17 +66,22 @@ cdef inline void _cut(State* state, Instrument* instrument, int64_t price) noexc
             rules.set_rule(state, instrument, REFERENCE_PRICE, price)
         return
     state.auction.order = order.place.behind
-    cdef int64_t largest = rules.largest_notional(state, order), funded = order.leaves
-    cdef int64_t allowed = min(largest // price, order.leaves) if largest else order.leaves
-    if order.balance:
+    cdef int64_t allowed = rules.within_notional(state, order, price), funded = order.leaves
+    if state.level >= PAYABLE_ORDERS:
+        funded, order.fee_rounding = terms_of(state, order).allowance, money.prepaid_by(order)
+    elif order.balance:
         reserve.reprice(state, order, 0, 0)
         funded = money.at_most_int64(
-            balance_at(state, order.balance).free // money.hold(&instrument.assets, BUY, price, 1)
+            balance_at(state, order.balance).free // money.hold(&instrument.assets, BUY, price, 1, PER_LOT)
         )
     cdef int64_t leaves = min(allowed, funded)
     cdef uint8_t reason = AMOUNT_OUT_OF_LIMITS if allowed <= funded else INSUFFICIENT_FUNDS
+    if state.auction.found.room < <uint128_t> leaves:
+        leaves, reason = <int64_t> state.auction.found.room, AUCTION_REMAINDER
+    state.auction.found.room -= leaves
     cdef bint is_cut = leaves < order.leaves
-    state.auction.is_cut |= is_cut
+    # From that level on, the price was found with the allowances.
+    state.auction.is_cut |= is_cut and state.level < PAYABLE_ORDERS
     if not leaves:
         book.cancel(state, order, reason, 0)
         return
@@ -106,7 +107,7 @@ cdef inline void _cross(State* state, const Instrument* instrument, int64_t pric
 
 cdef inline Order* _first_at(const State* state, const Instrument* instrument, uint8_t side, int64_t price) noexcept:
     """The next order of a side that trades at a price, or NULL.  Market orders come first."""
-    cdef const Level* level = _market_orders(state, instrument, side)
+    cdef const Level* level = market_orders(state, instrument, side)
     if not level.first:
         level = level_met(state, instrument, opposite(side), -key_of(side, price))
     return order_at(state, level.first) if level else NULL
@@ -119,16 +120,10 @@ cdef inline void _take_fill(State* state, Order* order, int64_t quantity) noexce
     book.take_fill(state, order, quantity)
 
 
-cdef inline Level* _market_orders(const State* state, const Instrument* instrument, uint8_t side) noexcept:
-    """Their level, or row 0."""
-    cdef Group* group = group_at(state, instrument.groups[side])
-    return level_at(&state.pools.ladders, group.orders.best if group.peg == AT_MARKET else 0)
-
-
 # --- orders for one auction ------------------------------------------------------------------
 
 cdef inline void _end_market_order(State* state, const Instrument* instrument) noexcept:
-    cdef uint32_t slot = _market_orders(state, instrument, BUY).first or _market_orders(state, instrument, SELL).first
+    cdef uint32_t slot = market_orders(state, instrument, BUY).first or market_orders(state, instrument, SELL).first
     if slot:
         book.expire(state, order_at(state, slot), AUCTION_REMAINDER)
     else:
@@ -182,92 +177,3 @@ cdef inline uint32_t _first_for_close(State* state, const Instrument* instrument
         slot, visited = group_at(state, slot).next, visited + 1
     state.work -= visited // GROUPS_PER_UNIT
     return best_level(state, &group_at(state, slot).orders).first
-
-
-# --- the price -------------------------------------------------------------------------------
-
-cdef inline void begin_price(const State* state, const Instrument* instrument, AuctionPrice* found) noexcept:
-    found.last_bid = found.last_ask = found.price = found.surplus_side = 0
-    found.volume = found.surplus = 0
-    _begin_side(state, instrument, &found.sides[BUY], BUY)
-    _begin_side(state, instrument, &found.sides[SELL], SELL)
-
-
-cdef inline void _begin_side(
-    const State* state, const Instrument* instrument, Crossing* crossing, uint8_t side
-) noexcept:
-    """Market orders count as limit orders at the furthest price that the book or the last trade has."""
-    cdef const Level* market = _market_orders(state, instrument, side)
-    cdef int64_t worst = key_of(opposite(side), worst_of(&state.pools.ladders, &instrument.book[opposite(side)]).key)
-    _go_to(state, crossing, instrument.book[side].best)
-    cdef int64_t furthest = _further(side, _further(side, crossing.price, worst), instrument.last_price)
-    if market.first and furthest == crossing.price:
-        crossing.left += market.leaves
-    elif market.first:
-        crossing[0] = Crossing(furthest, market.leaves, instrument.book[side].best)
-
-
-cdef inline int64_t _further(uint8_t side, int64_t price, int64_t other) noexcept:
-    """0 stands for none."""
-    return max(price, other) if side == BUY else lower_of(price, other)
-
-
-cdef inline bint find_price(const State* state, const Instrument* instrument, AuctionPrice* found) noexcept:
-    """Pair the next two levels; True when the result is there, which is all 0 if no orders cross."""
-    cdef Crossing* bids = &found.sides[BUY]
-    cdef Crossing* asks = &found.sides[SELL]
-    cdef int64_t bid = bids.price, ask = asks.price
-    cdef uint128_t common = smaller(bids.left, asks.left)
-    if 0 < ask <= bid:
-        found.last_bid, found.last_ask = bid, ask
-        found.volume += common
-        _take(state, bids, common)
-        _take(state, asks, common)
-        return False
-    if not found.last_bid:
-        return True
-    # At any other price, even more of that side would be left.
-    if bid == found.last_bid:
-        found.price, found.surplus, found.surplus_side = bid, bids.left, BUY
-    elif ask == found.last_ask:
-        found.price, found.surplus, found.surplus_side = ask, asks.left, SELL
-    elif not _find_even_price(instrument, found, bid, ask):
-        # No price lies between the next two levels.  At the bid buyers are left, and at the ask sellers.
-        if bids.left == asks.left:
-            found.price = _nearest(instrument, bid, ask)
-        else:
-            found.price = bid if bids.left < asks.left else ask
-        found.surplus, found.surplus_side = common, BUY if found.price == bid else SELL
-    return True
-
-
-cdef inline bint _find_even_price(const Instrument* instrument, AuctionPrice* found, int64_t bid, int64_t ask) noexcept:
-    """Look for a price without a surplus, between the next bid and the next ask, which may be 0."""
-    cdef int64_t low = max(found.last_ask, bid + 1)
-    cdef int64_t high = found.last_bid if not ask or ask > found.last_bid else ask - 1
-    # The price of an order that trades will do, even if new orders could not have it.
-    cdef int64_t first = low if low == found.last_ask else rules.rounded(instrument, SELL, low)
-    if not 0 < first <= high:
-        if high != found.last_bid:
-            return False
-        first = high
-    cdef int64_t last = high if high == found.last_bid else max(first, rules.rounded(instrument, BUY, high))
-    found.price = _nearest(instrument, first, last)
-    return True
-
-
-cdef inline int64_t _nearest(const Instrument* instrument, int64_t low, int64_t high) noexcept:
-    """The price in a range that is nearest to the last trade, without one its middle; rounded up to a step."""
-    cdef int64_t price = min(max(instrument.last_price or high - (high - low) // 2, low), high)
-    return min(rules.rounded(instrument, SELL, price) or high, high) if low < price < high else price
-
-
-cdef inline void _take(const State* state, Crossing* side, uint128_t quantity) noexcept:
-    side.left -= quantity
-    if not side.left:
-        _go_to(state, side, side.next)
-
-
-cdef inline void _go_to(const State* state, Crossing* side, uint32_t slot) noexcept:
-    cdef const Level* level = level_at(&state.pools.ladders, slot)
-    side[0] = Crossing(max(level.key, -level.key), level.leaves, level.worse)

@@ -1,6 +1,6 @@
 # The life of an order: it opens, stands in the book or outside, and ends.  Every change of a queue is made here.
 
-from libc.stdint cimport int8_t, int64_t, uint8_t, uint32_t, uint64_t
+from libc.stdint cimport int8_t, int32_t, int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.exchange.kernel cimport names, report, reserve
 from matchengine.exchange.kernel.codes cimport *
@@ -21,10 +21,15 @@ cdef inline Order* open_order(
     order.instrument, order.side, order.price, order.leaves = instrument, side, price, leaves
     order.place.level = order.balance = order.terms = order.ending = 0
     order.kind, order.marks, order.self_trade, order.auction = DISPLAYED, 0, 0, 0
-    order.cum, order.notional.value = 0, 0
+    order.cum, order.notional.value, order.fee_rounding = 0, 0, first_rounding(state)
     names.add_order(state, order)
     reserve.count(state, order, position)
     return order
+
+
+cdef inline int32_t first_rounding(const State* state) noexcept:
+    """The fee rounding of a new order."""
+    return 0 if state.level >= RUNNING_FEES else PER_LOT
 
 
 cdef inline Terms* own_terms(State* state, Order* order) noexcept:
@@ -88,6 +93,7 @@ cdef inline void report_end(State* state, Order* order, uint8_t exec_type, uint8
 cdef inline void pair(State* state, Order* order, Order* leg) noexcept:
     own_terms(state, order).oco_leg = slot_of(state, leg)
     own_terms(state, leg).oco_leg = slot_of(state, order)
+    reserve.count_pair(state, order, 1)
 
 
 cdef inline Order* part(State* state, Order* order) noexcept:
@@ -96,6 +102,7 @@ cdef inline Order* part(State* state, Order* order) noexcept:
         return NULL
     cdef Order* leg = order_at(state, terms_of(state, order).oco_leg)
     reserve.end_hold(state, leg)
+    reserve.count_pair(state, order, -1)
     terms_of(state, order).oco_leg = terms_of(state, leg).oco_leg = 0
     return leg
 
@@ -171,7 +178,7 @@ cdef inline void queue_hidden(State* state, Order* order) noexcept:
     if group.peg != terms.peg or group.peg_offset != terms.peg_offset:
         terms.group = take_row(&state.pools.groups)
         group = group_at(state, terms.group)
-        group[0] = Group(link[0], Ladder(0, 0), terms.peg, terms.peg_offset)
+        group[0] = Group(link[0], 0, Ladder(0, 0), terms.peg, terms.peg_offset)
         link[0] = terms.group
     terms.group, order.shown = link[0], order.leaves
     instrument.hidden_orders += 1

@@ -38,6 +38,10 @@ cdef inline bint takes_a_name(const Command* command) noexcept:
     return command.cl_ord_id and command.cl_ord_id != command.orig_cl_ord_id
 
 
+cdef inline bint has_replace_flag(const State* state, uint8_t flag) noexcept:
+    return state.command.type == REPLACE and state.command.how & flag == flag and state.level >= KEPT_CHOICES
+
+
 cdef inline int64_t leaves_after(const Command* command, const Order* order) noexcept:
     """What a REPLACE leaves open; 0 or less if the order has traded its new quantity."""
     return command.quantity if command.flags & QUANTITY_IS_LEAVES else command.quantity - order.cum
@@ -116,7 +120,7 @@ cdef inline uint8_t new_order(State* state, uint32_t account, uint32_t position)
     if state.attributes.peg and not is_hidden and not _give_pegged_price(state, instrument):
         return NO_PRICE_FOR_PEG
     if state.attributes.flags & BY_AMOUNT:
-        reason = _give_quantity(state, instrument)
+        reason = _give_quantity(state, instrument, account)
         if reason:
             return reason
     if command.flags & POST_ONLY and not is_hidden:
@@ -134,7 +138,7 @@ cdef inline uint8_t new_order(State* state, uint32_t account, uint32_t position)
     if state.attributes.oco_leg and not oco_leg(state):
         return INVALID_PARTNER
     if position:
-        reason = _limits_of_position(position_at(state, position), command, command.side, valued_at, command.quantity)
+        reason = _limits_of_position(state, position_at(state, position), command.side, valued_at, _added_by_new(state))
     # This counts the command for the account's rate, so it comes behind all that the order can break by itself.
     reason = reason or _limits_of_account(state, account_at(state, account), True)
     if instrument.assets.base and not reason:
@@ -267,14 +271,23 @@ cdef inline bint _give_pegged_price(State* state, const Instrument* instrument) 
     return price != 0
 
 
-cdef inline uint8_t _give_quantity(State* state, const Instrument* instrument) noexcept:
+cdef inline uint8_t _give_quantity(State* state, const Instrument* instrument, uint32_t account) noexcept:
     """An order by amount is for as much as its budget gets at the best price."""
-    cdef int64_t price = best_price(state, instrument, opposite(state.command.side))
+    cdef const Assets* assets = &instrument.assets
+    cdef int64_t price = best_price(state, instrument, opposite(state.command.side)), most
+    cdef uint128_t free
     if not price:
         return NO_LIQUIDITY
-    if state.command.quantity < price:
+    state.budget = state.command.quantity
+    if state.budget < price:
         return QUANTITY_ZERO
-    state.command.quantity //= price
+    # If the account has the amount but not the fee on top, the fee comes out of the amount.
+    if assets.base and state.command.side == BUY and state.level >= PAYABLE_ORDERS:
+        free = balance_at(state, names.find_balance(state, account, assets.quote)).free
+        most = money.affordable(assets, instrument.rules[TAKER_FEE], free, 0, 1)
+        if money.amount_of(assets, 1, state.budget) <= free and price <= most < state.budget:
+            state.budget = most
+    state.command.quantity = state.budget // price
     return 0
 
 
@@ -380,7 +393,7 @@ cdef inline uint8_t _replacement(State* state, const Order* order) noexcept:
         )
         reason = _limits_of_instrument(instrument, command, valued_at, _amended_total(state, order, leaves))
         reason = reason or _limits_of_position(
-            position_at(state, order.position), command, order.side, valued_at, <int128_t> leaves - order.leaves
+            state, position_at(state, order.position), order.side, valued_at, <int128_t> leaves - order.leaves
         )
     reason = reason or _limits_of_account(state, account_at(state, order.account), False)
     if order.balance and not reason:
@@ -407,20 +420,29 @@ cdef inline uint8_t _funds_of_new(
 ) noexcept:
     cdef const Command* command = &state.command
     cdef uint128_t needed, leg = reserve.own_hold(state, oco_leg(state)) if state.attributes.oco_leg else <uint128_t> 0
-    cdef int64_t price
     state.paying = position_at(state, position).paying[command.side]
     if not state.paying:
         state.paying = names.find_balance(state, account, names.paying_asset(instrument, command.side))
         if position:
             position_at(state, position).paying[command.side] = state.paying
     if command.side == SELL or command.price or stop:
-        needed = money.hold(&instrument.assets, command.side, command.price or stop, command.quantity)
+        needed = money.hold(
+            &instrument.assets, command.side, command.price or stop, command.quantity, book.first_rounding(state)
+        )
     elif state.attributes.peg:
         return PRICE_ZERO  # it would follow the book to any price
     else:
-        price = best_price(state, instrument, SELL) if rules.is_continuous(instrument) else instrument.last_price
-        needed = money.cost(&instrument.assets, price, command.quantity, instrument.rules[TAKER_FEE])
+        needed = _first_cost(state, instrument, command.quantity)
     return _funds(state, larger(needed, leg), balance_at(state, state.paying).free + leg)
+
+
+cdef inline uint128_t _first_cost(const State* state, const Instrument* instrument, int64_t lots) noexcept:
+    """A market buy holds nothing, and buys while the money lasts.  It needs that at the first price."""
+    cdef int64_t price = instrument.last_price or (1 if state.level >= PAYABLE_ORDERS else 0)
+    if rules.is_continuous(instrument):
+        price = best_price(state, instrument, SELL)
+    cdef uint128_t amount = money.amount_of(&instrument.assets, price, lots)
+    return money.cost(&instrument.assets, amount, instrument.rules[TAKER_FEE], 0)
 
 
 cdef inline int64_t new_hold_price(const State* state, const Order* order) noexcept:
@@ -434,7 +456,9 @@ cdef inline uint8_t _funds_of_replace(
 ) noexcept:
     cdef int64_t price = state.command.price or new_hold_price(state, order)
     cdef uint128_t leg = reserve.leg_hold(state, order), held = larger(reserve.own_hold(state, order), leg)
-    cdef uint128_t needed = larger(money.hold(&instrument.assets, order.side, price, leaves), leg)
+    cdef uint128_t needed = larger(money.hold(&instrument.assets, order.side, price, leaves, order.fee_rounding), leg)
+    if order.side == BUY and not price and leaves > order.leaves and state.level >= PAYABLE_ORDERS:
+        needed = _first_cost(state, instrument, leaves)
     return _funds(state, needed, balance_at(state, order.balance).free + held)
 
 
@@ -462,16 +486,26 @@ cdef inline uint8_t _limits_of_instrument(
     return AMOUNT_OUT_OF_LIMITS if _exceeds(<int128_t> valued_at * quantity, rule[MAX_AMOUNT]) else 0
 
 
+cdef inline int64_t _added_by_new(const State* state) noexcept:
+    """How much more can trade with the new order; only one of two OCO legs can."""
+    if state.attributes.oco_leg and state.level >= LEGS_COUNT_ONCE:
+        return max(state.command.quantity - oco_leg(state).leaves, 0)
+    return state.command.quantity
+
+
 cdef inline uint8_t _limits_of_position(
-    const Position* position, const Command* command, uint8_t side, int64_t valued_at, int128_t added
+    const State* state, const Position* position, uint8_t side, int64_t valued_at, int128_t added
 ) noexcept:
     """``added`` is how much more the account would have open on the side."""
+    cdef const Command* command = &state.command
     if _exceeds(command.quantity, position.max_order_quantity):
         return QUANTITY_OUT_OF_LIMITS
     if _exceeds(<int128_t> valued_at * command.quantity, position.max_order_notional):
         return AMOUNT_OUT_OF_LIMITS
     if not position.max_position:
         return 0
+    if state.level >= LEGS_COUNT_ONCE:
+        added -= position.counted_twice[side]
     cdef Sum held = difference(&position.lots[side], &position.lots[opposite(side)])
     # Open orders have at most 93 bits.  After changes to smaller lots, a position may have so many more that only its
     # sign counts.

@@ -125,7 +125,7 @@ cdef inline void _take(State* state, Order* order, uint8_t lasting) noexcept:
         return
     _enter(state, order, remainder)
     if state.attributes.flags & BY_AMOUNT:
-        state.taker.budget = state.unread[-1].quantity
+        state.taker.budget = state.budget
     elif remainder == MARKET_REMAINDER:
         state.taker.may_wait = lasting != IOC and state.level >= MARKET_AUCTIONS
 
@@ -197,6 +197,9 @@ cdef inline void _amend(State* state) noexcept:
     if not slot or command.instrument not in (0, order.instrument):
         report.amendment_rejected(state, NULL, UNKNOWN_ORDER)
         return
+    cdef uint8_t kept = SELF_TRADE_BITS if check.has_replace_flag(state, KEEP_SELF_TRADE) else 0
+    kept |= POST_ONLY if check.has_replace_flag(state, KEEP_POST_ONLY) else 0
+    state.command.flags = command.flags & ~kept | order.description.flags & kept
     cdef uint8_t reason = check.amendment(state, order)
     if reason:
         report.amendment_rejected(state, order, reason)
@@ -250,9 +253,12 @@ cdef inline void _replace(State* state, Order* order) noexcept:
 cdef inline void _take_choices(State* state, Order* order) noexcept:
     """The choices of a REPLACE hold for what the order takes then.  One that can take nothing changes what it names."""
     cdef uint8_t given = state.command.flags
-    if order.kind == HIDDEN or (order.kind == WAITING and given & SELF_TRADE_BITS):
+    cdef bint sets_all = check.has_replace_flag(state, SET_CHOICES)
+    if order.kind == HIDDEN or (order.kind == WAITING and (given & SELF_TRADE_BITS or sets_all)):
         order.self_trade = check.self_trade(&state.command)
-    if not given & KEEP_PRICE and not order.description.flags & WAITS:
+    if sets_all:
+        order.description.flags &= ~report.CHOICES
+    elif not given & KEEP_PRICE and not order.description.flags & WAITS:
         order.description.flags = 0
     elif given & SELF_TRADE_BITS or terms_of(state, order).sent.peg > FLOATING:
         order.description.flags &= ~SELF_TRADE_BITS

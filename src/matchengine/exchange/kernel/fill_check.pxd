@@ -1,13 +1,15 @@
 # Whether the taker would get a quantity at once, as FOK and a minimum quantity ask.  It trades then, or ends.
 #
 # The check adds up whole levels: those of the hidden orders, then those of the book.  Only if these have enough, and
-# the taker must not trade with its owner's orders, it looks again, at single orders.
+# the taker must not trade with its owner's orders, it looks again, at single orders.  At last, a market buy has to be
+# able to pay for the cheapest of those lots.
 
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
-from matchengine.exchange.kernel cimport book, names, pegs
+from matchengine.exchange.kernel cimport book, match, money, names, pegs
 from matchengine.exchange.kernel.codes cimport *
-from matchengine.exchange.kernel.ladder cimport Level, level_at
+from matchengine.exchange.kernel.ladder cimport Level, level_at, next_member
+from matchengine.exchange.kernel.records cimport smaller
 from matchengine.exchange.kernel.state cimport *
 
 
@@ -17,6 +19,8 @@ cdef inline void go_on(State* state) noexcept:
     cdef bint is_enough = check.displayed + check.hidden >= wanted
     if not check.is_begun:
         _start(state, False)
+    elif check.wanted:
+        _add_cheapest(state)
     # What hidden orders have is not sure before all orders of the owner have been ruled out.
     elif check.displayed >= wanted or (is_enough and not check.is_wary):
         _end(state, True)
@@ -97,10 +101,60 @@ cdef inline void _end(State* state, bint is_enough) noexcept:
     cdef bint may_meet_own = state.taker.self_trade and (account.open_orders > 1 or account.group)
     if is_enough and may_meet_own and not state.fill_check.is_wary:
         _start(state, True)
-        return
+    elif is_enough and match.pays_as_it_goes(taker) and state.level >= PAYABLE_ORDERS:
+        _start_adding(state, instrument_at(state, taker.instrument))
+    else:
+        _decide(state, is_enough)
+
+
+cdef inline void _start_adding(State* state, const Instrument* instrument) noexcept:
+    cdef FillCheck* check = &state.fill_check
+    cdef uint32_t slot = instrument.groups[SELL], visited = 0
+    check.wanted, check.amount = state.taker.min_quantity, 0
+    check.order = best_level(state, &instrument.book[SELL]).first
+    while slot:
+        group_at(state, slot).uncounted = best_level(state, &group_at(state, slot).orders).first
+        slot, visited = group_at(state, slot).next, visited + 1
+    state.work -= visited // GROUPS_PER_UNIT
+
+
+cdef inline void _add_cheapest(State* state) noexcept:
+    """Add the cheapest order that is left, of the book or of a group.  There are enough."""
+    cdef FillCheck* check = &state.fill_check
+    cdef const Order* taker = order_at(state, state.taker.order)
+    cdef const Instrument* instrument = instrument_at(state, taker.instrument)
+    cdef uint32_t* cheapest = &check.order
+    cdef int64_t price = order_at(state, check.order).price, other, lots
+    cdef uint32_t slot = instrument.groups[SELL], visited = 0
+    cdef Group* group
+    while slot:
+        group = group_at(state, slot)
+        other = group.uncounted and pegs.key_now(
+            instrument, &state.taker.market, SELL, group, level_of(state, &order_at(state, group.uncounted).place)
+        )
+        if other and (other < price or not price):
+            cheapest, price = &group.uncounted, other
+        slot, visited = group.next, visited + 1
+    state.work -= visited // GROUPS_PER_UNIT
+    cdef const Order* maker = order_at(state, cheapest[0])
+    cheapest[0] = next_member(&state.pools.ladders, &maker.place)
+    if not (state.taker.self_trade and names.is_one_owner(state, taker, maker)):
+        lots = min(check.wanted, maker.leaves)
+        check.amount = smaller(check.amount + money.amount_of(&instrument.assets, price, lots), MAX_AMOUNT_UNITS)
+        check.wanted -= lots
+    if not check.wanted:
+        _decide(
+            state,
+            money.cost(&instrument.assets, check.amount, instrument.rules[TAKER_FEE], 0)
+            <= balance_at(state, taker.balance).free,
+        )
+
+
+cdef inline void _decide(State* state, bint can_fill) noexcept:
+    cdef uint8_t reason = FOK_UNFILLED if state.command.how >> 4 == FOK else MIN_QUANTITY_UNFILLED
     state.tasks &= ~CHECKING_FILL
     state.fill_check.is_begun = False
-    if is_enough:
+    if can_fill:
         state.tasks |= MATCHING
     else:
-        book.cancel(state, taker, FOK_UNFILLED if state.command.how >> 4 == FOK else MIN_QUANTITY_UNFILLED, 0)
+        book.cancel(state, order_at(state, state.taker.order), reason, 0)

@@ -3,7 +3,7 @@
 # Each part of a snapshot is a list.  Its Writer adds the records for one slot, and returns the next slot, or 0.
 
 from cpython.mem cimport PyMem_Free
-from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
+from libc.stdint cimport int32_t, int64_t, uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport qsort
 from libc.string cimport memcpy
 
@@ -37,6 +37,11 @@ cdef inline int copy_state(State* copy, const State* state) except -1:
 cdef inline size_t size_at(const State* state, size_t size, size_t for_money) noexcept:
     """That of a record at the level in force.  A Writer fills all of it, and the next record takes the end's place."""
     return size if state.level >= BALANCES else size - for_money
+
+
+cdef inline size_t rounded_size_at(const State* state, size_t size, size_t for_money) noexcept:
+    """The same for a record that ends with a fee rounding."""
+    return size if state.level >= RUNNING_FEES else size_at(state, size - sizeof(int32_t), for_money)
 
 
 # --- instruments -----------------------------------------------------------------------------
@@ -114,11 +119,11 @@ cdef inline uint32_t limits(const State* state, uint32_t slot, Output* out) noex
 
 cdef inline uint32_t positions(const State* state, uint32_t slot, Output* out) noexcept:
     cdef const Position* position = position_at(state, slot)
-    (<SavedPosition*> extend(out, size_at(state, sizeof(SavedPosition), sizeof(Sum))))[0] = SavedPosition(
+    (<SavedPosition*> extend(out, rounded_size_at(state, sizeof(SavedPosition), sizeof(Sum))))[0] = SavedPosition(
         account_at(state, position.account).number, position.instrument,
         position.max_order_quantity, position.max_order_notional, position.max_position,
         position.lots[BUY], position.notionals[BUY], position.lots[SELL], position.notionals[SELL], position.fees,
-        position.quote_fees,
+        position.quote_fees, position.fee_rounding,
     )
     return slot + 1 if slot < state.pools.positions.count else 0
 
@@ -170,8 +175,9 @@ cdef inline uint32_t orders(const State* state, uint32_t slot, Output* out) noex
     if more.display or more.hidden or more.limit or more.choice or more.oco_leg or more.hold_price:
         (<SavedTerms*> extend(&out[1], size_at(state, sizeof(SavedTerms), sizeof(int64_t))))[0] = more
         cum = -1 - cum
-    (<SavedOrder*> extend(out, size_at(state, sizeof(SavedOrder), 1)))[0] = SavedOrder(
-        order.order_id, order.cl_ord_id, account_at(state, order.account).number, key, order.shown, cum, order.marks
+    (<SavedOrder*> extend(out, rounded_size_at(state, sizeof(SavedOrder), 1)))[0] = SavedOrder(
+        order.order_id, order.cl_ord_id, account_at(state, order.account).number, key, order.shown, cum, order.marks,
+        order.fee_rounding,
     )
     return book.following(state, order)
 
@@ -188,10 +194,10 @@ cdef inline uint32_t first_hidden(const State* state, uint32_t after) noexcept:
 cdef inline uint32_t hidden_orders(const State* state, uint32_t slot, Output* out) noexcept:
     cdef const Order* order = order_at(state, slot)
     cdef const Terms* terms = terms_of(state, order)
-    (<SavedHiddenOrder*> extend(out, size_at(state, sizeof(SavedHiddenOrder), 1)))[0] = SavedHiddenOrder(
+    (<SavedHiddenOrder*> extend(out, rounded_size_at(state, sizeof(SavedHiddenOrder), 1)))[0] = SavedHiddenOrder(
         order.order_id, order.cl_ord_id, account_at(state, order.account).number, order.instrument, order.price,
         terms.display, order.leaves, order.cum, terms.turn, terms.peg, terms.peg_offset, order.side, order.self_trade,
-        order.marks,
+        order.marks, order.fee_rounding,
     )
     return book.following(state, order) or first_hidden(state, order.instrument)
 

@@ -105,7 +105,8 @@ cdef inline int64_t _check_account(State* state, uint32_t number, dict holds) ex
     cdef const Account* account = account_at(state, number)
     cdef uint32_t slot = account.newest_order, count = 0, position
     cdef const Order* order
-    cdef dict opened = {}
+    cdef dict opened = {}, twice = {}
+    cdef const Order* leg
     while slot:
         order = order_at(state, slot)
         _require(order.account == number and names.find_order(state, account.number, order.cl_ord_id) == slot, "names")
@@ -115,11 +116,15 @@ cdef inline int64_t _check_account(State* state, uint32_t number, dict holds) ex
         holds[order.balance] = holds.get(order.balance, 0) + hold * (1 if terms_of(state, order).oco_leg else 2)
         if order.position:
             opened[order.position, order.side] = opened.get((order.position, order.side), 0) + order.leaves
+            leg = order_at(state, terms_of(state, order).oco_leg)
+            common = min(order.leaves, leg.leaves) if leg.position else 0
+            twice[order.position, order.side] = twice.get((order.position, order.side), 0) + common
         else:
             position = names.find_position(state, number, order.instrument)
             _require(not position_at(state, position).is_complete, "positions")
         count, slot = count + 1, order.older
     for (slot, side), leaves in opened.items():
         _require(integer_of(position_at(state, slot).open[side]) == leaves, "open quantities")
+        _require(2 * integer_of(position_at(state, slot).counted_twice[side]) == twice[slot, side], "OCO quantities")
     _require(count == account.open_orders, "accounts")
     return count

@@ -7,7 +7,7 @@ from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t, uint6
 from libc.string cimport memcpy
 
 from matchengine.exchange.kernel cimport (
-    auction, book, check, commands, freeze, invariants, load, names, pegs, report, rules, texts, triggers,
+    auction_price, book, check, commands, freeze, invariants, load, names, pegs, report, rules, texts, triggers,
 )
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Level, find_level, level_at, next_member
@@ -17,9 +17,8 @@ from matchengine.exchange.kernel.state cimport *
 
 from bisect import bisect_right
 from itertools import chain, islice
-from operator import sub
 
-from matchengine.exchange import queries
+from matchengine.exchange import positions, queries
 from matchengine.exchange.books import BatchOutcome
 from matchengine.exchange.types import RULE_UNITS, Unit
 
@@ -31,10 +30,7 @@ cdef enum:
     # Records that are converted or loaded between two pauses.
     PIECE = 1024
 
-# Larger sums are not converted to other units.  That leaves room for more trades than there can be.
-cdef object MAX_SUM = (<object> 1 << 160) - 1
 cdef tuple FEES = (MAKER_FEE, TAKER_FEE)
-cdef tuple POSITION_UNITS = (*[Unit.LOTS, Unit.AMOUNT] * 2, Unit.AMOUNT, Unit.LOTS, Unit.AMOUNT, Unit.LOTS)
 
 
 @cython.final
@@ -169,11 +165,11 @@ cdef class Kernel:
         for is_changing in (False, True):
             for slot in range(1, state.pools.positions.used):
                 if position_at(state, slot).instrument == old:
-                    numbers = _converted(_numbers_of(position_at(state, slot)), units)
-                    if min(numbers[:len(POSITION_UNITS)]) < 0:
+                    position = positions.converted(_position_of(position_at(state, slot)), units, state.level)
+                    if position is None:
                         return False
                     if is_changing:
-                        _set_numbers(position_at(state, slot), numbers)
+                        _set_position(position_at(state, slot), position)
                         names.move_position(state, slot, new)
                 if not slot % PIECE:
                     yield
@@ -284,12 +280,12 @@ cdef class Kernel:
     def has_room_for(self, uint32_t account):
         return not check.is_one_too_many(&self.state, names.find_account(&self.state, account))
 
-    def unbook(self, uint32_t account, uint32_t instrument, side, lots, notional, fee, quote_fee):
+    def unbook(self, uint32_t account, uint32_t instrument, side, lots, notional, exact_fee, quote_fee):
         cdef uint32_t slot = names.find_position(&self.state, names.find_account(&self.state, account), instrument)
-        changes = [lots, notional, 0, 0] if side == BUY else [0, 0, lots, notional]
-        numbers = [*map(sub, _numbers_of(position_at(&self.state, slot)), [*changes, fee, 0, 0, 0, quote_fee])]
-        if slot and min(numbers[:5]) >= 0:
-            _set_numbers(position_at(&self.state, slot), numbers)
+        if slot:
+            old = _position_of(position_at(&self.state, slot))
+            new = positions.unbooked(old, side, lots, notional, exact_fee, quote_fee)
+            _set_position(position_at(&self.state, slot), new)
 
     # --- the state as a whole ----------------------------------------------------------------
 
@@ -349,16 +345,16 @@ cdef class Kernel:
             yield
         for number, instrument, position in reader.positions():
             slot = names.add_position(state, self._account(number), instrument)
-            _set_numbers(position_at(state, slot), [getattr(position, name) for name in position.__struct_fields__])
+            _set_position(position_at(state, slot), position)
             position_at(state, slot).is_complete = True
             yield
 
     def load_orders(self, reader):
         cdef State* state = &self.state
         cdef load.Previous previous = load.Previous(0, 0, False)
-        cdef size_t at, size = freeze.size_at(state, sizeof(SavedHiddenOrder), 1)
+        cdef size_t at, size = freeze.rounded_size_at(state, sizeof(SavedHiddenOrder), 1)
         cdef SavedHiddenOrder hidden
-        hidden.marks = 0
+        hidden.marks, hidden.fee_rounding = 0, PER_LOT
         for number, start, step in reader.steps():
             rules.add_step(self._instrument(number), start, step)
         state.last_turn = reader.turn()
@@ -407,11 +403,11 @@ cdef class Kernel:
     cdef int _load_block(
         self, uint32_t number, bint is_stop, bytes orders, bytes all_terms, load.Previous* previous, dict legs
     ) except -1:
-        cdef size_t size = freeze.size_at(&self.state, sizeof(SavedOrder), 1), at, taken = 0
+        cdef size_t size = freeze.rounded_size_at(&self.state, sizeof(SavedOrder), 1), at, taken = 0
         cdef size_t terms_size = freeze.size_at(&self.state, sizeof(SavedTerms), sizeof(int64_t))
         cdef SavedOrder saved
         cdef SavedTerms terms
-        saved.marks = terms.hold_price = 0
+        saved.marks, saved.fee_rounding, terms.hold_price = 0, PER_LOT, 0
         for at in range(len(orders) // size):
             memcpy(&saved, <char*> orders + at * size, size)
             # The sign says that it has terms.
@@ -489,8 +485,8 @@ cdef class Kernel:
         cdef const Instrument* instrument = self._instrument(number)
         cdef AuctionPrice found
         cdef size_t count = 0
-        auction.begin_price(&self.state, instrument, &found)
-        while not auction.find_price(&self.state, instrument, &found):
+        auction_price.begin_price(&self.state, instrument, &found)
+        while not auction_price.find_price(&self.state, instrument, &found):
             count += 1
             let_others_run(count)
         volume, surplus = integer_of(found.volume), integer_of(found.surplus)
@@ -573,7 +569,7 @@ cdef class Kernel:
 
     def position(self, uint32_t account, uint32_t instrument):
         cdef uint32_t slot = names.find_position(&self.state, names.find_account(&self.state, account), instrument)
-        return queries.Position(*_numbers_of(position_at(&self.state, slot))) if slot else None
+        return _position_of(position_at(&self.state, slot)) if slot else None
 
 
 # --- chunks ----------------------------------------------------------------------------------
@@ -615,20 +611,20 @@ cdef bint _is_granted(granted, uint32_t account) except -1:
 
 # --- positions as Python's integers, and other units -----------------------------------------
 
-cdef list _numbers_of(const Position* position):
-    """The fields of :class:`~matchengine.exchange.queries.Position`."""
-    return [
-        _integer(position.lots[BUY]), _integer(position.notionals[BUY]),
-        _integer(position.lots[SELL]), _integer(position.notionals[SELL]), _integer(position.fees),
-        position.max_order_quantity, position.max_order_notional, position.max_position, _integer(position.quote_fees),
-    ]
+cdef object _position_of(const Position* row):
+    return queries.Position(
+        _integer(row.lots[BUY]), _integer(row.notionals[BUY]), _integer(row.lots[SELL]), _integer(row.notionals[SELL]),
+        _integer(row.fees), row.max_order_quantity, row.max_order_notional, row.max_position, _integer(row.quote_fees),
+        row.fee_rounding,
+    )
 
 
-cdef int _set_numbers(Position* position, list numbers) except -1:
-    position.lots[BUY], position.notionals[BUY] = _sum(numbers[0]), _sum(numbers[1])
-    position.lots[SELL], position.notionals[SELL], position.fees = _sum(numbers[2]), _sum(numbers[3]), _sum(numbers[4])
-    position.max_order_quantity, position.max_order_notional, position.max_position = numbers[5:8]
-    position.quote_fees = _sum(numbers[8])
+cdef int _set_position(Position* row, position) except -1:
+    row.lots[BUY], row.notionals[BUY] = _sum(position.bought), _sum(position.bought_amount)
+    row.lots[SELL], row.notionals[SELL] = _sum(position.sold), _sum(position.sold_amount)
+    row.fees, row.fee_rounding, row.quote_fees = _sum(position.fees), position.fee_rounding, _sum(position.quote_fees)
+    row.max_order_quantity, row.max_order_notional = position.max_order_quantity, position.max_order_amount
+    row.max_position = position.max_position
     return 0
 
 
@@ -641,17 +637,10 @@ cdef Sum _sum(number) except *:
     return (<const Sum*> PyBytes_AS_STRING(packed))[0]
 
 
-cdef list _converted(list numbers, units):
-    """Fees in the quote asset stay as they are."""
-    mosts = [MAX_SUM] * 5 + [INT64_MAX] * 3
-    exact = [_exact(number, unit, units, most) for number, unit, most in zip(numbers, POSITION_UNITS, mosts)]
-    return exact + numbers[8:]
-
-
-cdef object _exact(value, unit, units, most=INT64_MAX):
+cdef object _exact(value, unit, units):
     """A number in other units, or -1 if it has a fraction there, or is too large."""
     whole, rest = divmod(value * units[0][unit], units[1][unit])
-    return -1 if rest or whole > most else whole
+    return -1 if rest or whole > INT64_MAX else whole
 
 
 cdef object _near(value, unit, units):

@@ -1,9 +1,9 @@
 # Takes in the orders of a snapshot, each of them checked.  The functions raise ValueError for what cannot be.
 
-from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t, uint64_t
+from libc.stdint cimport INT64_MAX, INT64_MIN, int32_t, int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memset
 
-from matchengine.exchange.kernel cimport book, names, pegs, report, reserve, rules, triggers
+from matchengine.exchange.kernel cimport book, money, names, pegs, report, reserve, rules, triggers
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.state cimport *
@@ -40,7 +40,7 @@ cdef inline Order* queued_order(
         refuse(saved.order_id, "has an impossible quantity")
     cdef Order* order = _open(
         state, saved.order_id, saved.account, saved.cl_ord_id, number, side, given.limit if is_stop else price,
-        saved.shown + hidden, cum, saved.marks,
+        saved.shown + hidden, cum, saved.marks, saved.fee_rounding,
     )
     if given.display:
         book.own_terms(state, order).display = given.display
@@ -122,7 +122,7 @@ cdef inline int hidden_order(State* state, const SavedHiddenOrder* saved) except
         refuse(saved.order_id, "cannot wait for an auction")
     cdef Order* order = _open(
         state, saved.order_id, saved.account, saved.cl_ord_id, saved.instrument, saved.side, saved.limit,
-        saved.leaves, saved.cum, saved.marks,
+        saved.leaves, saved.cum, saved.marks, saved.fee_rounding,
     )
     cdef Terms* terms = book.own_terms(state, order)
     order.kind, order.self_trade = HIDDEN, saved.self_trade
@@ -168,19 +168,21 @@ cdef inline int trail(State* state, const SavedTrail* saved) except -1:
 
 cdef inline Order* _open(
     State* state, uint64_t order_id, uint32_t number, uint64_t cl_ord_id, uint32_t instrument, uint8_t side,
-    int64_t price, int64_t leaves, int64_t cum, uint8_t marks,
+    int64_t price, int64_t leaves, int64_t cum, uint8_t marks, int32_t fee_rounding,
 ) except NULL:
     if not 0 < order_id <= state.last_order_id or not cl_ord_id:
         refuse(order_id, "has an id or a cl_ord_id that is out of bounds")
     if leaves <= 0 or not 0 <= cum <= INT64_MAX - leaves:
         refuse(order_id, "has an impossible quantity")
+    if not PER_LOT <= fee_rounding < money.MILLION:
+        refuse(order_id, "has an impossible rounding of its fees")
     if names.find_order(state, number, cl_ord_id) or names.find_order_id(state, order_id):
         refuse(order_id, "appears twice, or its cl_ord_id does")
     make_room(state)
     cdef uint32_t account = names.add_account(state, number)
     cdef uint32_t position = names.find_position(state, account, instrument)
     cdef Order* order = book.open_order(state, order_id, account, cl_ord_id, instrument, side, price, leaves, position)
-    order.cum, order.marks = cum, marks
+    order.cum, order.marks, order.fee_rounding = cum, marks, fee_rounding
     if marks & FOR_THE_DAY:
         book.mark_for_the_day(state, order)
     cdef uint32_t asset = names.paying_asset(instrument_at(state, instrument), side)

@@ -61,8 +61,12 @@ cdef inline void aim(State* state) noexcept:
         # A sell has been valued at the best bid, and its prices only fall from there.
         if side == BUY:
             taker.ceiling = -rules.highest_price(state, order)
-        if taker.min_quantity and _pays_as_it_goes(order):
-            taker.funded = -money.affordable(instrument, balance_at(state, order.balance).free // order.leaves, 1)
+        # Below that level, each lot of an order with a minimum has to be paid for out of its own part of the money.
+        if taker.min_quantity and pays_as_it_goes(order) and state.level < PAYABLE_ORDERS:
+            taker.funded = -money.affordable(
+                &instrument.assets, instrument.rules[TAKER_FEE], balance_at(state, order.balance).free // order.leaves,
+                0, 1,
+            )
         taker.reach = rules.within(
             side, max(taker.band, taker.ceiling, taker.funded), best_price(state, instrument, opposite(side)),
             instrument.rules[COLLAR],
@@ -119,15 +123,22 @@ cdef inline int64_t _most_at(State* state, const Instrument* instrument, Order* 
         if most < order.leaves and (most or order.cum):
             reserve.resize(state, order, most)
             report.changed(state, order, EXEC_RESTATED, 0, 0)
-    if most and _pays_as_it_goes(order):
-        most = min(most, money.affordable(instrument, balance_at(state, order.balance).free, price))
+    if most and pays_as_it_goes(order):
+        most = min(most, _payable(state, instrument, order, price))
         taker.remainder = taker.remainder if most else INSUFFICIENT_FUNDS
     return most
 
 
-cdef inline bint _pays_as_it_goes(const Order* order) noexcept:
+cdef inline bint pays_as_it_goes(const Order* order) noexcept:
     """Whether a taker holds nothing."""
     return order.balance and order.side == BUY and not order.price
+
+
+cdef inline int64_t _payable(
+    const State* state, const Instrument* instrument, const Order* order, int64_t price
+) noexcept:
+    cdef uint128_t free = balance_at(state, order.balance).free
+    return money.affordable(&instrument.assets, instrument.rules[TAKER_FEE], free, money.prepaid_by(order), price)
 
 
 cdef inline bint _may_trade(const State* state, const Instrument* instrument, uint8_t side, int64_t key) noexcept:
@@ -236,6 +247,11 @@ cdef inline void _stop_at_rule(State* state, Instrument* instrument, Order* orde
             taker.remainder = INSUFFICIENT_FUNDS
         else:
             taker.remainder = BEYOND_COLLAR
+    elif (
+        state.level >= PAYABLE_ORDERS and pays_as_it_goes(order)
+        and not _payable(state, instrument, order, best_price(state, instrument, SELL))
+    ):
+        taker.remainder = INSUFFICIENT_FUNDS
     elif order.kind == HIDDEN:
         pass  # it waits behind the other side of the book
     elif (taker.remainder and not taker.may_wait) or instrument.rules[CANCEL_BEYOND_BAND]:

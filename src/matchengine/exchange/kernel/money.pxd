@@ -3,11 +3,11 @@
 # Rules of this file.  No asset's total reaches MAX_AMOUNT_UNITS.  So a product stays at that number if it is more:
 # nobody can pay either.
 
-from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint64_t
+from libc.stdint cimport INT64_MAX, int32_t, int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.exchange.kernel.codes cimport *
-from matchengine.exchange.kernel.records cimport uint128_t
-from matchengine.exchange.kernel.state cimport Assets, Instrument
+from matchengine.exchange.kernel.records cimport smaller, uint128_t
+from matchengine.exchange.kernel.state cimport Assets, Order
 
 cdef extern from *:
     bint multiplication_overflows "__builtin_mul_overflow" (uint128_t, uint64_t, uint128_t*)
@@ -23,30 +23,52 @@ cdef inline uint128_t product(uint128_t amount, uint64_t times) noexcept:
     return amount
 
 
-cdef inline uint128_t fee(uint128_t amount, uint64_t rate) noexcept:
-    return _share(amount, rate, MILLION - 1)
+cdef inline uint128_t fee(uint128_t amount, uint64_t rate, int32_t prepaid) noexcept:
+    """Rounded up; ``prepaid`` is in millionths, here and below."""
+    return _share(amount, rate, MILLION - 1 - prepaid)
 
 
-cdef inline uint128_t rebate(uint128_t amount, uint64_t rate) noexcept:
-    return _share(amount, rate, 0)
+cdef inline uint128_t rebate(uint128_t amount, uint64_t rate, int32_t prepaid) noexcept:
+    return _share(amount, rate, prepaid)
 
 
-cdef inline uint128_t cost(const Assets* assets, int64_t price, int64_t lots, int64_t rate) noexcept:
-    """What a buyer pays for one fill."""
-    cdef uint128_t amount = product(product(assets.quote_per_amount, price), lots)
-    return amount if assets.is_fee_received else amount + fee(amount, rate)
+cdef inline int32_t rounding(uint128_t paid, uint128_t amount, int64_t rate, int32_t prepaid) noexcept:
+    """What is prepaid after a fee or a rebate.  It is below a million, so the low bits of the products are enough."""
+    return <int32_t> (<uint32_t> paid * MILLION + prepaid - <uint32_t> amount * <uint32_t> rate)
 
 
-cdef inline uint128_t hold(const Assets* assets, uint8_t side, int64_t price, int64_t lots) noexcept:
-    """A buy holds the highest fee for each lot, which covers any split into fills."""
-    return product(cost(assets, price, 1, assets.max_fee) if side == BUY else assets.base_per_lot, lots)
+cdef inline int32_t prepaid_by(const Order* order) noexcept:
+    return max(order.fee_rounding, 0)
 
 
-cdef inline int64_t affordable(const Instrument* instrument, uint128_t free, int64_t other) noexcept:
-    """The most lots that a taker can pay for at the price ``other``; or the highest price for so many lots."""
-    cdef uint64_t whole = MILLION + (0 if instrument.assets.is_fee_received else instrument.rules[TAKER_FEE])
-    cdef uint128_t before_fee = free // whole * MILLION + free % whole * MILLION // whole
-    return at_most_int64(before_fee // product(instrument.assets.quote_per_amount, other))
+cdef inline uint128_t amount_of(const Assets* assets, int64_t price, int64_t lots) noexcept:
+    return product(product(assets.quote_per_amount, price), lots)
+
+
+cdef inline uint128_t cost(const Assets* assets, uint128_t amount, int64_t rate, int32_t prepaid) noexcept:
+    """What a buyer pays for an amount of the quote asset."""
+    return amount if assets.is_fee_received else amount + fee(amount, rate, prepaid)
+
+
+cdef inline uint128_t hold(
+    const Assets* assets, uint8_t side, int64_t price, int64_t lots, int32_t fee_rounding
+) noexcept:
+    """A buy holds the highest fee, which covers any split into fills."""
+    if side == SELL:
+        return product(assets.base_per_lot, lots)
+    if fee_rounding == PER_LOT:
+        return product(cost(assets, amount_of(assets, price, 1), assets.max_fee, 0), lots)
+    return smaller(cost(assets, amount_of(assets, price, lots), assets.max_fee, fee_rounding), MAX_AMOUNT_UNITS)
+
+
+cdef inline int64_t affordable(
+    const Assets* assets, int64_t rate, uint128_t free, int32_t prepaid, int64_t other
+) noexcept:
+    """The most lots that a buyer can pay for at the price ``other``; or the highest price for so many lots."""
+    cdef uint64_t whole = MILLION + rate
+    if not assets.is_fee_received:
+        free = free // whole * MILLION + (free % whole * MILLION + prepaid) // whole
+    return at_most_int64(free // product(assets.quote_per_amount, other))
 
 
 cdef inline int64_t at_most_int64(uint128_t number) noexcept:

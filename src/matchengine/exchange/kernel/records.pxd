@@ -91,7 +91,8 @@ cdef packed struct Movement:
     char source[16]
 
 # --- snapshots, as matchengine.exchange.snapshot describes them ------------------------------
-# Below the level BALANCES, a record ends before the fields behind its comment "money".
+# Below the level BALANCES, a record ends before the fields after its comment "money", and below the level RUNNING_FEES
+# before ``fee_rounding``.
 
 cdef packed struct BlockHeader:
     uint16_t records, terms
@@ -124,6 +125,7 @@ cdef packed struct SavedPosition:
     Sum bought, bought_notional, sold, sold_notional, fees
     # money
     Sum quote_fees
+    int32_t fee_rounding
 
 cdef packed struct SavedAssets:
     uint32_t instrument, base, quote, fee_account, is_fee_received, max_fee
@@ -139,6 +141,7 @@ cdef packed struct SavedOrder:
     int64_t key, shown, cum
     # money
     uint8_t marks
+    int32_t fee_rounding
 
 cdef packed struct SavedTerms:
     # A stop has in ``hidden`` its own stop price once it was reached, or its distance while it is not active.
@@ -158,6 +161,7 @@ cdef packed struct SavedHiddenOrder:
     uint8_t side, self_trade
     # money
     uint8_t marks
+    int32_t fee_rounding
 
 cdef packed struct SavedEnding:
     uint64_t order_id

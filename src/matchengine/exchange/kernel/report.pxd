@@ -3,7 +3,7 @@
 # A report gets its numbers here, among those of its account and of its instrument.  A rejection is an answer to the
 # sender only, so it has none.
 
-from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint16_t, uint32_t, uint64_t
+from libc.stdint cimport INT64_MAX, int32_t, int64_t, uint8_t, uint16_t, uint32_t, uint64_t
 from libc.string cimport memcpy, memset
 
 from matchengine.exchange.kernel cimport names, texts
@@ -16,12 +16,14 @@ cdef enum:
     # The flags of a command that full reports repeat.
     CHOICES = SELF_TRADE_BITS | POST_ONLY
 
-# One side of a trade.  ``position`` is NULL unless the fill is booked, with ``fee``.  ``settlement`` needs assets.
+# One side of a trade.  ``position`` is NULL unless the fill is booked, with ``fee``, which is rounded up by
+# ``fee_rounding`` millionths.  ``settlement`` needs assets.
 cdef struct Fill:
     int64_t price, quantity
     uint8_t liquidity
     const Position* position
     uint128_t fee
+    int32_t fee_rounding
     Settlement settlement
 
 
@@ -238,6 +240,10 @@ cdef inline char* _write_full(
             full.description.parts |= HAS_SETTLEMENT
             (<Settlement*> out)[0] = fill.settlement
             out += sizeof(Settlement)
+    if fill and fill.position and fill.fee_rounding:
+        full.description.parts |= HAS_FEE_ROUNDING
+        (<uint64_t*> out)[0] = fill.fee_rounding
+        out += sizeof(uint64_t)
     full.size = <uint16_t> (out - <char*> full)
     return out
 

@@ -2,7 +2,7 @@
 #
 # Rules of this file.  All that a hold depends on changes only here, so counts and balances are right at every moment.
 
-from libc.stdint cimport int64_t, uint8_t, uint32_t
+from libc.stdint cimport int32_t, int64_t, uint8_t, uint32_t
 
 from matchengine.exchange.kernel cimport money
 from matchengine.exchange.kernel.codes cimport *
@@ -24,13 +24,29 @@ cdef inline void attach(State* state, Order* order, uint32_t position) noexcept:
     order.position = position
     if position:
         position_at(state, position).open[order.side] += order.leaves
+        count_pair(state, order, 1)
+
+
+cdef inline void count_pair(State* state, const Order* order, int sign) noexcept:
+    """Add what an order and its OCO leg have in common to their position, or take it out."""
+    if not order.terms or not order.position:
+        return
+    cdef const Order* leg = order_at(state, terms_of(state, order).oco_leg)
+    if leg.position:
+        position_at(state, leg.position).counted_twice[leg.side] += <int128_t> (sign * min(order.leaves, leg.leaves))
 
 
 cdef inline void resize(State* state, Order* order, int64_t leaves) noexcept:
+    resize_after_fee(state, order, leaves, order.fee_rounding)
+
+
+cdef inline void resize_after_fee(State* state, Order* order, int64_t leaves, int32_t fee_rounding) noexcept:
     if order.position:
         position_at(state, order.position).open[order.side] += <int128_t> (leaves - order.leaves)
     _unlock(state, order)
-    order.leaves = leaves
+    count_pair(state, order, -1)
+    order.leaves, order.fee_rounding = leaves, fee_rounding
+    count_pair(state, order, 1)
     lock(state, order)
 
 
@@ -39,7 +55,10 @@ cdef inline void release(State* state, Order* order) noexcept:
     cdef Account* account = account_at(state, order.account)
     resize(state, order, 0)
     order_at(state, order.older).newer = order.newer
-    (&order_at(state, order.newer).older if order.newer else &account.newest_order)[0] = order.older
+    if order.newer:
+        order_at(state, order.newer).older = order.older
+    else:
+        account.newest_order = order.older
     account.open_orders -= 1
 
 
@@ -50,7 +69,8 @@ cdef inline uint128_t own_hold(const State* state, const Order* order) noexcept:
     if not order.balance or order.marks & HOLDS_NOTHING:
         return 0
     cdef int64_t price = order.price or terms_of(state, order).hold_price
-    return money.hold(&instrument_at(state, order.instrument).assets, order.side, price, order.leaves)
+    cdef const Assets* assets = &instrument_at(state, order.instrument).assets
+    return money.hold(assets, order.side, price, order.leaves, order.fee_rounding)
 
 
 cdef inline uint128_t leg_hold(const State* state, const Order* order) noexcept:

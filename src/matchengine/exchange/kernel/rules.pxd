@@ -108,6 +108,12 @@ cdef inline int64_t largest_notional(const State* state, const Order* order) noe
     return lower_of(instrument_at(state, order.instrument).rules[MAX_AMOUNT], own)
 
 
+cdef inline int64_t within_notional(const State* state, const Order* order, int64_t price) noexcept:
+    """How much of an order that allows at a price."""
+    cdef int64_t most = largest_notional(state, order)
+    return min(most // price, order.leaves) if most else order.leaves
+
+
 cdef inline int64_t highest_price(const State* state, const Order* order) noexcept:
     """The highest price at which an order is within that."""
     cdef int64_t most = largest_notional(state, order)

@@ -1,6 +1,6 @@
 # The stage that books a trade: in its two orders, in their balances and positions, and in the instrument's day.
 
-from libc.stdint cimport INT64_MAX, int64_t, uint8_t, uint32_t, uint64_t
+from libc.stdint cimport INT64_MAX, int32_t, int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.exchange.kernel cimport money, names, report, reserve, rules
 from matchengine.exchange.kernel.codes cimport *
@@ -30,13 +30,14 @@ cdef inline void _fill(State* state, const Instrument* instrument, Order* order,
     # In an auction, both sides are makers.
     cdef int64_t rate = instrument.rules[TAKER_FEE if fill.liquidity == LIQUIDITY_TAKER else MAKER_FEE]
     reserve.end_hold_of_leg(state, order)
-    reserve.resize(state, order, order.leaves - fill.quantity)
+    if order.balance:
+        _pay(state, instrument, order, fill, notional, rate)
+    else:
+        reserve.resize(state, order, order.leaves - fill.quantity)
     order.cum += fill.quantity
     if not order.description.parts & LACKS_FILLS:
         order.notional.value += notional
         order.description.parts |= HAS_NOTIONAL
-    if order.balance:
-        _pay(state, &instrument.assets, order, fill, notional, rate)
     fill.position = NULL
     # Machine level 1 has let in accounts beyond the limit, which have no positions.
     if instrument.rules[POSITIONS] and names.listed_account(state, order.account).rank <= MAX_ACCOUNTS:
@@ -47,9 +48,10 @@ cdef inline void _fill(State* state, const Instrument* instrument, Order* order,
 
 
 cdef inline void _pay(
-    State* state, const Assets* assets, const Order* order, Fill* fill, uint128_t notional, int64_t rate
+    State* state, const Instrument* instrument, Order* order, Fill* fill, uint128_t notional, int64_t rate
 ) noexcept:
-    """Nothing overflows: the buyer has the quote, and the seller the base."""
+    """Lower the order's hold, and move the money.  Nothing overflows: the buyer has the quote, the seller the base."""
+    cdef const Assets* assets = &instrument.assets
     cdef Settlement* settlement = &fill.settlement
     cdef uint128_t quote = notional * assets.quote_per_amount, base = assets.base_per_lot * <uint64_t> fill.quantity
     if order.side == BUY:
@@ -58,19 +60,43 @@ cdef inline void _pay(
         settlement.paid, settlement.received, settlement.received_asset = base, quote, assets.quote
     cdef bint is_from_received = assets.is_fee_received or order.side == SELL
     settlement.fee_asset = settlement.received_asset if is_from_received else assets.quote
-    if rate >= 0:
-        settlement.fee = money.fee(settlement.received if is_from_received else quote, rate)
-    elif fill.liquidity == LIQUIDITY_AUCTION:
-        settlement.fee = 0
+    cdef uint128_t charged = settlement.received if is_from_received else quote
+    cdef int32_t fee_rounding = PER_LOT
+    if rate < 0 and fill.liquidity == LIQUIDITY_AUCTION:
+        rate = 0  # no taker pays for a rebate
+    if state.level >= RUNNING_FEES:
+        fee_rounding = _running_fee(state, instrument, settlement, charged, rate, money.prepaid_by(order))
+    elif rate >= 0:
+        settlement.fee = money.fee(charged, rate, 0)
     else:
         # The record still has the taker's fee, which pays for the rebate.
-        settlement.fee = -<int128_t> smaller(money.rebate(quote, -rate), settlement.fee)
+        settlement.fee = -<int128_t> smaller(money.rebate(charged, -rate, 0), settlement.fee)
+    reserve.resize_after_fee(state, order, order.leaves - fill.quantity, fee_rounding)
     cdef Balance* paying = balance_at(state, order.balance)
     cdef Balance* receiving = balance_at(state, names.add_balance(state, order.account, settlement.received_asset))
     paying.free -= settlement.paid
     receiving.free += settlement.received
     (receiving if is_from_received else paying).free -= settlement.fee
     settlement.free, settlement.locked = receiving.free, receiving.locked
+
+
+cdef inline int32_t _running_fee(
+    const State* state, const Instrument* instrument, Settlement* settlement, uint128_t amount, int64_t rate,
+    int32_t prepaid,
+) noexcept:
+    """Set the fee that keeps the order's total exact but for one rounding; returns what is prepaid then."""
+    cdef uint128_t due, free
+    rate = max(rate, -instrument.rules[TAKER_FEE])
+    if rate >= 0:
+        settlement.fee = money.fee(amount, rate, prepaid)
+    else:
+        # The taker may have paid for this rebate with an earlier fill, and that money may have been taken out since.
+        due = money.rebate(amount, -rate, prepaid)
+        free = balance_at(state, names.find_balance(state, instrument.assets.fee_account, settlement.fee_asset)).free
+        settlement.fee = -<int128_t> smaller(due, free)
+        if free < due:
+            return money.MILLION - 1
+    return money.rounding(settlement.fee, amount, rate, prepaid)
 
 
 cdef inline void _collect_fee(
@@ -88,12 +114,16 @@ cdef inline void _book(
     if not order.position:
         reserve.attach(state, order, names.add_position(state, order.account, order.instrument))
     cdef Position* position = position_at(state, order.position)
-    fill.position, fill.fee = position, 0
+    fill.position, fill.fee, fill.fee_rounding = position, 0, 0
     add_to(&position.lots[order.side], fill.quantity)
     add_to(&position.notionals[order.side], notional)
     if not order.balance:
-        fill.fee = money.fee(notional, rate)
-        add_to(&position.fees, fill.fee)
+        fill.fee = money.fee(notional, rate, 0)
+        if state.level >= RUNNING_FEES:
+            fill.fee_rounding = money.rounding(fill.fee, notional, rate, 0)
+        position.fee_rounding += fill.fee_rounding
+        add_to(&position.fees, fill.fee - position.fee_rounding // money.MILLION)
+        position.fee_rounding %= money.MILLION
     elif fill.settlement.fee_asset == instrument.assets.quote:
         add_to(&position.quote_fees, fill.settlement.fee)
         position.quote_fees.high -= fill.settlement.fee < 0

@@ -43,6 +43,8 @@ cdef struct Order:
     # Only an order outside the book keeps a SelfTrade, and only one in it may be AUCTION_ONLY or OPENING_ONLY.
     uint8_t self_trade, auction
     Description description
+    # The millionths of a unit by which its fees so far were rounded up, which count towards its next fee; or PER_LOT.
+    int32_t fee_rounding
     int64_t entry_time, update_time
     Notional notional
 
@@ -56,6 +58,8 @@ cdef struct Terms:
     int64_t display, stop_price, distance
     # The price at which a buy without a limit holds, or 0.
     int64_t hold_price
+    # What a waiting market buy may buy at the price that an auction has tried last.
+    int64_t allowance
     # When a hidden order came to the end of its queue, counted in ``last_turn``.
     int64_t turn
     Attributes sent
@@ -68,6 +72,8 @@ cdef struct Entry:
 # The hidden orders of one side with the same peg and offset, by their own limits.  Groups are sorted by those two.
 cdef struct Group:
     uint32_t next
+    # For the fill check under way: its cheapest order that has not been counted.
+    uint32_t uncounted
     Ladder orders
     uint8_t peg
     int8_t peg_offset
@@ -91,11 +97,15 @@ cdef struct Position:
     uint32_t paying[SIDES]
     int64_t max_order_quantity, max_order_notional, max_position
     uint128_t open[SIDES]
+    # The part of ``open`` that cannot trade: the smaller leg of each OCO pair.
+    uint128_t counted_twice[SIDES]
     # What it has bought and sold, by side.
     Sum lots[SIDES]
     Sum notionals[SIDES]
     # In ticks times lots; and with assets, in the quote asset, less rebates.
     Sum fees, quote_fees
+    # The millionths by which ``fees`` is rounded up.
+    int32_t fee_rounding
 
 cdef struct Balance:
     # ``next`` is for a snapshot, which sorts them.
@@ -194,6 +204,9 @@ cdef struct FillCheck:
     bint is_begun, is_wary
     uint32_t group, level, order
     uint128_t displayed, hidden
+    # While it adds up what a market buy would pay: the lots that are still wanted, and the amount so far.
+    int64_t wanted
+    uint128_t amount
 
 cdef struct MassCancel:
     # 0 stands for all accounts, all instruments, and both sides.
@@ -216,6 +229,11 @@ cdef struct AuctionPrice:
     int64_t price
     uint128_t volume, surplus
     uint8_t surplus_side
+    # With allowances: the range that is left of a bisection, the result of the first one or -1, and how much all market
+    # buys may get together.
+    bint has_allowances
+    int64_t low, high, last_with_buyers
+    uint128_t room
 
 cdef struct Auction:
     uint32_t instrument, stage, order
@@ -258,6 +276,8 @@ cdef struct State:
     # What its check has found: the balance that it pays with, or 0; what it needs, and what it can have.
     uint32_t paying
     uint128_t needed, available
+    # What an order by amount may spend.
+    int64_t budget
     Output reports, full_reports, updates
     # The units of work that are left of the step.
     int64_t work

@@ -7,8 +7,9 @@ from typing import Final
 import msgspec
 
 from matchengine.exchange.layout import MAX_ACCOUNTS
+from matchengine.exchange.positions import booked
 from matchengine.exchange.queries import Position
-from matchengine.exchange.reference.orders import BUY, NO_REASON, Order
+from matchengine.exchange.reference.orders import NO_REASON, Order
 from matchengine.exchange.reference.queues import Queues
 from matchengine.exchange.types import Limit, Reason
 
@@ -117,28 +118,12 @@ class Accounts:
 
     # --- settle ----------------------------------------------------------------------------
 
-    def settle(self, order: Order, price: int, quantity: int, fee: int, quote_fee: int) -> tuple[int, int] | None:
-        """Book a fill; returns ``fee`` and what the account has bought less sold, or None if it has no position."""
+    def settle(self, order: Order, price: int, quantity: int, exact_fee: int, quote_fee: int) -> tuple[int, int] | None:
+        """Book a fill; returns ``exact_fee`` and what the account has bought less sold, or None without a position."""
         self.admit(order.account)
         if order.account in self.excess:
             return None
         place = order.account, order.instrument
-        new = self.positions[place] = _with(
-            self.position(*place), order.side, quantity, price * quantity, fee, quote_fee
-        )
-        return fee, new.bought - new.sold
-
-    def unbook(self, place: tuple[int, int], side: int, lots: int, notional: int, fee: int, quote_fee: int) -> None:
-        """Take a fill out of the position of an account in an instrument, if that can contain it."""
-        if old := self.positions.get(place):
-            new = _with(old, side, -lots, -notional, -fee, -quote_fee)
-            if min(new.bought, new.bought_amount, new.sold, new.sold_amount, new.fees) >= 0:
-                self.positions[place] = new
-
-
-def _with(old: Position, side: int, lots: int, notional: int, fee: int, quote_fee: int) -> Position:
-    if side == BUY:
-        sums = {"bought": old.bought + lots, "bought_amount": old.bought_amount + notional}
-    else:
-        sums = {"sold": old.sold + lots, "sold_amount": old.sold_amount + notional}
-    return msgspec.structs.replace(old, fees=old.fees + fee, quote_fees=old.quote_fees + quote_fee, **sums)
+        new = booked(self.position(*place), order.side, quantity, price * quantity, exact_fee, quote_fee)
+        self.positions[place] = new
+        return exact_fee, new.bought - new.sold

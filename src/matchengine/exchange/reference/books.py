@@ -13,6 +13,7 @@ from matchengine.exchange.books import BatchOutcome
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.instruments import Ratios
 from matchengine.exchange.layout import REPORT
+from matchengine.exchange.positions import unbooked
 from matchengine.exchange.queries import (
     AuctionResult,
     Balance,
@@ -168,9 +169,12 @@ class ReferenceBooks:
         return self.state.accounts.has_room_for(account)
 
     def unbook(
-        self, account: int, instrument: int, side: int, lots: int, notional: int, fee: int, quote_fee: int
+        self, account: int, instrument: int, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int
     ) -> None:
-        self.state.accounts.unbook((account, instrument), side, lots, notional, fee, quote_fee)
+        if old := self.position(account, instrument):
+            self.state.accounts.positions[account, instrument] = unbooked(
+                old, side, lots, notional, exact_fee, quote_fee
+            )
 
     # --- the state as a whole ----------------------------------------------------------------
 
@@ -225,7 +229,7 @@ class ReferenceBooks:
         return b"".join([pack_update(UpdateAction.ADDED, order, order.shown) for order in islice(orders, most)])
 
     def auction_result(self, instrument: int) -> AuctionResult:
-        search = auction_result(self.state.books[instrument], self.state.level)
+        search = auction_result(self.state, self.state.books[instrument])
         try:
             while True:
                 next(search)

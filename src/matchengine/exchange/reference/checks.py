@@ -187,8 +187,8 @@ class Checks:
         if given.oco_leg and not leg:
             return Reason.INVALID_PARTNER
         return (
-            self._account(order, valued_at, order.leaves, order.leaves)
-            or self._funds(book, order, leg.held if leg else 0)
+            self._account(order, valued_at, order.leaves, order.leaves, leg)
+            or self._funds(book, order, leg.held if leg else 0, is_larger=True)
             or self._post_only(command, book, order)
         )
 
@@ -202,14 +202,19 @@ class Checks:
             return None
         return leg if (leg.instrument, leg.side) == (command.instrument, command.side) else None
 
-    def _account(self, order: Order, valued_at: int, quantity: int, leaves: int) -> Reason:
-        """The limits of the account, for an order that asks for a quantity of which ``leaves`` would be open."""
+    def _account(self, order: Order, valued_at: int, quantity: int, leaves: int, leg: Order | None = None) -> Reason:
+        """The limits of the account, for an order that asks for a quantity of which ``leaves`` would be open.
+
+        ``leg`` is the other OCO leg of a new order.
+        """
         state, accounts, is_new = self._state, self._state.accounts, not order.order_id
         if position := accounts.positions.get((order.account, order.instrument)):
             exposure = (position.bought - position.sold) * (1 if order.side == BUY else -1) + leaves
             if state.level >= levels.OPEN_EXPOSURE:
                 reserved = accounts.reserved.get((order.account, order.instrument, order.side), 0)
                 exposure += reserved - (0 if is_new else order.leaves)
+            if 0 < position.max_position < exposure and state.level >= levels.LEGS_COUNT_ONCE:
+                exposure -= self._counted_twice(order) + (min(leaves, leg.leaves) if leg else 0)
             if 0 < position.max_order_quantity < quantity:
                 return Reason.QUANTITY_OUT_OF_LIMITS
             if 0 < position.max_order_amount < valued_at * quantity:
@@ -224,10 +229,17 @@ class Checks:
             return Reason.TOO_MANY_ORDERS
         return accounts.count_message(order.account, state.time)
 
-    def _funds(self, book: OrderBook, order: Order, held: int) -> Reason:
+    def _counted_twice(self, order: Order) -> int:
+        """The smaller legs of the account's OCO pairs on an order's side, of which only one leg can trade."""
+        state, place = self._state, (order.instrument, order.side)
+        later_legs = (each for each in state.orders_of(order.account) if 0 < each.oco_leg < each.order_id)
+        pairs = ((each, state.orders[each.oco_leg]) for each in later_legs if (each.instrument, each.side) == place)
+        return sum(min(one.leaves, other.leaves) for one, other in pairs)
+
+    def _funds(self, book: OrderBook, order: Order, held: int, *, is_larger: bool) -> Reason:
         """Whether the account can pay for an order as it would be, where it and its OCO leg hold so much now.
 
-        The leg's own hold is within that, so it need not be counted.
+        The leg's own hold is within that, so it need not be counted.  ``is_larger`` also holds for a new order.
         """
         if not (assets := book.assets):
             return NO_REASON
@@ -236,9 +248,10 @@ class Checks:
             # It would follow the book to any price, and no hold covers that.
             if order.is_floating:
                 return Reason.PRICE_ZERO
-            # A market order holds nothing, and buys while the money lasts.  A new one needs it at the first price.
-            price = book.best(SELL) if book.rules.is_continuous else book.last_price
-            needed = 0 if order.order_id else cost(assets, book.rules, price * order.leaves)
+            # A market order holds nothing, and buys while the money lasts.  It needs that at the first price.
+            lowest = int(self._state.level >= levels.PAYABLE_ORDERS)
+            price = book.best(SELL) if book.rules.is_continuous else book.last_price or lowest
+            needed = cost(assets, book.rules[Rule.TAKER_FEE], price * order.leaves) if is_larger else 0
         available = self._state.funds.spendable(assets, order) + held
         self.shortfall = needed, available
         return Reason.INSUFFICIENT_FUNDS if needed > available else NO_REASON
@@ -331,11 +344,12 @@ class Checks:
         changed = msgspec.structs.replace(order, price=price, leaves=max(leaves, 0), stop=command.stop_of(order))
         changed.hold_price = book.hold_price(changed)
         leg = self._state.orders.get(order.oco_leg)
+        is_larger = leaves > order.leaves and self._state.level >= levels.PAYABLE_ORDERS
         valued_at, quantity = book.valued_at(changed, self._state.level), command.quantity or order.leaves
         return (
             book.rules.fault(price, valued_at, quantity, self._whole(order, leaves))
             or self._account(order, valued_at, quantity, leaves)
-            or self._funds(book, changed, order.held + (leg.held if leg else 0))
+            or self._funds(book, changed, order.held + (leg.held if leg else 0), is_larger=is_larger)
             or self._post_only(command, book, changed)
         )
 

@@ -30,6 +30,7 @@ from matchengine.exchange.types import (
     OrdStatus,
     Phase,
     Reason,
+    ReplaceFlag,
     Rule,
     TimeInForce,
 )
@@ -129,6 +130,8 @@ class CommandFlow:
             self_trade=command.self_trade, least=command.min_quantity,
             entry_time=time, ord_type=command.ord_type, time_in_force=time_in_force, flags=command.flags & CHOICES,
         )  # fmt: skip
+        if self._state.level >= levels.RUNNING_FEES:
+            order.fee_rounding = 0
         if given := command.stated_attributes:
             order.attributes, order.display, order.expire_time = given, given.display_quantity, given.expire_time
             order.activation, order.is_take_profit = command.activation, command.has(AttributeFlag.TAKE_PROFIT)
@@ -171,6 +174,7 @@ class CommandFlow:
         if order.budget:
             if not (best := book.best(opposite(order.side))):
                 return Reason.NO_LIQUIDITY
+            order.budget = self._less_fee(book, order, order.budget, best)
             order.leaves = order.budget // best
             return NO_REASON if order.leaves else Reason.QUANTITY_ZERO
         if (given := command.attributes) and given.peg:
@@ -181,6 +185,14 @@ class CommandFlow:
         if command.is_post_only:
             order.price = self._passive_price(book, order.side, order.price)
         return NO_REASON
+
+    def _less_fee(self, book: OrderBook, order: Order, budget: int, best: int) -> int:
+        """The budget of a buy by amount, less its fee if the account has the amount but not the fee on top."""
+        state, assets = self._state, book.assets
+        if state.level < levels.PAYABLE_ORDERS or not assets or (most := state.buying_power(order)) is None:
+            return budget
+        has_amount = budget * assets.quote_per_amount <= state.funds.spendable(assets, order)
+        return most if has_amount and best <= most < budget else budget
 
     def _passive_price(self, book: OrderBook, side: int, price: int) -> int:
         """The next price at which a post-only order does not trade, if the instrument wants that."""
@@ -224,6 +236,8 @@ class CommandFlow:
         if order is None or command.instrument not in (0, order.instrument):
             self._reports.reject_amendment(command, None, Reason.UNKNOWN_ORDER)
             return
+        if kept := command.kept_choices(self._state.level):
+            command = replace(command, flags=command.flags & ~kept | order.flags & kept)
         book, reason = self._state.books[order.instrument], checks.amendment(command, order)
         if not reason and command.type == CommandType.REDUCE:
             reason = checks.reduction(book, order, order.leaves - command.quantity)
@@ -282,11 +296,14 @@ class CommandFlow:
     def _take_choices(self, command: DecodedCommand, order: Order) -> None:
         """Those of a REPLACE hold for what the order takes then.  One that can take nothing changes what it names."""
         level = self._state.level
+        sets_all = command.has_replace_flag(ReplaceFlag.SET_CHOICES, level)
         if (order.peg and level >= levels.AMENDED_PREVENTION) or (
-            order.stop and command.self_trade and level >= levels.LENIENT_CHANGES
+            order.stop and (command.self_trade or sets_all) and level >= levels.LENIENT_CHANGES
         ):
             order.self_trade = command.self_trade
-        if not (command.flags & OrderFlag.KEEP_PRICE or order.flags & WAITS):
+        if sets_all:
+            order.flags &= ~CHOICES
+        elif not (command.flags & OrderFlag.KEEP_PRICE or order.flags & WAITS):
             order.flags = 0
         elif command.self_trade or (order.attributes and order.attributes.peg > FLOATING):
             order.flags &= ~SELF_TRADE_BITS

@@ -7,9 +7,19 @@ from typing import Final
 
 from matchengine.exchange import levels
 from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES, Attributes, CommandRecord, unpack_attributes
+from matchengine.exchange.full_reports import SELF_TRADE_BITS
 from matchengine.exchange.layout import COMMAND, TERMS
 from matchengine.exchange.reference.orders import Order
-from matchengine.exchange.types import FLOATING, AttributeFlag, CommandType, OrderFlag, OrdType, TimeInForce, Trail
+from matchengine.exchange.types import (
+    FLOATING,
+    AttributeFlag,
+    CommandType,
+    OrderFlag,
+    OrdType,
+    ReplaceFlag,
+    TimeInForce,
+    Trail,
+)
 
 NO_ATTRIBUTES: Final = Attributes()
 
@@ -91,6 +101,15 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
             return price, order.leaves
         # FIX's OrderQty is the whole quantity of the order, including what is filled already.
         return price, self.quantity - (0 if self.flags & OrderFlag.QUANTITY_IS_LEAVES else order.cum)
+
+    def has_replace_flag(self, flag: ReplaceFlag, level: int) -> bool:
+        """Whether it is a REPLACE with that flag."""
+        return self.type == CommandType.REPLACE and self.ord_type & flag == flag and level >= levels.KEPT_CHOICES
+
+    def kept_choices(self, level: int) -> int:
+        """The bits of the flags that a REPLACE takes from its order."""
+        self_trade = SELF_TRADE_BITS * self.has_replace_flag(ReplaceFlag.KEEP_SELF_TRADE, level)
+        return self_trade | OrderFlag.POST_ONLY * self.has_replace_flag(ReplaceFlag.KEEP_POST_ONLY, level)
 
     def stop_of(self, order: Order) -> int:
         """The stop price that a REPLACE gives an order, or leaves it."""

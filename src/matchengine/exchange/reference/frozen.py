@@ -111,7 +111,7 @@ class FrozenState:
                     cum = -1 - cum
                 leaves = order.leaves if order.stop else order.shown
                 fields = order.order_id, order.cl_ord_id, order.account, order.key, leaves, cum, _flags(order)
-                records.append(_pack(layout, fields))
+                records.append(_pack(layout, (*fields, order.fee_rounding)))
             yield _COUNTS.pack(len(records), len(more)) + b"".join(records + more)
 
     def recorded(self) -> Iterator[bytes]:
@@ -161,6 +161,7 @@ def _hidden(order: Order) -> tuple[int, ...]:
     return (
         order.order_id, order.cl_ord_id, order.account, order.instrument, order.price, order.display, order.leaves,
         order.cum, order.place, order.peg - FLOATING, order.peg_offset, order.side, order.self_trade, _flags(order),
+        order.fee_rounding,
     )  # fmt: skip
 
 
@@ -170,11 +171,12 @@ def _trails(book: OrderBook) -> list[bytes]:
 
 
 def _position(account: int, instrument: int, position: Position, level: int) -> bytes:
-    *sums, quantity, notional, exposure, quote_fees = astuple(position)
+    *sums, quantity, notional, exposure, quote_fees, fee_rounding = astuple(position)
     sums += [quote_fees] if level >= levels.BALANCES else []
     # In two's complement.  Only a damaged snapshot brings sums that exceed their bytes.
     packed = ((each % 256**snapshot.SUM_BYTES).to_bytes(snapshot.SUM_BYTES, "little") for each in sums)
-    return snapshot.POSITION.pack(account, instrument, quantity, notional, exposure) + b"".join(packed)
+    rounding = [fee_rounding] if level >= levels.RUNNING_FEES else []
+    return snapshot.position_layout(level).pack(account, instrument, quantity, notional, exposure, *packed, *rounding)
 
 
 def _assets(instrument: int, assets: InstrumentAssets) -> bytes:

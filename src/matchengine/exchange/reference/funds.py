@@ -1,7 +1,8 @@
 """Reserve and settle, in instruments with assets: balances, what orders hold of them, and what fills pay.
 
 Rules of this file.  What is locked is what open orders hold, plus what withdrawals have reserved.  A hold covers any
-split of its order into fills, so nothing falls below 0.
+split of its order into fills, so nothing falls below 0.  From the level RUNNING_FEES on, what an order has paid in
+fees is its exact total, rounded up once.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from matchengine.exchange.full_reports import BalancePart, Liquidity, Settlement
 from matchengine.exchange.queries import InstrumentAssets
 from matchengine.exchange.reference.orders import BUY, Order, opposite
 from matchengine.exchange.reference.rules import Rules
+from matchengine.exchange.snapshot import PER_LOT
 from matchengine.exchange.types import WHOLE_RATE, Rule
 
 
@@ -66,6 +68,20 @@ class Funds:
 
     # --- settle ----------------------------------------------------------------------------
 
+    def running_fee(
+        self, assets: InstrumentAssets, rules: Rules, order: Order, price: int, quantity: int, liquidity: Liquidity
+    ) -> int:
+        """The fee of an order's next fill; the order notes by how much it is rounded."""
+        amount, rate = _charged(assets, order.side, price, quantity), rules[Rule.TAKER_FEE]
+        if liquidity != Liquidity.TAKER:
+            # A rebate comes out of the taker's fee, and an auction has no taker.
+            rate = max(rules[Rule.MAKER_FEE], 0 if liquidity == Liquidity.AUCTION else -rate)
+        prepaid = max(order.fee_rounding, 0)
+        # The taker may have paid for this rebate with an earlier fill, and that money may have been taken out since.
+        fee = max(fee_of(amount, rate, prepaid), -self.balance(assets.fee_account, assets.quote).free)
+        order.fee_rounding = min(prepaid + fee * WHOLE_RATE - amount * rate, WHOLE_RATE - 1)
+        return fee
+
     def settle(self, assets: InstrumentAssets, order: Order, price: int, quantity: int, fee: int) -> SettlementPart:
         """Let an order whose hold has fallen pay for a fill, and receive what it has traded for."""
         base, quote = quantity * assets.base_per_lot, price * quantity * assets.quote_per_amount
@@ -90,41 +106,40 @@ def own_hold(assets: InstrumentAssets, order: Order) -> int:
         return 0
     if order.side != BUY:
         return order.leaves * assets.base_per_lot
-    return order.leaves * hold_per_lot(assets, order.price or order.hold_price)
+    price = order.price or order.hold_price
+    if order.fee_rounding == PER_LOT:
+        return order.leaves * cost(assets, assets.max_fee, price)
+    return cost(assets, assets.max_fee, price * order.leaves, order.fee_rounding)
 
 
-def hold_per_lot(assets: InstrumentAssets, price: int) -> int:
-    """What a buy holds for each lot.  The fee is rounded for the lot, because each may be a fill of its own."""
-    notional = price * assets.quote_per_amount
-    return notional + (0 if assets.is_fee_received else fee_of(notional, assets.max_fee))
-
-
-def fee_of(amount: int, rate: int) -> int:
-    """So many millionths of an amount, rounded up; a rebate, which is below 0, is thereby rounded towards 0."""
-    return -(-amount * rate // WHOLE_RATE)
+def fee_of(amount: int, rate: int, prepaid: int = 0) -> int:
+    """So many millionths of an amount, less ``prepaid`` millionths, rounded up; a rebate thereby towards 0."""
+    return -((prepaid - amount * rate) // WHOLE_RATE)
 
 
 def fill_fee(assets: InstrumentAssets, rules: Rules, side: int, price: int, quantity: int, liquidity: Liquidity) -> int:
-    """The fee of one side of a trade.  A rebate comes out of the taker's fee, and an auction has no taker."""
-    is_in_base = assets.is_fee_received and side == BUY
-    amount = quantity * (assets.base_per_lot if is_in_base else price * assets.quote_per_amount)
+    """The fee of one side of a trade below the level RUNNING_FEES, where each fill is rounded by itself."""
+    amount = _charged(assets, side, price, quantity)
     takers = 0 if liquidity == Liquidity.AUCTION else fee_of(amount, rules[Rule.TAKER_FEE])
     return takers if liquidity == Liquidity.TAKER else max(fee_of(amount, rules[Rule.MAKER_FEE]), -takers)
 
 
-def cost(assets: InstrumentAssets, rules: Rules, notional: int) -> int:
-    """What a taker pays for ticks times lots in one fill."""
+def _charged(assets: InstrumentAssets, side: int, price: int, quantity: int) -> int:
+    """The amount on which one side of a trade pays its fee."""
+    is_in_base = assets.is_fee_received and side == BUY
+    return quantity * (assets.base_per_lot if is_in_base else price * assets.quote_per_amount)
+
+
+def cost(assets: InstrumentAssets, rate: int, notional: int, prepaid: int = 0) -> int:
+    """What a buyer pays for ticks times lots, with its fee at a rate."""
     amount = notional * assets.quote_per_amount
-    return amount + fee_of(amount, _rate_on_top(assets, rules))
+    return amount if assets.is_fee_received else amount + fee_of(amount, rate, prepaid)
 
 
-def affordable(assets: InstrumentAssets, rules: Rules, amount: int) -> int:
+def affordable(assets: InstrumentAssets, rate: int, amount: int, prepaid: int = 0) -> int:
     """The most ticks times lots whose :func:`cost` an amount covers."""
-    return amount * WHOLE_RATE // (WHOLE_RATE + _rate_on_top(assets, rules)) // assets.quote_per_amount
-
-
-def _rate_on_top(assets: InstrumentAssets, rules: Rules) -> int:
-    return 0 if assets.is_fee_received else rules[Rule.TAKER_FEE]
+    before_fee = amount if assets.is_fee_received else (amount * WHOLE_RATE + prepaid) // (WHOLE_RATE + rate)
+    return before_fee // assets.quote_per_amount
 
 
 def is_fee_rate(assets: InstrumentAssets | None, rate: int) -> bool:

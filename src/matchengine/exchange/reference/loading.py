@@ -31,6 +31,7 @@ from matchengine.exchange.types import (
     MAX_AMOUNT_UNITS,
     MAX_FLOATING_OFFSET,
     MAX_INT64,
+    WHOLE_RATE,
     OrderFlag,
     OrdType,
     Peg,
@@ -187,7 +188,7 @@ def _load_hidden(state: State, blocks: Iterable[bytes]) -> Iterator[None]:
             order_id, account, cl_ord_id, instrument, side, limit, leaves, cum, shown=leaves, display=display,
             place=turn, self_trade=choice, is_for_auction=is_for_close, peg=peg + FLOATING, peg_offset=offset,
         )  # fmt: skip
-        _load_flags(order, flags)
+        _load_flags(order, flags, *record[14:])
         _open(state, order)
         # A replica with another order in a queue would trade otherwise than the rest.
         queue = instrument, side, peg, offset, order.key
@@ -216,7 +217,7 @@ def _load_queues(state: State, blocks: Iterable[tuple[int, bytes, bytes]], *, ar
             order = Order(order_id, account, cl_ord_id, instrument, side, abs(key), leaves, cum, shown=leaves)
             if are_stops:
                 order.stop, order.price = order.price, 0
-            _load_flags(order, flags)
+            _load_flags(order, flags, *record[7:])
             if cum < 0 and state.level >= levels.ORDER_ATTRIBUTES:
                 order.cum = -1 - cum
                 _load_terms(state, order, next(all_terms, None))
@@ -230,7 +231,10 @@ def _load_queues(state: State, blocks: Iterable[tuple[int, bytes, bytes]], *, ar
             raise ValueError("snapshot: there are more terms than orders with terms")
 
 
-def _load_flags(order: Order, flags: int) -> None:
+def _load_flags(order: Order, flags: int, fee_rounding: int = snapshot.PER_LOT) -> None:
+    if not snapshot.PER_LOT <= fee_rounding < WHOLE_RATE:
+        raise ValueError(f"snapshot: the fees of order {order.order_id} cannot be rounded by {fee_rounding} millionths")
+    order.fee_rounding = fee_rounding
     order.is_for_day, kind = bool(flags & snapshot.FOR_DAY), flags & ~snapshot.FOR_DAY
     if not kind:
         return

@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
+import heapq
+from collections.abc import Generator, Iterable, Iterator
+from operator import itemgetter
 from typing import NamedTuple
 
 from matchengine.exchange import levels
 from matchengine.exchange.full_reports import Liquidity
 from matchengine.exchange.reference.funds import affordable, fee_of, fill_fee
 from matchengine.exchange.reference.order_book import NO_TRADES, OrderBook, PegPrices
-from matchengine.exchange.reference.orders import AT_MARKET, BUY, NO_REASON, Order, opposite, price_key
+from matchengine.exchange.reference.orders import AT_MARKET, BUY, NO_REASON, SELL, Order, opposite, price_key
 from matchengine.exchange.reference.reports import Fill, Reports
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.reference.stops import follow_last_price, keep_reached_stops
 from matchengine.exchange.types import (
     MAX_INT64,
     MAX_SHARES,
+    WHOLE_RATE,
     ExecType,
     OrdStatus,
     Phase,
@@ -173,7 +176,7 @@ class Matching:
                 return reach.reason(key)
             if taker.budget is not None and not self._fit_budget(taker, taker.budget // abs(key)):
                 break
-            if not (quantity := self._payable(book, taker, abs(key))):
+            if not (quantity := self._payable(taker, abs(key))):
                 return Reason.INSUFFICIENT_FUNDS
             is_own = self._is_own(taker, maker, self_trade)
             is_shared = book.rules[Rule.PRO_RATA] and not maker.peg and key != shared
@@ -195,21 +198,20 @@ class Matching:
             self._reports.order(taker, ExecType.RESTATED, taker.status if most else OrdStatus.FILLED)
         return most > 0
 
-    def _payable(self, book: OrderBook, taker: Order, price: int) -> int:
+    def _payable(self, taker: Order, price: int) -> int:
         """How much of what it has left a taker can pay for in one fill: all, unless it buys without a hold."""
-        if not book.assets or taker.side != BUY or taker.price:
-            return taker.leaves
-        free = self._state.funds.spendable(book.assets, taker)
-        return min(taker.leaves, affordable(book.assets, book.rules, free) // price)
+        most = self._state.buying_power(taker)
+        return taker.leaves if most is None else min(taker.leaves, most // price)
 
     def reach(self, book: OrderBook, taker: Order, limit: int) -> Reach:
         """How far the rules let a taker with a limit (0: none) trade."""
         side, (low, high) = opposite(taker.side), book.band()
         collar, best, funds = book.rules[Rule.COLLAR], book.best(side), MAX_INT64
         is_market_buy = taker.side == BUY and not limit
-        # What it must trade is only sure if each lot is paid for out of its own part of the money.
-        if book.assets and is_market_buy and taker.least:
-            funds = affordable(book.assets, book.rules, self._state.funds.spendable(book.assets, taker) // taker.leaves)
+        # Below that level, each lot of an order with a minimum has to be paid for out of its own part of the money.
+        if book.assets and is_market_buy and taker.least and self._state.level < levels.PAYABLE_ORDERS:
+            share = self._state.funds.spendable(book.assets, taker) // taker.leaves
+            funds = affordable(book.assets, book.rules[Rule.TAKER_FEE], share)
         return Reach(
             price_key(side, best) + collar if collar and best and not limit else MAX_INT64,
             funds,
@@ -231,6 +233,8 @@ class Matching:
 
     def _meet_band(self, book: OrderBook, taker: Order) -> Reason:
         """Begin a volatility auction, if the taker will be in it; otherwise why the rest of it is cancelled."""
+        if self._state.level >= levels.PAYABLE_ORDERS and not self._payable(taker, book.best(opposite(taker.side))):
+            return Reason.INSUFFICIENT_FUNDS
         takes_part = self._can_wait(taker) and not book.rules[Rule.CANCEL_BEYOND_BAND]
         if takes_part or self._state.level < levels.CANCELLING_BANDS:
             self.set_phase(book, Phase.VOLATILITY_AUCTION)
@@ -264,8 +268,8 @@ class Matching:
                 shares.append((maker, share))
             yield
         for maker, share in shares:
-            # The fee of each fill is rounded up, so the money may end before the shares do.
-            if not (payable := self._payable(book, taker, maker.price)):
+            # Where the fee of each fill is rounded up, the money may end before the shares do.
+            if not (payable := self._payable(taker, maker.price)):
                 return
             yield from self._fill(book, taker, maker, maker.price, min(share, payable))
 
@@ -294,8 +298,26 @@ class Matching:
 
     def can_fill(self, book: OrderBook, taker: Order) -> Generator[None, None, bool]:
         """Whether a new order would trade as much at once as it must."""
+        yield from self.cancel_outliers(book, taker, taker.price)
+        return (yield from self._finds_enough(book, taker)) and (yield from self._can_pay(book, taker))
+
+    def _can_pay(self, book: OrderBook, taker: Order) -> Generator[None, None, bool]:
+        """Whether a market buy can pay for the cheapest lots that it must trade, which are there."""
+        left, wanted = self._state.buying_power(taker), taker.least
+        if left is None or self._state.level < levels.PAYABLE_ORDERS:
+            return True
+        hidden = [_priced(book, *each) for each in book.peg_prices(SELL, self._state.level)]
+        displayed = ((maker.price, maker) for maker in book.sides[SELL].displayed)
+        for price, maker in heapq.merge(displayed, *hidden, key=itemgetter(0)):
+            lots = 0 if self._is_own(taker, maker, taker.self_trade) else min(wanted, maker.leaves)
+            left, wanted = left - price * lots, wanted - lots
+            if not wanted:
+                break
+            yield
+        return left >= 0
+
+    def _finds_enough(self, book: OrderBook, taker: Order) -> Generator[None, None, bool]:
         side, limit, self_trade, quantity = opposite(taker.side), taker.price, taker.self_trade, taker.least
-        yield from self.cancel_outliers(book, taker, limit)
         pegs, reach = book.peg_prices(side, self._state.level), self.reach(book, taker, limit)
         first = book.first_maker(side, pegs, limit, reach.band)
         if not first or self.is_barred(book, first):
@@ -303,8 +325,8 @@ class Matching:
         last = min(*reach, price_key(side, limit) if limit else MAX_INT64)
         # At an order of its owner the taker loses quantity.  What it can have before is only sure in the book.
         ends_at_own, hidden, found = self_trade != SelfTrade.CANCEL_OLDEST, 0, 0
-        for price, maker in ((book.allowed(maker, price), maker) for price, queues in pegs for maker in queues):
-            if price and price_key(side, price) <= last:
+        for price, maker in (maker for each in pegs for maker in _priced(book, *each)):
+            if price_key(side, price) <= last:
                 if not self._is_own(taker, maker, self_trade):
                     hidden += maker.leaves
                 elif ends_at_own:
@@ -378,18 +400,23 @@ class Matching:
         """One side of a trade: release what was reserved for it, settle it, and report it."""
         state, assets, rules = self._state, book.assets, book.rules
         state.outrun_leg(order)
+        is_running, paid, fee, exact_fee = state.level >= levels.RUNNING_FEES, None, 0, 0
+        # Before the hold falls, because it depends on the rounding.
+        if assets and is_running:
+            fee = state.funds.running_fee(assets, rules, order, price, quantity, liquidity)
+        elif assets:
+            fee = fill_fee(assets, rules, order.side, price, quantity, liquidity)
         state.set_leaves(order, order.leaves - quantity)
         order.cum += quantity
         if order.notional is not None:
             order.notional += price * quantity
-        paid, fee, quote_fee = None, 0, 0
         if assets:
-            due = fill_fee(assets, rules, order.side, price, quantity, liquidity)
-            paid = state.funds.settle(assets, order, price, quantity, due)
-            quote_fee = due if paid.fee_asset == assets.quote else 0
-        elif rules[Rule.POSITIONS]:
-            fee = fee_of(price * quantity, rules[Rule.TAKER_FEE if liquidity == Liquidity.TAKER else Rule.MAKER_FEE])
-        booking = state.accounts.settle(order, price, quantity, fee, quote_fee) if rules[Rule.POSITIONS] else None
+            paid = state.funds.settle(assets, order, price, quantity, fee)
+        else:
+            rate = rules[Rule.TAKER_FEE if liquidity == Liquidity.TAKER else Rule.MAKER_FEE]
+            exact_fee = price * quantity * rate if is_running else fee_of(price * quantity, rate) * WHOLE_RATE
+        quote_fee = fee if assets and paid and paid.fee_asset == assets.quote else 0
+        booking = state.accounts.settle(order, price, quantity, exact_fee, quote_fee) if rules[Rule.POSITIONS] else None
         status = OrdStatus.PARTIALLY_FILLED if order.leaves else OrdStatus.FILLED
         reason = Reason.AUCTION if liquidity == Liquidity.AUCTION else NO_REASON
         fill = Fill(trade_id, price, quantity, liquidity, booking, paid)
@@ -407,6 +434,11 @@ class Matching:
                 # The next part of an iceberg queues behind the others, as at TSX and CME.
                 self.rest(book, maker)
         self.end_oco_leg(maker)
+
+
+def _priced(book: OrderBook, price: int, orders: Iterable[Order]) -> Iterator[tuple[int, Order]]:
+    """The floating pegs that can trade while their peg has a price, each after its own price."""
+    return ((allowed, order) for order in orders if (allowed := book.allowed(order, price)))
 
 
 def _top_rule(order: Order) -> Rule:

@@ -10,6 +10,7 @@ import msgspec
 
 from matchengine.exchange import levels
 from matchengine.exchange.codec import Attributes
+from matchengine.exchange.snapshot import PER_LOT
 from matchengine.exchange.types import FLOATING, MAX_INT64, OrdStatus, OrdType, Peg, Reason, Side, TimeInForce
 
 #: These stand in the place of a peg: for a market order that waits for the next auction, and for a limit order that
@@ -60,6 +61,8 @@ class Order(msgspec.Struct, gc=False):
     held: int = 0
     #: At which a buy without a limit holds funds while it waits.
     hold_price: int = 0
+    #: The millionths of a unit by which its fees so far were rounded up.  They count towards its next fee.
+    fee_rounding: int = PER_LOT
 
     # These count only while a new order takes.
     #: Whether what is left then is cancelled.
@@ -83,7 +86,7 @@ class Order(msgspec.Struct, gc=False):
     peg: int = 0
     peg_offset: int = 0
 
-    # Only full reports have the rest.  No rule depends on it.
+    # Only full reports have the rest.  No rule depends on it, except that a REPLACE may keep the choices in ``flags``.
     quantity: int = 0
     entry_time: int = 0
     update_time: int = 0

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Iterator
-from itertools import chain
+from itertools import chain, takewhile
 from typing import Final
 
 from matchengine.exchange import levels
-from matchengine.exchange.reference.auction_price import auction_result
-from matchengine.exchange.reference.funds import hold_per_lot
+from matchengine.exchange.queries import AuctionResult
+from matchengine.exchange.reference.auction_price import allowances, auction_result
+from matchengine.exchange.reference.funds import cost
 from matchengine.exchange.reference.matching import Matching
 from matchengine.exchange.reference.order_book import NO_TRADES, OrderBook
 from matchengine.exchange.reference.orders import BUY, NO_REASON, SELL, Order, by_rank
@@ -85,9 +86,13 @@ class Phases:
 
     def _uncross(self, book: OrderBook) -> Iterator[None]:
         """Let all orders that cross trade at one price; who trades is decided by price and time, as always."""
-        price = (yield from auction_result(book, self._state.level)).price
-        while price and (yield from self._cut_market_buys(book, price)):
-            price = (yield from auction_result(book, self._state.level)).price
+        result = yield from auction_result(self._state, book)
+        if self._state.level >= levels.PAYABLE_ORDERS:
+            yield from self._cut_to_allowances(book, result)
+        else:
+            while result.price and (yield from self._cut_market_buys(book, result.price)):
+                result = yield from auction_result(self._state, book)
+        price = result.price
         if price and book.rules[Rule.STATIC_BAND]:
             book.rules[Rule.REFERENCE_PRICE] = price
         bids, asks = book.sides[BUY], book.sides[SELL]
@@ -95,33 +100,52 @@ class Phases:
             self._matching.cross(book, bid, ask, price)
             yield
 
+    def _cut_to_allowances(self, book: OrderBook, result: AuctionResult) -> Iterator[None]:
+        """Leave each market buy what it has counted for at the auction's price."""
+        price, bids = result.price, book.sides[BUY]
+        if not price or not bids.at_market():
+            return
+        # A lot that cannot be paid for at a higher price comes after the bids that can, or they would stay crossed.
+        higher = 0
+        for order in takewhile(lambda order: order.price > price, bids.displayed):
+            higher += order.leaves
+            yield
+        room = result.quantity - higher
+        for order, lots in allowances(self._state, book, price):
+            is_short = lots < self._state.within_notional(order, price)
+            leaves, reason = lots, Reason.INSUFFICIENT_FUNDS if is_short else Reason.AMOUNT_OUT_OF_LIMITS
+            if higher and room < lots:
+                leaves, reason = room, Reason.AUCTION_REMAINDER
+            room -= leaves
+            order.fee_rounding = max(order.fee_rounding, 0)
+            self._cut(book, order, price, leaves, reason)
+            yield
+
     def _cut_market_buys(self, book: OrderBook, price: int) -> Generator[None, None, bool]:
-        """Leave each what it may buy at a price, and let it hold that; whether any has lost quantity."""
+        """Below the level PAYABLE_ORDERS: leave each what it may buy at a price; whether any has lost quantity."""
         is_cut = False
         for order in list(book.sides[BUY].at_market()):
-            leaves, reason = self._may_buy(book, order, price)
+            leaves, reason = self._state.within_notional(order, price), Reason.AMOUNT_OUT_OF_LIMITS
+            if assets := book.assets:
+                funds = self._state.funds.spendable(assets, order) + order.held
+                if (payable := funds // cost(assets, assets.max_fee, price)) < leaves:
+                    leaves, reason = payable, Reason.INSUFFICIENT_FUNDS
             is_cut |= leaves < order.leaves
-            order.hold_price = price if book.assets else 0
-            if not leaves:
-                self._matching.withdraw(book, order)
-                self._matching.cancel(order, reason)
-            elif leaves < order.leaves:
-                self._matching.lower(book, order, leaves)
-                self._reports.order(order, ExecType.RESTATED, order.status, reason)
-            else:
-                self._state.hold(order)
+            self._cut(book, order, price, leaves, reason)
             yield
         return is_cut
 
-    def _may_buy(self, book: OrderBook, order: Order, price: int) -> tuple[int, Reason]:
-        """How much of a market order its maximum notional and its funds allow, and which of them allows less."""
-        most = self._state.max_notional(order)
-        allowed = min(order.leaves, most // price) if most else order.leaves
-        if assets := book.assets:
-            payable = (self._state.funds.spendable(assets, order) + order.held) // hold_per_lot(assets, price)
-            if payable < allowed:
-                return payable, Reason.INSUFFICIENT_FUNDS
-        return allowed, Reason.AMOUNT_OUT_OF_LIMITS
+    def _cut(self, book: OrderBook, order: Order, price: int, leaves: int, reason: Reason) -> None:
+        """Leave a market buy so much, and let it hold that at a price."""
+        order.hold_price = price if book.assets else 0
+        if not leaves:
+            self._matching.withdraw(book, order)
+            self._matching.cancel(order, reason)
+        elif leaves < order.leaves:
+            self._matching.lower(book, order, leaves)
+            self._reports.order(order, ExecType.RESTATED, order.status, reason)
+        else:
+            self._state.hold(order)
 
     def _end_market_orders(self, book: OrderBook) -> Iterator[None]:
         for side in book.sides.values():

@@ -4,22 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Generator
 from fractions import Fraction
-from typing import Final
-
-from msgspec.structs import astuple, replace
 
 from matchengine.exchange.instruments import Ratios
-from matchengine.exchange.queries import DaySummary, Position
+from matchengine.exchange.positions import converted
+from matchengine.exchange.queries import DaySummary
 from matchengine.exchange.reference.order_book import OrderBook
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import MAX_INT64, RULE_UNITS, Rule, Unit
-
-_MAX_SUM: Final = 2**160 - 1
-#: The unit and the highest value of each field of a position, but for the fees in the quote asset, which stay.
-_POSITION: Final = (
-    *((unit, _MAX_SUM) for unit in (Unit.LOTS, Unit.AMOUNT, Unit.LOTS, Unit.AMOUNT, Unit.AMOUNT)),
-    *((unit, MAX_INT64) for unit in (Unit.LOTS, Unit.AMOUNT, Unit.LOTS)),
-)
 
 
 def replace_book(state: State, old: OrderBook, units: Ratios, time: int) -> Generator[None, None, bool]:
@@ -29,9 +20,9 @@ def replace_book(state: State, old: OrderBook, units: Ratios, time: int) -> Gene
     """
     misfits: list[int] = []
 
-    def exact(value: int, unit: Unit, most: int = MAX_INT64) -> int:
+    def exact(value: int, unit: Unit) -> int:
         found, rest = divmod(value * units[0][unit], units[1][unit])
-        if rest or found > most:
+        if rest or found > MAX_INT64:
             misfits.append(value)
         return found
 
@@ -44,11 +35,12 @@ def replace_book(state: State, old: OrderBook, units: Ratios, time: int) -> Gene
     # All positions, because each keeps its place among them.
     positions = {}
     for (account, instrument), position in state.accounts.positions.items():
-        if instrument == old.instrument:
-            fields = (exact(value, *how) for value, how in zip(astuple(position)[:-1], _POSITION, strict=True))
-            positions[account, len(state.books) + 1] = replace(Position(*fields), quote_fees=position.quote_fees)
-        else:
+        if instrument != old.instrument:
             positions[account, instrument] = position
+        elif moved := converted(position, units, state.level):
+            positions[account, len(state.books) + 1] = moved
+        else:
+            return False
         yield
     if misfits:
         return False

@@ -21,10 +21,19 @@ from matchengine.exchange.full_reports import (
 )
 from matchengine.exchange.layout import BOOK_UPDATE, KIND_ORDERS, REPORT
 from matchengine.exchange.reference.commands import DecodedCommand
-from matchengine.exchange.reference.funds import paid_asset
+from matchengine.exchange.reference.funds import fee_of, paid_asset
 from matchengine.exchange.reference.orders import BUY, NO_REASON, SELL, Order
 from matchengine.exchange.reference.state import State
-from matchengine.exchange.types import CommandType, ExecType, MovementKind, OrderFlag, OrdStatus, Reason, UpdateAction
+from matchengine.exchange.types import (
+    WHOLE_RATE,
+    CommandType,
+    ExecType,
+    MovementKind,
+    OrderFlag,
+    OrdStatus,
+    Reason,
+    UpdateAction,
+)
 
 #: The flags of a command that full reports repeat.
 CHOICES: Final = SELF_TRADE_BITS | OrderFlag.POST_ONLY
@@ -34,7 +43,7 @@ _POSITIONS: Final = 256**POSITION_BYTES
 
 
 class Fill(NamedTuple):
-    """One side of a trade; ``booking`` is the fee and the position, if it was booked in one."""
+    """One side of a trade; ``booking`` is the fee in millionths and the position, if it was booked in one."""
 
     trade_id: int = 0
     price: int = 0
@@ -212,7 +221,8 @@ class Reports:
     ) -> bytes:
         """``place`` is the sequence, the index and the time."""
         account, _, cl_ord_id, orig_cl_ord_id = report[6:10]
-        fee, position = fill.booking or (None, None)
+        exact_fee, position = fill.booking or (0, None)
+        fee = None if position is None else fee_of(exact_fee, 1)
         if position is not None:
             # The record has no more bits.  Only a damaged snapshot gets that far.
             position = (position + _POSITIONS // 2) % _POSITIONS - _POSITIONS // 2
@@ -220,7 +230,8 @@ class Reports:
         fields: tuple[Any, ...] = (
             *report, *place, order.quantity, order.entry_time, order.ord_type, order.time_in_force, order.flags,
             fill.liquidity, order.notional or None, fee, position, order.attributes,
-            text(account, cl_ord_id), text(account, orig_cl_ord_id), balance, fill.settlement,
+            text(account, cl_ord_id), text(account, orig_cl_ord_id), balance, fill.settlement, None,
+            -exact_fee % WHOLE_RATE,
         )  # fmt: skip
         return FullReport(*fields).pack()
 

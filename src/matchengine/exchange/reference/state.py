@@ -6,9 +6,9 @@ from collections.abc import Collection
 
 from matchengine.exchange.queries import OpenOrder
 from matchengine.exchange.reference.accounts import Accounts
-from matchengine.exchange.reference.funds import Funds
+from matchengine.exchange.reference.funds import Funds, affordable
 from matchengine.exchange.reference.order_book import OrderBook
-from matchengine.exchange.reference.orders import FOR_CLOSE, Order
+from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, Order
 from matchengine.exchange.reference.queues import Queues
 from matchengine.exchange.reference.rules import Rules
 from matchengine.exchange.reference.texts import Texts
@@ -112,6 +112,19 @@ class State:
         """The lower one of the maximum notionals of an order's instrument and account, or 0."""
         own = self.accounts.position(order.account, order.instrument).max_order_amount
         return min(filter(None, (own, self.books[order.instrument].rules[Rule.MAX_AMOUNT])), default=0)
+
+    def within_notional(self, order: Order, price: int) -> int:
+        """How much of an order its maximum notional allows at a price."""
+        most = self.max_notional(order)
+        return min(order.leaves, most // price) if most else order.leaves
+
+    def buying_power(self, order: Order) -> int | None:
+        """The ticks times lots that a market buy can pay for as a taker; None for an order that needs no more funds."""
+        book = self.books[order.instrument]
+        if not book.assets or order.side != BUY or order.price:
+            return None
+        free = self.funds.spendable(book.assets, order)
+        return affordable(book.assets, book.rules[Rule.TAKER_FEE], free, max(order.fee_rounding, 0))
 
     def find(self, account: int, cl_ord_id: int) -> Order | None:
         """An account's open order, or None."""

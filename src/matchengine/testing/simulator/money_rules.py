@@ -66,7 +66,7 @@ class ConservedMoney(Checker):
         assert isinstance(exchange, RecordedExchange)
         engine, reports = exchange.engine, last_reports(exchange, entry)
         with self._audited(process):
-            self._audit.feed(reports)
+            self._audit.feed(reports, entry.level)
         for report in reports:
             self._learn(report)
         kind = answer_header(answer).kind

@@ -195,7 +195,7 @@ class Audit:
     def _feed_money(self, kept: ExecutedBatch) -> None:
         try:
             with _at_entry(kept.index):
-                self.findings.movements += self._money.feed(unpack_full_reports(b"".join(kept.reports)))
+                self.findings.movements += self._money.feed(unpack_full_reports(b"".join(kept.reports)), kept.level)
         except ImbalanceError:
             self._note(kept.index - 1, RangeVerdict.CONFIRMED)
             raise
@@ -212,7 +212,7 @@ class Audit:
         orders = (order for account in {row[0] for row in balances} for order in engine.open_orders(account))
         self.exchange, self._money = checkpoint, MoneyAudit(engine.instrument_assets)
         with _at_entry(self.index):
-            self._money.begin_with(balances, orders)
+            self._money.begin_with(balances, orders, engine.level)
 
     async def _has_hashes(self, *, has_checkpoint: bool) -> bool:
         """Whether the state has all hashes of this entry.  A checkpoint gives one, or else the state itself."""

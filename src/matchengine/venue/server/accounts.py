@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import ForbiddenError
 from matchengine.exchange.codec import COMMAND_BYTES, pack_batch, pack_setting
-from matchengine.exchange.decimals import format_amount, format_average, format_quantity, format_units
+from matchengine.exchange.decimals import format_amount, format_average, format_millionths, format_quantity
 from matchengine.exchange.grants import MAX_TRADER_BYTES, TRADER, pack_grants
 from matchengine.exchange.layout import KIND_RULES, MAX_COMMANDS
 from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
-from matchengine.exchange.types import CommandType, Limit
+from matchengine.exchange.types import WHOLE_RATE, CommandType, Limit
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
@@ -91,7 +91,7 @@ def _wire_position(instrument: Instrument, position: Position, quote: Asset | No
     own, of_quote = instrument.price_decimals + instrument.quantity_decimals, quote.decimals if quote else 0
     decimals = max(own, of_quote)
     step = instrument.tick_size * instrument.lot_size * 10 ** (decimals - own)
-    fees = position.fees * step + position.quote_fees * 10 ** (decimals - of_quote)
+    fees = position.exact_fees * step + position.quote_fees * 10 ** (decimals - of_quote) * WHOLE_RATE
     wire = pb.Position(
         symbol=instrument.symbol,
         quantity=format_quantity(instrument, position.bought - position.sold),
@@ -99,8 +99,8 @@ def _wire_position(instrument: Instrument, position: Position, quote: Asset | No
         bought_amount=format_amount(instrument, position.bought_amount),
         sold=format_quantity(instrument, position.sold),
         sold_amount=format_amount(instrument, position.sold_amount),
-        fees=format_units(fees, decimals),
-        cash=format_units((position.sold_amount - position.bought_amount) * step - fees, decimals),
+        fees=format_millionths(fees, decimals),
+        cash=format_millionths((position.sold_amount - position.bought_amount) * step * WHOLE_RATE - fees, decimals),
         bought_avg_px=format_average(instrument, position.bought_amount, position.bought),
         sold_avg_px=format_average(instrument, position.sold_amount, position.sold),
         limits=pb.AccountLimits(),

@@ -9,7 +9,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final, cast
 
 from matchengine.exchange.codec import REPORT_BYTES, exec_types
-from matchengine.exchange.decimals import format_amount, format_units
+from matchengine.exchange.decimals import format_fee, format_units
 from matchengine.exchange.full_reports import MIN_FULL_BYTES, FullReport, unpack_full_report
 from matchengine.exchange.types import ExecType
 from matchengine.venue.journal import cursors
@@ -52,7 +52,7 @@ class Fills:
             asset = engine.assets[fill.settlement.fee_asset - 1]
             typed.fee, typed.fee_asset = format_units(fill.settlement.fee, asset.decimals), asset.symbol
         elif fill.fee is not None:
-            typed.fee = format_amount(engine.instruments[fill.instrument - 1], fill.fee)
+            typed.fee = format_fee(engine.instruments[fill.instrument - 1], fill.exact_fee)
 
     async def _batches(self) -> Sequence[ExecutedBatch]:
         journal, index = self._exchange.journal, self._index

@@ -1,0 +1,57 @@
+"""The arithmetic of positions, which the kernel also uses for its rare work: busts, and changes of tick or lot."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from matchengine.exchange import levels
+from matchengine.exchange.instruments import Ratios
+from matchengine.exchange.queries import Position
+from matchengine.exchange.types import MAX_INT64, WHOLE_RATE, Side, Unit
+
+#: Larger sums are not converted to other units.  That leaves room for more trades than there can be.
+_MAX_SUM: Final = 2**160 - 1
+#: The unit and the maximum of each field that a change of tick or lot converts.  Fees in the quote asset stay.
+_FIELDS: Final = {
+    "bought": (Unit.LOTS, _MAX_SUM),
+    "bought_amount": (Unit.AMOUNT, _MAX_SUM),
+    "sold": (Unit.LOTS, _MAX_SUM),
+    "sold_amount": (Unit.AMOUNT, _MAX_SUM),
+    "max_order_quantity": (Unit.LOTS, MAX_INT64),
+    "max_order_amount": (Unit.AMOUNT, MAX_INT64),
+    "max_position": (Unit.LOTS, MAX_INT64),
+}
+
+
+def booked(old: Position, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int) -> Position:
+    """The position after a fill; ``exact_fee`` is in millionths of a tick times a lot."""
+    if side == Side.BUY:
+        sums = {"bought": old.bought + lots, "bought_amount": old.bought_amount + notional}
+    else:
+        sums = {"sold": old.sold + lots, "sold_amount": old.sold_amount + notional}
+    return replace(old, quote_fees=old.quote_fees + quote_fee, **sums, **_rounded(old.exact_fees + exact_fee))
+
+
+def unbooked(old: Position, side: int, lots: int, notional: int, exact_fee: int, quote_fee: int) -> Position:
+    """The position without a fill, or unchanged if it cannot contain that fill."""
+    new = booked(old, side, -lots, -notional, -exact_fee, -quote_fee)
+    return new if min(new.bought, new.bought_amount, new.sold, new.sold_amount, new.exact_fees) >= 0 else old
+
+
+def converted(old: Position, units: Ratios, level: int) -> Position | None:
+    """The position in other ticks and lots; None if one of its numbers has a fraction there, or is too large."""
+    up, down = units
+    numbers = {}
+    for name, (unit, most) in _FIELDS.items():
+        numbers[name], rest = divmod(getattr(old, name) * up[unit], down[unit])
+        if rest or numbers[name] > most:
+            return None
+    exact_fees, rest = divmod(old.exact_fees * up[Unit.AMOUNT], down[Unit.AMOUNT])
+    new = replace(old, **numbers, **_rounded(exact_fees))
+    return None if rest or new.fees > _MAX_SUM or (new.fee_rounding and level < levels.RUNNING_FEES) else new
+
+
+def _rounded(exact_fees: int) -> dict[str, int]:
+    return {"fees": -(-exact_fees // WHOLE_RATE), "fee_rounding": -exact_fees % WHOLE_RATE}
