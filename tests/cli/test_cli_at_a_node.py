@@ -8,10 +8,13 @@ import grpc
 import pytest
 
 from command_line import run_here
+from matchengine.cli import orders
 from matchengine.cluster.processes import free_addresses
+from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.testing import Venue
 from matchengine.v1.machine_pb2 import SESSION_STATUS_ENDED_BY_OPERATOR, KeepAliveRequest, OpenSessionRequest
 from matchengine.v1.machine_pb2_grpc import SessionsStub
+from matchengine.venue import typed_commands
 
 
 @pytest.fixture
@@ -214,6 +217,20 @@ def test_nobody_there_is_an_environment_failure():
 def test_settings_that_cannot_work_are_named(options, text, tmp_path):
     done = run_here("node", "--print-config", "--data-dir", tmp_path, *options.split())
     assert done.code == 2 and text in done.err
+
+
+@pytest.mark.parametrize("is_cluster_older", [False, True])
+def test_an_amendment_keeps_the_protections_that_it_does_not_name(run, monkeypatch, is_cluster_older):
+    if is_cluster_older:
+        for module in orders, typed_commands:
+            monkeypatch.setattr(module, "KEPT_CHOICES", NEWEST_LEVEL + 1)
+    run("instrument add ACME")
+    run("submit ACME sell 5 11")
+    for name in 1, 2:
+        run(f"submit ACME buy 1 10 --id {name} --post-only --self-trade cancel-newest")
+    assert "POST_ONLY_WOULD_TRADE" in run("replace 1 --price 11", 1)
+    assert "SELF_TRADE_PREVENTED" in run("replace 1 --price 11 --no-post-only")
+    assert "1 @ 11.00, trade 1" in run("replace 2 --price 11 --no-post-only --self-trade allowed")
 
 
 # --- money --------------------------------------------------------------------------------

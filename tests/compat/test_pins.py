@@ -25,6 +25,18 @@ ACCEPTED = {
     "2d6f9aa: matchengine replay has lost --window=32",
     "2d6f9aa: matchengine.testing.simulator:Plan has lost nodes=3",
     "2d6f9aa: matchengine simulate has lost --nodes=3",
+    # An amendment that does not name a protection keeps it now.  The old values can be given.
+    *(
+        f"{release}: {name} has lost {default}"
+        for release in ("2d6f9aa", "7f92ef4c", "263a4f69")
+        for name, defaults in (
+            ("matchengine:ExchangeClient.replace", ("post_only=False", "self_trade=0")),
+            ("matchengine.client.exchange:ExchangeClient.replace", ("post_only=False", "self_trade=0")),
+            ("matchengine.sync:ExchangeClient.replace", ("post_only=False", "self_trade=0")),
+            ("matchengine replace", ("--post-only=False", "--self-trade='allowed'")),
+        )
+        for default in defaults
+    ),
 }
 OF_PROCESSES = ("output", "slow", "venue")
 

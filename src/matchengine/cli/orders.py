@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from datetime import UTC, datetime
 from typing import Annotated, Final, Literal, TypeAlias
 
-import grpc
 from cyclopts import Parameter
 
 from matchengine import compat
@@ -28,13 +26,11 @@ from matchengine.cli.options import (
 from matchengine.cli.show import open_order_line, show_reports, status_words, to_json
 from matchengine.errors import RefusedError
 from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.levels import KEPT_CHOICES
 from matchengine.exchange.types import MAX_INT64
-from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.util.printable import printable
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1.cluster_pb2 import StatusRequest
-from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.venue.client.arguments import OrderTerms
 from matchengine.venue.client.exchange import (
     BUY,
@@ -301,7 +297,7 @@ def reduce(
     """
 
     async def send(client: ExchangeClient) -> list[pb.Report]:
-        return await client.reduce(await _symbol_of(addresses, tls, account, id), id, quantity)
+        return await client.reduce((await _open_order(addresses, tls, account, id)).symbol, id, quantity)
 
     return OrderClient(addresses, tls, account, "reduce").show(send, as_json=json)
 
@@ -314,8 +310,8 @@ def replace(
     *,
     stop: str = "",
     new_id: OptionalOrderName = 0,
-    post_only: Annotated[bool, Parameter(negative="")] = False,
-    self_trade: SelfTradeName = "allowed",
+    post_only: bool | None = None,
+    self_trade: SelfTradeName | None = None,
     account: Account = 1,
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
@@ -325,7 +321,7 @@ def replace(
 
     Example: `matchengine replace 17 100 10.30`, or `matchengine replace 17 --price 10.30`
 
-    Exit code 1 when the order is not open, or when the exchange rejects the change.
+    The order keeps whatever is not given. Exit code 1 when it is not open, or when the exchange rejects the change.
 
     Parameters
     ----------
@@ -340,18 +336,26 @@ def replace(
     new_id
         A new client id for the order; 0 keeps the old one.
     post_only
-        Reject the change if the order would trade at once.
+        Reject the change if the order would trade at once. `--no-post-only` lets a post-only order trade.
     self_trade
-        What happens where the changed order meets one of its account. Its earlier choice does not count.
+        What happens where the changed order meets one of its account. `allowed` turns its prevention off.
 
     """
     if not (quantity or price or stop):
         raise ValueError("replace: give a new quantity, a new price, or both, or a new --stop")
 
-    async def send(client: ExchangeClient) -> list[pb.Report]:
-        symbol, choice = await _symbol_of(addresses, tls, account, id), _SELF_TRADES[self_trade]
+    async def send(client: OrderClient) -> list[pb.Report]:
+        found = await _open_order(addresses, tls, account, id)
+        kept_post_only, kept_self_trade = await client.choices_to_keep(found)
         return await client.replace(
-            symbol, id, quantity, price, new_cl_ord_id=new_id, post_only=post_only, self_trade=choice, stop_price=stop
+            found.symbol,
+            id,
+            quantity,
+            price,
+            new_cl_ord_id=new_id,
+            post_only=kept_post_only if post_only is None else post_only,
+            self_trade=kept_self_trade if self_trade is None else _SELF_TRADES[self_trade],
+            stop_price=stop,
         )
 
     return OrderClient(addresses, tls, account, "replace").show(send, as_json=json)
@@ -410,12 +414,12 @@ async def _find(
         return await reader.order(order_id=order_id, cl_ord_id=cl_ord_id)
 
 
-async def _symbol_of(addresses: str, tls: str, account: int, cl_ord_id: int | str) -> str:
-    """The symbol of an open order, whose decimals are needed to translate quantity and price."""
+async def _open_order(addresses: str, tls: str, account: int, cl_ord_id: int | str) -> pb.OrderResponse:
+    """The order that is to be changed; its symbol is needed to translate quantity and price."""
     found = await _find(addresses, tls, account, cl_ord_id=cl_ord_id)
     if not _is_open_as(found, cl_ord_id):
         raise RefusedError(_not_open(found, account, cl_ord_id))
-    return found.symbol
+    return found
 
 
 def _is_open_as(order: pb.OrderResponse, cl_ord_id: int | str) -> bool:
@@ -446,9 +450,14 @@ class OrderClient(ExchangeClient):
         (self._sent,) = commands
         return await super().send(commands)
 
-    def show(
-        self, call: Callable[[ExchangeClient], Awaitable[list[pb.Report]]], *, as_json: bool, sent: str = ""
-    ) -> Exit:
+    async def choices_to_keep(self, found: pb.OrderResponse) -> tuple[bool | None, pb.SelfTrade | None]:
+        """The arguments ``post_only`` and ``self_trade`` with which an amendment leaves those of an order alone."""
+        if (level := await self._machine_level()) is None or level >= KEPT_CHOICES:
+            return None, None
+        # An older cluster needs them repeated, except for a waiting stop, which keeps its prevention by itself.
+        return found.last_report.post_only, pb.SELF_TRADE_ALLOWED if found.stop_price else found.last_report.self_trade
+
+    def show(self, call: Callable[[OrderClient], Awaitable[list[pb.Report]]], *, as_json: bool, sent: str = "") -> Exit:
         """Run ``call`` in a session, and print its reports as :func:`show_reports` does; returns the exit code."""
 
         async def in_session() -> Exit:
@@ -466,9 +475,4 @@ class OrderClient(ExchangeClient):
         leader = [self.session.leader]
         async with ExchangeReader(leader, tls=self._tls, account=self.account, timeout_s=ATTEMPT_S) as reader:
             facts = await read_facts(reader, self._sent)
-        channels = Channels(self._tls)
-        with contextlib.suppress(grpc.aio.AioRpcError):
-            status = await ClusterStub(channels.get(self.session.leader)).Status(StatusRequest(), timeout=ATTEMPT_S)
-            facts = facts._replace(level=status.active_levels.machine)
-        await channels.close()
-        return explain_rejection(self._sent, reason, facts)
+        return explain_rejection(self._sent, reason, facts._replace(level=await self._machine_level()))

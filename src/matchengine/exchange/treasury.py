@@ -1,4 +1,4 @@
-"""The engine's side of money: it executes the batches about it, and proves that all adds up.
+"""The engine's side of money: it executes the batches of assets, funding, busts and freezes, and checks the totals.
 
 The balances themselves are in the books, which hold and settle within an order.
 """

@@ -315,7 +315,7 @@ class ReduceOrder(_message.Message):
     def __init__(self, orig_cl_ord_id: _Optional[int] = ..., quantity: _Optional[str] = ..., orig_text_id: _Optional[str] = ...) -> None: ...
 
 class ReplaceOrder(_message.Message):
-    __slots__ = ("orig_cl_ord_id", "cl_ord_id", "price", "quantity", "quantity_is_leaves", "lose_place", "post_only", "self_trade", "orig_text_id", "text_id", "stop_price", "keep_post_only", "keep_self_trade")
+    __slots__ = ("orig_cl_ord_id", "cl_ord_id", "price", "quantity", "quantity_is_leaves", "lose_place", "post_only", "self_trade", "orig_text_id", "text_id", "stop_price", "keep_post_only", "keep_self_trade", "set_choices")
     ORIG_CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
     CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
     PRICE_FIELD_NUMBER: _ClassVar[int]
@@ -329,6 +329,7 @@ class ReplaceOrder(_message.Message):
     STOP_PRICE_FIELD_NUMBER: _ClassVar[int]
     KEEP_POST_ONLY_FIELD_NUMBER: _ClassVar[int]
     KEEP_SELF_TRADE_FIELD_NUMBER: _ClassVar[int]
+    SET_CHOICES_FIELD_NUMBER: _ClassVar[int]
     orig_cl_ord_id: int
     cl_ord_id: int
     price: str
@@ -342,7 +343,8 @@ class ReplaceOrder(_message.Message):
     stop_price: str
     keep_post_only: bool
     keep_self_trade: bool
-    def __init__(self, orig_cl_ord_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., quantity_is_leaves: _Optional[bool] = ..., lose_place: _Optional[bool] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., orig_text_id: _Optional[str] = ..., text_id: _Optional[str] = ..., stop_price: _Optional[str] = ..., keep_post_only: _Optional[bool] = ..., keep_self_trade: _Optional[bool] = ...) -> None: ...
+    set_choices: bool
+    def __init__(self, orig_cl_ord_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., quantity_is_leaves: _Optional[bool] = ..., lose_place: _Optional[bool] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., orig_text_id: _Optional[str] = ..., text_id: _Optional[str] = ..., stop_price: _Optional[str] = ..., keep_post_only: _Optional[bool] = ..., keep_self_trade: _Optional[bool] = ..., set_choices: _Optional[bool] = ...) -> None: ...
 
 class Command(_message.Message):
     __slots__ = ("account", "new_order", "cancel", "reduce", "replace", "cancel_all", "newer", "symbol", "session", "session_commands", "trader")

@@ -40,8 +40,17 @@ from matchengine.exchange.layout import (
     KIND_SESSION_ORDERS,
     KIND_TEXT_ORDERS,
 )
-from matchengine.exchange.levels import ATTRIBUTE_FLAGS, EVERY_ROUTE_LEVEL, STOP_AMENDMENTS
-from matchengine.exchange.types import FLOATING, AttributeFlag, CommandType, OrderFlag, Reason, TimeInForce, Trail
+from matchengine.exchange.levels import ATTRIBUTE_FLAGS, EVERY_ROUTE_LEVEL, KEPT_CHOICES, STOP_AMENDMENTS
+from matchengine.exchange.types import (
+    FLOATING,
+    AttributeFlag,
+    CommandType,
+    OrderFlag,
+    Reason,
+    ReplaceFlag,
+    TimeInForce,
+    Trail,
+)
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -302,6 +311,11 @@ def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
     elif change.stop_price:
         _, reason, stop, _ = batch.amounts(command.symbol, change.stop_price, None)
         attributes, invalid = Attributes(stop_price=stop), invalid or reason
+    choices = (
+        ReplaceFlag.SET_CHOICES * change.set_choices
+        | ReplaceFlag.KEEP_POST_ONLY * change.keep_post_only
+        | ReplaceFlag.KEEP_SELF_TRADE * change.keep_self_trade
+    )
     flags = (
         OrderFlag.QUANTITY_IS_LEAVES * change.quantity_is_leaves
         | OrderFlag.LOSE_PLACE * change.lose_place
@@ -312,6 +326,7 @@ def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
     )
     return CommandRecord(
         _REPLACE,
+        ord_type=choices if level >= KEPT_CHOICES else 0,
         flags=flags,
         instrument=instrument,
         account=command.account,

@@ -10,6 +10,7 @@ import pytest
 
 from matchengine import sync
 from matchengine.errors import NoLeaderError, RefusedError
+from matchengine.exchange.levels import KEPT_CHOICES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, DAY, FOK, IOC, SELL
 from matchengine.venue.server import node_exchange as order_endings
@@ -74,6 +75,44 @@ async def test_a_change_of_only_one_thing_and_the_end_of_all(trading):
         assert [report.canceled_orders for report in await client.cancel_all("ACME", BUY)] == [0, 1]
         assert [report.canceled_orders for report in await client.cancel_all()] == [0, 1]
         assert [report.reason for report in await client.cancel_all("NONE")] == ["UNKNOWN_INSTRUMENT"]
+
+
+@pytest.mark.parametrize(
+    ("protection", "off", "reason"),
+    [
+        ({"post_only": True}, {"post_only": False}, "POST_ONLY_WOULD_TRADE"),
+        ({"self_trade": pb.SELF_TRADE_CANCEL_NEWEST}, {"self_trade": pb.SELF_TRADE_ALLOWED}, "SELF_TRADE_PREVENTED"),
+    ],
+)
+async def test_an_amendment_keeps_a_protection_unless_it_turns_it_off(trading, caplog, protection, off, reason):
+    async with trading(level=KEPT_CHOICES) as (client, _):
+        await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id=1)
+        for name in 2, 3:
+            await client.new_order("ACME", BUY, "1.0", "1.00", cl_ord_id=name, **protection)
+            await client.replace("ACME", name, "2.0")
+        assert (await client.replace("ACME", 2, price="1.10"))[-1].reason == reason
+        assert (await client.replace("ACME", 3, price="1.10", **off))[-1].exec_type == "F"
+    assert "cluster upgrade" not in caplog.text
+
+
+async def test_an_amendment_of_the_quantity_can_turn_both_protections_off(trading):
+    async with trading(level=KEPT_CHOICES) as (client, _):
+        await client.new_order("ACME", SELL, "5.0", "1.10", cl_ord_id=1)
+        await client.new_order(
+            "ACME", BUY, "2.0", "1.00", cl_ord_id=2, post_only=True, self_trade=pb.SELF_TRADE_DECREMENT
+        )
+        await client.replace("ACME", 2, "1.0", post_only=False, self_trade=pb.SELF_TRADE_ALLOWED)
+        assert (await client.replace("ACME", 2, price="1.10"))[-1].exec_type == "F"
+
+
+async def test_a_client_warns_once_if_the_cluster_cannot_keep_protections(trading, caplog):
+    async with trading(level=KEPT_CHOICES - 1) as (client, _):
+        await client.new_order("ACME", BUY, "1.0", "1.00", cl_ord_id=1, post_only=True)
+        await client.replace("ACME", 1, "2.0", post_only=True, self_trade=pb.SELF_TRADE_ALLOWED)
+        assert "turns off post-only" not in caplog.text
+        for quantity in "3.0", "4.0":
+            assert [each.leaves_qty for each in await client.replace("ACME", 1, quantity)] == [quantity]
+    assert caplog.text.count("machine level 7, where an amendment turns off post-only") == 1
 
 
 async def test_a_stop_price_follows(trading):

@@ -16,12 +16,15 @@ from matchengine import compat
 from matchengine.errors import FundingError, MatchEngineError, RefusedError, UnknownOutcomeError
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import MAX_BATCH_BYTES, MAX_COMMANDS
+from matchengine.exchange.levels import KEPT_CHOICES
 from matchengine.exchange.types import Reason
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import trading_time_pb2
+from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub, OrderEntryStub
 from matchengine.v1.trading_time_pb2_grpc import TradingTimeStub
 from matchengine.venue.client import fundings
@@ -83,6 +86,10 @@ DAY: Final = pb.TIME_IN_FORCE_DAY
 
 _DECIMAL_TERMS: Final = frozenset(
     {"stop_price", "trail", "peg_offset", "display_quantity", "min_quantity", "activation_price", "amount"}
+)
+_CHOICES_ARE_NOT_KEPT: Final = (
+    "the cluster is at machine level %(level)d, where an amendment turns off post-only and self-trade prevention "
+    "unless it repeats them; give post_only= and self_trade= to replace(), or run `matchengine cluster upgrade`"
 )
 _FEE_MODES: Final = {"quote": pb.FEE_MODE_QUOTE, "received": pb.FEE_MODE_RECEIVED}
 
@@ -213,6 +220,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         )
         self.account = account
         self._is_packed_only = order_entry
+        self._has_checked_level = False
         self._gathering = Gathering(self.session)
 
     def check(self, command: Batch) -> None:
@@ -370,11 +378,16 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         new_cl_ord_id: int | str = 0,
         quantity_is_leaves: bool = False,
         lose_place: bool = False,
-        post_only: bool = False,
-        self_trade: pb.SelfTrade = pb.SELF_TRADE_ALLOWED,
+        post_only: bool | None = None,
+        self_trade: pb.SelfTrade | None = None,
         stop_price: str = "",
     ) -> list[pb.Report]:
-        """Change price, quantity or stop price of an open order; see ``ReplaceOrder`` in the protocol for the flags."""
+        """Change price, quantity or stop price of an open order; see ``ReplaceOrder`` in the protocol for the flags.
+
+        The order keeps whatever is not given.  ``post_only=False`` and ``self_trade=SELF_TRADE_ALLOWED`` turn those
+        protections off.  A cluster below machine level 8 cannot keep them, so give both there; the client logs a
+        warning otherwise.
+        """
         change = pb.ReplaceOrder(
             stop_price=decimal_text("stop_price", stop_price),
             price=decimal_text("price", price),
@@ -383,10 +396,27 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             lose_place=lose_place,
             post_only=post_only,
             self_trade=self_trade,
+            keep_post_only=post_only is None,
+            keep_self_trade=self_trade is None,
+            set_choices=True,
         )
         set_client_id(change, "orig_", cl_ord_id)
         set_client_id(change, "", new_cl_ord_id)
-        return await self.send([pb.Command(account=self.account, symbol=symbol, replace=change)])
+        reports = await self.send([pb.Command(account=self.account, symbol=symbol, replace=change)])
+        # Only afterwards: to wait for the level first would let later calls overtake this one.
+        if (change.keep_post_only or change.keep_self_trade) and not self._has_checked_level:
+            self._has_checked_level = True
+            if (level := await self._machine_level()) and level < KEPT_CHOICES:
+                logger.warning(_CHOICES_ARE_NOT_KEPT, {"level": level})
+        return reports
+
+    async def _machine_level(self) -> int | None:
+        """That of the cluster, or None if the leader does not answer."""
+        try:
+            stub = ClusterStub(self.channels.get(self.session.leader))
+            return int((await stub.Status(StatusRequest(), timeout=ATTEMPT_S)).active_levels.machine)
+        except grpc.aio.AioRpcError:
+            return None
 
     # --- instruments -----------------------------------------------------------------------
 
