@@ -28,7 +28,7 @@ from matchengine.replication.contracts.machine import Machine
 from matchengine.v1 import exchange_pb2
 from matchengine.venue.client import exchange, feeds
 from matchengine.venue.client.feed_batches import ReportBatch
-from matchengine.venue.client.journal_queries import AnyPage
+from matchengine.venue.client.journal_queries import AnyPage, next_after
 
 __all__ = ["Client", "ExchangeClient", "ExchangeReader", "MachineClient"]
 
@@ -340,7 +340,7 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
             yield page
             if not page.more:
                 return
-            kwargs["after"] = page.next
+            kwargs["after"] = next_after(kwargs.get("after"), page)
 
 
 class SharedReports:

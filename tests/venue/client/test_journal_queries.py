@@ -77,6 +77,12 @@ async def test_pages_continue_after_a_gap_unless_the_query_names_a_beginning(las
                     _ = [each async for each in reader.pages(reader.past_reports, **query)]
 
 
+def test_the_pages_of_a_blocking_reader_continue_after_a_gap_too():
+    node = Node({b"": page(1, next=b"a", more=True), b"a": page(3, complete_since=T)})
+    with serving(node) as addresses, ExchangeReader(addresses) as reader:
+        assert [*map(sequences, reader.pages(reader.past_reports))] == [[1], [3]]
+
+
 def test_all_pages_come_and_none_before_the_last_is_empty():
     node = Node({b"": page(1, next=b"a", more=True), b"a": page(next=b"b", more=True), b"b": page(2, next=b"c")})
     with serving(node) as addresses, ExchangeReader(addresses) as reader:
