@@ -29,6 +29,7 @@ ONCE_FAILED = {
     "a power loss behind a repair of time": Plan(854979061089, 7121, keep=(18, 46)),
     "the back office dies before its first session begins": Plan(936204728902),
     "bytes arrive just after a connection reads again": Plan(1045256340092, 2000),
+    "more instructions wait than one batch of funding holds": Plan(627168354846),
 }
 
 

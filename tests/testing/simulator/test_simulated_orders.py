@@ -8,9 +8,11 @@ import pytest
 from planted_money import funded
 from planting import LAGGING, with_habits
 
+from matchengine.exchange import money_codec
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.types import ExecType, Reason, Rule
 from matchengine.replication.raft.types import Entry
+from matchengine.testing.simulator import back_office
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.market_operator import is_administrator, trader_of
 from matchengine.testing.simulator.simulation import Plan, run
@@ -71,3 +73,11 @@ def test_money_moves_in_every_way_through_faults(monkeypatch: pytest.MonkeyPatch
         if not (wanted := {each for each in wanted if not result.counts.get(each)}):
             break
     assert not wanted
+
+
+def test_the_back_office_splits_what_one_batch_cannot_hold(monkeypatch: pytest.MonkeyPatch) -> None:
+    with_habits(funded)(monkeypatch)
+    for module in (money_codec, back_office):
+        monkeypatch.setattr(module, "MAX_REQUESTS", 8)
+    result = run(Plan(0, steps=1200, nodes=1))
+    assert result.failure is None and result.counts["funding: deposit"] > 8

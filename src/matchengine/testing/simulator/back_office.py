@@ -20,6 +20,7 @@ from matchengine.exchange.full_reports import FullReport, unpack_full_reports
 from matchengine.exchange.layout import KIND_TIME
 from matchengine.exchange.levels import BALANCES
 from matchengine.exchange.money_codec import (
+    MAX_REQUESTS,
     AssetNaming,
     FundingRequest,
     pack_asset,
@@ -198,11 +199,13 @@ class BackOffice(SimulatedClient):
             self._outbox.append(FundingRequest(end, _SOURCE, chance.choice(withdrawals[-3:]).number))
         kinds = MovementKind.DEPOSIT, MovementKind.TRANSFER, MovementKind.WITHDRAWAL_RESERVED
         self._instruct(chance.choice(kinds), chance.choice(_ACCOUNTS), chance.choice(ASSETS))
-        requests = self._outbox[self._next :]
+        # After a long outage, one batch cannot hold all that waits.  Its last instruction is then refused as too early.
+        beyond = min(len(self._outbox), self._next + MAX_REQUESTS - 2)
+        requests = self._outbox[self._next : beyond] + self._outbox[beyond:][-1:]
         if chance.happens(0.05):  # a mistake: the last number once more, for something else
             requests.append(msgspec.structs.replace(requests[-1], amount=requests[-1].amount + 1))
         batch = pack_funding(requests)
-        self._ends[batch] = len(self._outbox)
+        self._ends[batch] = beyond
         return batch
 
     def _instruct(self, kind: MovementKind, account: int, asset: int) -> None:

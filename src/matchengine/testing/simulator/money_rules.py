@@ -122,6 +122,9 @@ class ConservedMoney(Checker):
             if (outcome.reason, outcome.is_repeat) != ((reason, True) if request == first else (other, False)):
                 self.broken(f"{request} gets {outcome}, and {first} has got {Reason(reason).name}")
             self.context.count("repeated instructions")
+        elif request.kind not in _ENDINGS and request.number > 1 and (request.number - 1, False) not in self._first:
+            if outcome.reason != Reason.NUMBER_SKIPPED:
+                self.broken(f"{request} skips a number, and gets {outcome}")
         elif outcome.is_repeat or outcome.reason in (Reason.NUMBER_SKIPPED, Reason.NUMBER_REUSED, Reason.DONE_BEFORE):
             self.broken(f"{request} is the next instruction, and gets {outcome}")
         elif request.kind not in _ENDINGS:
