@@ -424,7 +424,7 @@ def _typed_commands(data: bytes) -> None:
     engine = _engine()
     packed = pack_commands(request.commands, engine.find_instrument, engine.level)
     assert check_gateway_orders(packed) == len(request.commands)
-    answer = engine.execute(packed, 3)
+    answer = engine.execute(engine.grants.screened(packed, "gateway", engine.level), 3)
     response = exchange_pb2.SubmitResponse()
     add_answer(response, answer[layout.ANSWER_HEADER.size :], engine)
     assert len(response.reports) >= len(request.commands) or not request.commands
@@ -446,7 +446,7 @@ _TYPED = exchange_pb2.SubmitRequest(
     sequence=2,
     commands=[
         exchange_pb2.Command(account=7, new_order=_NEW),
-        exchange_pb2.Command(account=7, cancel=exchange_pb2.CancelOrder(orig_cl_ord_id=1)),
+        exchange_pb2.Command(account=7, trader="tom", cancel=exchange_pb2.CancelOrder(orig_cl_ord_id=1)),
         exchange_pb2.Command(account=7, symbol="ACME", reduce=exchange_pb2.ReduceOrder(orig_cl_ord_id=2, quantity="1")),
         exchange_pb2.Command(
             account=7, symbol="ACME", replace=exchange_pb2.ReplaceOrder(orig_cl_ord_id=3, price="0.05", quantity="4")
