@@ -97,12 +97,11 @@ def actions(
         found, complete_since = list[Action](), 0
         async with ExchangeReader(addresses, tls=tls) as reader:
             after, until = await _index_before(reader, from_), (await reader.instruments()).index
+            # It reads to the end, because time can fall again after a repair.
             async with aclosing(reader.drop_copy(after=after, until=until, commands=True, gaps=True)) as stream:
                 async for entries in stream:
                     complete_since = max(complete_since, entries.complete_since)
                     found += (each for each in actions_in(entries) if since_ns <= each.time < until_ns)
-                    if entries.batches and entries.batches[-1].exchange_time >= until_ns:
-                        break
         print_rows(found)
         if complete_since > since_ns:
             complain(no_longer_kept("older actions", complete_since))

@@ -17,7 +17,8 @@ from msgspec.structs import replace
 from matchengine.exchange.assets import AssetTable
 from matchengine.exchange.bookings import Bookings, movement_report
 from matchengine.exchange.books import Books
-from matchengine.exchange.full_reports import MovementPart
+from matchengine.exchange.freezes import Freezes
+from matchengine.exchange.full_reports import MovementPart, unpack_amount
 from matchengine.exchange.levels import MORE_SOURCES
 from matchengine.exchange.money_codec import (
     OUTCOME,
@@ -35,7 +36,7 @@ from matchengine.exchange.types import MAX_AMOUNT_UNITS, MAX_INT64, MovementKind
 MAX_SOURCES: Final = 8192
 #: The limit below the level ``MORE_SOURCES``, where it also holds for ``AUTO_SOURCE``.
 MAX_EARLIER_SOURCES: Final = 4096
-#: The source of requests that name none.
+#: The source of requests that name none.  Nobody else may number its instructions, so the two kinds never meet.
 AUTO_SOURCE: Final = "auto"
 MAX_OPEN_WITHDRAWALS: Final = 65_536
 #: Of all sources together.
@@ -59,8 +60,8 @@ def _key(request: FundingRequest) -> _Key:
 class Funding:
     """The sources, the open withdrawals and the last outcomes; it keeps the totals of ``assets``."""
 
-    def __init__(self, assets: AssetTable) -> None:
-        self._assets = assets
+    def __init__(self, assets: AssetTable, freezes: Freezes) -> None:
+        self._assets, self._freezes = assets, freezes
         #: By the names of the sources, the oldest first.
         self.next_numbers: dict[str, int] = {}
         # Both have packed records, the oldest first, so that a snapshot needs only a shallow copy.
@@ -71,6 +72,11 @@ class Funding:
     def open_withdrawals(self) -> list[FundingRequest]:
         """The reservations that are neither posted nor voided, the oldest first."""
         return list(map(unpack_request, self._withdrawals.values()))
+
+    def reserved(self, account: int, asset: int) -> int:
+        """What the open withdrawals of an account have locked of an asset."""
+        rows = REQUEST.iter_unpack(b"".join(self._withdrawals.values()))
+        return sum(unpack_amount(amount) for _, of, owner, _, _, amount, _ in rows if owner == account and of == asset)
 
     def execute(self, request: FundingRequest, position: int, bookings: Bookings) -> MoneyOutcome:
         """Execute the request at a position of its batch, unless that was done before."""
@@ -99,6 +105,8 @@ class Funding:
         return source == AUTO_SOURCE or len(self.next_numbers) < MAX_SOURCES
 
     def _check(self, request: FundingRequest, books: Books) -> Reason:
+        if request.kind != MovementKind.DEPOSIT and request.account in self._freezes.accounts:
+            return Reason.ACCOUNT_FROZEN
         total = self._assets.totals.get(request.asset)
         if total is None:
             return Reason.UNKNOWN_ASSET

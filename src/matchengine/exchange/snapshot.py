@@ -24,6 +24,7 @@
     treasury   = u32 assets | (as in a kind-9 batch | i128 total)* | u32 sources | (name | u64 next number)*
                  | u32 open withdrawals | request* | u32 remembered | (request | outcome)*, all the oldest first, with
                  the records of :mod:`matchengine.exchange.money_codec` | u32 busts | u64 trade id*, rising
+                 | u32 frozen accounts | u32 account*, rising; from format 9 on
     steps      = u32 steps | (u32 instrument | i64 from price | i64 step)*
     unseen     = i64 turns so far | block* of hidden orders: by instrument, side, reference, offset, limit and turn
     orders     = block*, of 4,096 orders each, then one of fewer: bids, then asks, each side in price-time order
@@ -294,7 +295,8 @@ class ExchangeSnapshotReader:
         for account, instrument, *fields in self._records(position_layout(self.level), levels.RULES_AND_LIMITS):
             limits, sums = fields[:3], [int.from_bytes(each, "little") for each in fields[3:8]]
             quote_fees = int.from_bytes(b"".join(fields[8:9]), "little", signed=True)
-            position = Position(*sums, *limits, quote_fees, *fields[9:])
+            numbers = *sums, *limits, quote_fees, *fields[9:]
+            position = Position(*numbers)
             key = account << 32 | instrument
             is_new = account in self._accounts and 0 < instrument <= self._instruments and key not in seen
             is_rounded = 0 <= position.fee_rounding < WHOLE_RATE and position.exact_fees >= 0

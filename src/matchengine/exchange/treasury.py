@@ -16,13 +16,10 @@ from matchengine.exchange.bookings import Bookings
 from matchengine.exchange.books import Books
 from matchengine.exchange.busts import Busts, BustSetting, RunAhead
 from matchengine.exchange.freezes import Freezes
-from matchengine.exchange.full_reports import unpack_amount
 from matchengine.exchange.funding import Funding
 from matchengine.exchange.instruments import InstrumentTable
 from matchengine.exchange.layout import KIND_ASSET, KIND_BUST, KIND_FREEZE, KIND_FUNDING, KIND_INSTRUMENT_ASSETS
 from matchengine.exchange.money_codec import (
-    REQUEST,
-    FundingRequest,
     MoneyOutcome,
     unpack_asset,
     unpack_bust,
@@ -30,7 +27,7 @@ from matchengine.exchange.money_codec import (
     unpack_funding,
     unpack_naming,
 )
-from matchengine.exchange.types import MovementKind, Reason
+from matchengine.exchange.types import Reason
 
 _UNPACK: Final[dict[int, Callable[[bytes], Any]]] = {
     KIND_ASSET: unpack_asset,
@@ -44,30 +41,13 @@ _REQUESTS_PER_STEP: Final = 128
 _BALANCES_PER_STEP: Final = 8192
 
 
-class _AccountFunding(Funding):
-    """Funding that knows the frozen accounts, and what each account has reserved."""
-
-    def __init__(self, assets: AssetTable, freezes: Freezes) -> None:
-        super().__init__(assets)
-        self._freezes = freezes
-
-    def reserved(self, account: int, asset: int) -> int:
-        """What the open withdrawals of an account have locked of an asset."""
-        rows = REQUEST.iter_unpack(b"".join(self._withdrawals.values()))
-        return sum(unpack_amount(amount) for _, of, owner, _, _, amount, _ in rows if owner == account and of == asset)
-
-    def _check(self, request: FundingRequest, books: Books) -> Reason:
-        is_frozen = request.kind != MovementKind.DEPOSIT and request.account in self._freezes.accounts
-        return Reason.ACCOUNT_FROZEN if is_frozen else super()._check(request, books)
-
-
 class Treasury:
     """All that is replicated about money, but for the balances."""
 
     def __init__(self) -> None:
         self.assets = AssetTable()
         self.freezes = Freezes()
-        self.funding = _AccountFunding(self.assets, self.freezes)
+        self.funding = Funding(self.assets, self.freezes)
         self.busts = Busts()
 
     def execute(

@@ -15,6 +15,7 @@ from matchengine.exchange.codec import answer_header, batch_header
 from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_quantity, format_units, parse_units
 from matchengine.exchange.freezes import MAX_FREEZES
 from matchengine.exchange.full_reports import FullReport, unpack_full_report
+from matchengine.exchange.funding import AUTO_SOURCE
 from matchengine.exchange.layout import MAX_ACCOUNTS, MAX_DECIMALS
 from matchengine.exchange.money_codec import MAX_NAME_BYTES, AssetNaming, FundingRequest, MoneyOutcome
 from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, MovementKind, Reason
@@ -31,8 +32,6 @@ if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
     from matchengine.venue.journal.view import JournalView
 
-#: Of fundings without a source.  Nobody else may number its instructions, so the two kinds never meet.
-AUTO_SOURCE: Final = "auto"
 _DONE: Final = ("", "")
 _ENDINGS: Final = (MovementKind.WITHDRAWAL_POSTED, MovementKind.WITHDRAWAL_VOIDED)
 
