@@ -297,7 +297,7 @@ def test_a_trade_moves_funds_and_its_bust_moves_them_back(run):
     run("deposit 9 ACME 40")
     run("deposit 1 USD 1000")
     run("submit ACME sell 40 10 --account 9")
-    assert "INSUFFICIENT_FUNDS: needs 1001.00 USD, and 1000.00 USD" in run("submit ACME buy 100 10", 1)
+    assert "INSUFFICIENT_FUNDS: needs 1000.50 USD, and 1000.00 USD" in run("submit ACME buy 100 10", 1)
     assert "cum 40  fee 0.20 USD  taker\n" in run("submit ACME buy --amount 405")
     assert owned(run, "--account 9") == {(9, "USD"): ("400.04", "0.00")}
     assert run("bust 1") == "trade 1 is busted\n"

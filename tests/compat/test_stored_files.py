@@ -4,7 +4,9 @@ import json
 import tarfile
 
 import pytest
-from stored_files import STORED, answers, unpack
+from exchange_under_test import Exchange, lines_of, must
+from stored_files import STORED, answers, timeless, unpack
+from stored_venue import NEXT, PAST, QUESTIONS, start
 
 pytestmark = pytest.mark.ci
 
@@ -34,3 +36,25 @@ def test_stored_files_give_the_answers_of_their_release(release, kind, given, tm
     unpack(release, tmp_path)
     assert given
     assert as_known_to(given, answers(kind, tmp_path)) == given
+
+
+@pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
+def test_the_newest_level_changes_no_answer_about_stored_money(engine, tmp_path, request):
+    if engine == "hashicorp":
+        request.getfixturevalue("go_programs")
+    unpack(STORED / "263a4f69.tar.xz", tmp_path)
+    with Exchange(tmp_path) as exchange:
+
+        def told():
+            return timeless([lines_of(must(exchange.call(f"{line} --json"))) for line in (*PAST, *QUESTIONS)])
+
+        start(exchange, engine)
+        before = told()
+        assert "it was 4.7" in must(exchange.call("cluster upgrade")).out
+        assert told() == before
+        # These trade with orders from before, and bust a trade from before.
+        assert [exchange.call(line).code for line in NEXT][-2:] == [0, 0]
+        must(exchange.run("raftadmin @ snapshot"))
+        exchange.node.terminate()
+        exchange.node.wait()
+        must(exchange.run(f"audit up-{engine}-data/node1"))

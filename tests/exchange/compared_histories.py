@@ -20,6 +20,8 @@ from matchengine.exchange.matching_engine import MatchingEngine
 #: The first and the last level.  From below the kernel's, the reference book hands over to it on the way.
 LEVELS = (
     *3 * [(NEWEST_LEVEL, NEWEST_LEVEL)],
+    (NEWEST_LEVEL - 1, NEWEST_LEVEL - 1),
+    (NEWEST_LEVEL - 1, NEWEST_LEVEL),
     (KERNEL_LEVEL, KERNEL_LEVEL),
     (KERNEL_LEVEL, NEWEST_LEVEL),
     (KERNEL_LEVEL - 1, KERNEL_LEVEL),

@@ -8,7 +8,7 @@ from random_batches import BANDS, DAY, FEES, GTC, IOC, PHASE, SCHEDULE, SHARES, 
 from matchengine.exchange.codec import pack_batch_header
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import COMMAND, KIND_TIME, TERMS_FLAGS_AT
-from matchengine.exchange.levels import BALANCES
+from matchengine.exchange.levels import BALANCES, KEPT_CHOICES
 from matchengine.exchange.money_codec import (
     AssetNaming,
     FundingRequest,
@@ -44,7 +44,7 @@ class MoneyMarket(Market):
 
     def __init__(self, chance, recorded=()):
         super().__init__(chance)
-        self.recorded = recorded
+        self.recorded, self.level = recorded, 0
 
     def vary(self):
         self.makers += [self._take_profit, self._activated, self._by_amount, self._new_stop_price, self._for_uncrossing]
@@ -103,6 +103,12 @@ class MoneyMarket(Market):
         change = COMMAND.pack(CommandType.REPLACE, 0, 0, 65, 0, account, 0, 0, name, 0, self.pick((leaves, 1)))
         return terms(stop=self.pick(self.prices)) + self.pick((change, change, self._replace()))
 
+    def _replace(self):
+        record = super()._replace()
+        if self.level < KEPT_CHOICES or self.chance.random() < 0.5:
+            return record
+        return record[:2] + bytes([self.chance.randint(7, 15)]) + record[3:]
+
     # --- what operators send ---------------------------------------------------------------
 
     def _rule(self, rule):
@@ -112,6 +118,7 @@ class MoneyMarket(Market):
         return super()._rule(rule)
 
     def aside(self, engine, time):
+        self.level = engine.level
         if engine.level >= BALANCES and not engine.assets:
             yield from ((packed, time) for packed in self._opening(engine))
         if engine.level >= BALANCES and self.chance.random() < 0.15:

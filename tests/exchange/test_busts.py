@@ -48,7 +48,7 @@ def test_both_parties_are_told_and_their_orders_stay(venue):
     ]
     assert {(each.trade_id, each.last_px, each.last_qty) for each in told} == {(1, 9_90, 40)}
     assert [each.sequence for each in told] == [venue.engine.account_sequence(each.account) for each in told]
-    assert venue.has(BUYER) == (1399_40, 600_60)
+    assert venue.has(BUYER) == (1399_70, 600_30)
 
 
 def test_a_trade_is_busted_once(venue, monkeypatch):

@@ -63,7 +63,7 @@ class Model:
     def _positions(self):
         pairs = ((account, each.number) for account in self.accounts for each in self.engine.instruments)
         found = {pair: self.engine.position(*pair) for pair in pairs}
-        sums = {pair: (each.bought, each.sold, each.fees) for pair, each in found.items() if each}
+        sums = {pair: (each.bought, each.sold, each.exact_fees) for pair, each in found.items() if each}
         return defaultdict(lambda: (0, 0, 0), {pair: each for pair, each in sums.items() if any(each)})
 
     def _check(self, full, packed):
@@ -113,7 +113,7 @@ class Model:
             if fill.position is not None:
                 bought, sold, fees = positions[fill.account, fill.instrument]
                 lots = (fill.last_qty, 0) if fill.side == Side.BUY else (0, fill.last_qty)
-                positions[fill.account, fill.instrument] = bought + lots[0], sold + lots[1], fees + fill.fee
+                positions[fill.account, fill.instrument] = bought + lots[0], sold + lots[1], fees + fill.exact_fee
                 assert fill.position == bought + lots[0] - sold - lots[1]
         assert positions == self._positions()
 
@@ -149,7 +149,7 @@ class Model:
 
 def run_flow(build, seed):
     """AssertionError unless the full reports of a history agree with the model; returns what has happened."""
-    level, seen = (7, 0, 7, 2, 7, 6, 7, 4)[seed % 8], Counter()
+    level, seen = (8, 0, 7, 2, 8, 6, 8, 4)[seed % 8], Counter()
     engine = build(seed, level=level, is_recorded=True)
     model = Model(MatchingEngine(level=level), seen)
     for index, event in enumerate(events(seed, engine, NEWEST_LEVEL), 1):
@@ -158,9 +158,10 @@ def run_flow(build, seed):
             fulls = list(unpack_full_reports(b"".join(engine.take_full_reports())))
             model.execute(event.packed, event.time, index, fulls, engine.take_sequences())
         elif isinstance(event, Rise):
+            forgets = engine.level < RECORDED_ORDERS and event.level >= KERNEL_LEVEL
             for each in (engine, model.engine):
                 each.raise_level(event.level)
-            if event.level >= KERNEL_LEVEL:
+            if forgets:
                 model.forget()
         elif isinstance(event, Restore):
             engine.restore(engine.snapshot())

@@ -58,40 +58,40 @@ def partly_filled(venue):
 # --- worked examples -----------------------------------------------------------------------
 
 
-def test_a_buy_holds_its_limit_and_the_highest_fee_for_each_lot(venue):
+def test_a_buy_holds_its_limit_and_the_highest_fee(venue):
     venue.give(BUYER, USD, 2000_00)
     (accepted,) = venue.send(new(1, BUY, 100, 10_00))
-    assert venue.has(BUYER) == (accepted.balance.free, accepted.balance.locked) == (999_00, 1001_00)
+    assert venue.has(BUYER) == (accepted.balance.free, accepted.balance.locked) == (999_50, 1000_50)
 
 
 def test_a_fill_pays_both_sides_and_frees_the_price_improvement(partly_filled):
     venue = partly_filled
     assert costs(venue.told) == [(40, 396_20)]
-    assert [venue.has(each) for each in (BUYER, SELLER, FEES)] == [(1003_20, 600_60), (395_92, 0), (28, 0)]
+    assert [venue.has(each) for each in (BUYER, SELLER, FEES)] == [(1003_50, 600_30), (395_92, 0), (28, 0)]
     assert [venue.has(each, ACME) for each in (BUYER, SELLER)] == [(40, 0), (0, 0)]
 
 
 def test_an_amendment_needs_the_difference(partly_filled):
     (refused,) = partly_filled.send(replace(1, 100, 30_00))
-    assert shortfall(refused) == (1801_20, 1603_80)
+    assert shortfall(refused) == (1800_90, 1603_80)
     partly_filled.send(replace(1, 100, 9_50))
-    assert partly_filled.has(BUYER) == (1033_20, 570_60)
+    assert partly_filled.has(BUYER) == (1033_51, 570_29)
 
 
-def test_the_hold_covers_a_fee_that_is_rounded_up_for_every_lot(venue):
-    venue.give(BUYER, USD, 30_03)
+def test_the_fee_of_an_order_is_rounded_up_once_however_it_is_split(venue):
+    venue.give(BUYER, USD, 30_02)
     venue.send(new(1, BUY, 3, 10_00))
-    assert costs(sell(venue, *[(1, 10_00)] * 3)) == [(1, 10_01)] * 3
-    assert venue.has(BUYER) == (0, 0)
+    assert costs(sell(venue, *[(1, 10_00)] * 3)) == [(1, 10_01), (1, 10_00), (1, 10_00)]
+    assert venue.has(BUYER) == (1, 0)
 
 
 def test_a_market_buy_takes_whole_lots_while_its_money_lasts(venue):
     venue.give(BUYER, USD, 100_00)
     sell(venue, (5, 9_00), (20, 12_00))
     told = venue.send(market(1, BUY, 10))
-    assert costs(told) == [(5, 45_03), (4, 48_03)]
+    assert costs(told) == [(5, 45_03), (4, 48_02)]
     assert (told[-1].exec_type, told[-1].reason) == (ExecType.CANCELED, Reason.INSUFFICIENT_FUNDS)
-    assert venue.has(BUYER) == (6_94, 0)
+    assert venue.has(BUYER) == (6_95, 0)
 
 
 def test_a_buy_by_amount_pays_its_fee_out_of_the_coins(venue):
@@ -107,33 +107,33 @@ def test_a_buy_by_amount_pays_its_fee_out_of_the_coins(venue):
 
 
 def test_a_stop_buy_holds_at_its_stop_price_and_buys_what_it_can_pay(venue):
-    venue.give(BUYER, USD, 110_10)
+    venue.give(BUYER, USD, 110_06)
     sell(venue, (20, 12_00))
     venue.send(stop_buy(1, 10, 11_00))
-    assert venue.has(BUYER) == (0, 110_10)
+    assert venue.has(BUYER) == (0, 110_06)
     assert costs(print_at(venue, 11_00)) == [(9, 108_06)]
-    assert venue.has(BUYER) == (2_04, 0)
+    assert venue.has(BUYER) == (2_00, 0)
 
 
 def test_two_oco_legs_hold_the_larger_amount_until_one_trades(venue):
-    venue.give(BUYER, USD, 110_10)
+    venue.give(BUYER, USD, 110_06)
     venue.send(new(1, BUY, 10, 9_00), terms(stop=11_00, partner=1) + new(2, BUY, 10, 11_00, kind=OrdType.STOP_LIMIT))
-    assert venue.has(BUYER) == (0, 110_10)
+    assert venue.has(BUYER) == (0, 110_06)
     sell(venue, (4, 9_00))
-    assert venue.has(BUYER) == (110_10 - 36_01 - 54_06, 54_06)
+    assert venue.has(BUYER) == (110_06 - 36_01 - 54_03, 54_03)
 
 
-@pytest.mark.parametrize(("display", "fills", "left"), [(0, [(100, 1020_21)], 30_79), (10, [(10, 102_03)] * 10, 30_70)])
-def test_a_buy_in_an_auction_holds_its_hidden_part_too_and_is_a_maker(venue, display, fills, left):
+@pytest.mark.parametrize("display", [0, 10])
+def test_a_buy_in_an_auction_holds_its_hidden_part_too_and_is_a_maker(venue, display):
     print_at(venue, 10_20)
     venue.rules((Rule.PHASE, Phase.OPENING_AUCTION))
-    venue.give(BUYER, USD, 1051_00)
+    venue.give(BUYER, USD, 1050_53)
     venue.send(terms(display=display) + new(1, BUY, 100, 10_50))
-    assert venue.has(BUYER) == (0, 1051_00)
+    assert venue.has(BUYER) == (0, 1050_53)
     sell(venue, (100, 10_20))
     venue.rules((Rule.PHASE, Phase.CONTINUOUS))
-    assert costs(venue.told) == fills
-    assert venue.has(BUYER) == (left, 0)
+    assert [quantity for quantity, _ in costs(venue.told)] == ([10] * 10 if display else [100])
+    assert venue.has(BUYER) == (1050_53 - 1020_21, 0)
 
 
 def test_a_bust_needs_a_cover_if_the_seller_has_spent_the_money(partly_filled):
@@ -143,7 +143,7 @@ def test_a_bust_needs_a_cover_if_the_seller_has_spent_the_money(partly_filled):
     venue.give(OTHER, USD, 3_08)
     assert not venue.bust(1, cover=OTHER).reason
     assert [venue.has(each) for each in (SELLER, OTHER, FEES)] == [(3_08, 0), (0, 0), (0, 0)]
-    assert [venue.has(BUYER), venue.has(BUYER, ACME)] == [(1003_20 + 396_20, 600_60), (0, 0)]
+    assert [venue.has(BUYER), venue.has(BUYER, ACME)] == [(1003_50 + 396_20, 600_30), (0, 0)]
 
 
 # --- mistakes that other exchanges have shipped ---------------------------------------------
@@ -152,7 +152,7 @@ def test_a_bust_needs_a_cover_if_the_seller_has_spent_the_money(partly_filled):
 def test_a_buy_needs_money_for_its_price_and_not_only_for_its_quantity(venue):
     venue.give(BUYER, USD, 100)
     (refused,) = venue.send(new(1, BUY, 100, 10_00))
-    assert shortfall(refused) == (1001_00, 100)
+    assert shortfall(refused) == (1000_50, 100)
 
 
 def test_the_holds_in_several_instruments_add_up(venue):
@@ -185,14 +185,14 @@ def test_a_withdrawal_that_fails_finds_its_whole_amount_locked(venue):
 
 
 def test_the_last_release_of_an_order_follows_its_trades(venue):
-    venue.give(BUYER, USD, 100_10)
+    venue.give(BUYER, USD, 100_05)
     sell(venue, (2, 9_00), (3, 9_50))
     told = [each for each in venue.send(new(1, BUY, 10, 10_00, tif=IOC)) if each.account == BUYER]
     assert [(each.balance.free, each.balance.locked) for each in told] == [
-        (0, 100_10),
-        (2_01, 80_08),
-        (3_52, 50_05),
-        (53_57, 0),
+        (0, 100_05),
+        (2_00, 80_04),
+        (3_50, 50_02),
+        (53_52, 0),
     ]
 
 
@@ -223,7 +223,7 @@ def test_a_cancel_that_is_sent_before_the_order_is_confirmed_frees_its_hold(venu
 def test_buys_without_a_price_are_not_for_free(venue):
     sell(venue, (5, 10_00))
     told = venue.send(market(1, BUY, 5), stop_buy(2, 5, 11_00))
-    assert [shortfall(each) for each in told] == [(50_03, 0), (55_05, 0)]
+    assert [shortfall(each) for each in told] == [(50_03, 0), (55_03, 0)]
 
 
 def test_a_price_far_beyond_the_hold_makes_no_money(venue):
@@ -245,7 +245,7 @@ def test_an_order_lives_on_if_its_replacement_has_no_funds(partly_filled):
     before = venue.engine.state_hash()
     (refused,) = venue.send(replace(1, 1000, 10_00, cl_ord_id=2))
     assert (refused.reason, venue.engine.state_hash()) == (Reason.INSUFFICIENT_FUNDS, before)
-    assert costs(sell(venue, (1, 10_00))) == [(1, 10_01)]
+    assert costs(sell(venue, (1, 10_00))) == [(1, 10_00)]
 
 
 def test_money_can_be_spent_again_directly_behind_a_cancel(venue):

@@ -11,7 +11,7 @@ from matchengine.exchange.reference import frozen
 SOURCE = (Path(types.__file__).parent / "kernel" / "codes.pxd").read_text()
 #: By the name of the enumeration, which is empty for constants.
 CODES = {
-    enum: {name: int(number) for name, number in re.findall(r"(\w+) = (\d+)", body)}
+    enum: {name: int(number) for name, number in re.findall(r"(\w+) = (-?\d+)", body)}
     for enum, body in re.findall(r"^cdef enum:(?:  # (\w+))?\n((?: .*\n)+)", SOURCE, re.MULTILINE)
 }
 #: C has one namespace for the members of all enumerations.

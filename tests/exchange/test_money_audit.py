@@ -23,10 +23,11 @@ def test_it_accepts_the_exchange_from_the_beginning_and_from_any_state(seed):
     for index, command in enumerate(funded_flow(seed), 1):
         if index % 20 == 1:
             late = MoneyAudit(engine.instrument_assets)
-            late.begin_with(engine.all_balances(), [order for each in ACCOUNTS for order in engine.open_orders(each)])
+            orders = [order for each in ACCOUNTS for order in engine.open_orders(each)]
+            late.begin_with(engine.all_balances(), orders, engine.level)
         reports = executed(engine, command, index)
-        count += whole.feed(reports)
-        late.feed(reports)
+        count += whole.feed(reports, engine.level)
+        late.feed(reports, engine.level)
         whole.compare(engine.all_balances())
     assert whole.totals == late.totals == engine.asset_totals()
     assert count > 100
@@ -58,7 +59,7 @@ def audited(step=None, place=0, change=None):
         reports = executed(engine, command, number + 100)
         if number == step:
             reports[place] = change(reports[place])
-        audit.feed(filter(None, reports))
+        audit.feed(filter(None, reports), engine.level)
     return audit, engine.all_balances()
 
 
@@ -69,9 +70,9 @@ def audited(step=None, place=0, change=None):
             0,
             0,
             with_part("balance", free=1, locked=-1),
-            "50169 locked, but its orders hold 50170 and its withdrawals 0",
+            "50166 locked, but its orders hold 50167 and its withdrawals 0",
         ),
-        (0, 0, with_part("balance", free=-1, locked=1), "50171 locked, but its orders hold 50170"),
+        (0, 0, with_part("balance", free=-1, locked=1), "50168 locked, but its orders hold 50167"),
         (0, 0, with_part("balance", free=1), "report 3 of account 2: asset 1: .* its movements add up to 500000"),
         (0, 0, with_part("balance", asset=1), "it lacks the balance that its order pays with"),
         (1, 1, with_part("settlement", received=1, free=1), f"has to pay {3 * A_COIN} and receive 30000 of asset 1"),
@@ -82,7 +83,7 @@ def audited(step=None, place=0, change=None):
             "asset 1: the movements between accounts add up to 1, not to 0",
         ),
         (1, 2, lambda _fee: None, "account 9: .* nothing may be below 0; its movements leave -23"),
-        (2, 0, with_part("balance", free=-1, locked=1), "its orders hold 30302"),
+        (2, 0, with_part("balance", free=-1, locked=1), "its orders hold 30300"),
         (3, 0, with_part("movement", amount=1), "its withdrawals 6"),
     ],
 )
@@ -108,7 +109,7 @@ def test_an_order_may_expire_in_the_batch_that_names_its_assets():
     engine = new_engine()
     audit = MoneyAudit(engine.instrument_assets)
     for command in (*SETUP[:4], batch(terms(end=5 * 10**9), new(1, BUY, 1, 1, tif=TimeInForce.GTD))):
-        audit.feed(executed(engine, command, 1))
+        audit.feed(executed(engine, command, 1), engine.level)
     reports = executed(engine, batch(), 9) + executed(engine, SETUP[4], 9)
     assert [report.exec_type for report in reports] == [ExecType.EXPIRED] and engine.instrument_assets(1)
-    assert audit.feed(reports) == 0
+    assert audit.feed(reports, engine.level) == 0

@@ -3,12 +3,25 @@
 from __future__ import annotations
 
 import pytest
-from exchange_tools import BUY, SELL, market, new, reports, rules_batch, terms
-from money_tools import ACME, BUYER, FEES, OTHER, SELLER, USD
+from exchange_tools import BUY, SELL, instrument_batch, market, new, replace, reports, rules_batch, terms
+from implementations import every_build
+from money_tools import ACME, BUYER, FEES, OTHER, SELLER, USD, Venue
 
 from matchengine.exchange.codec import CommandRecord
+from matchengine.exchange.levels import RUNNING_FEES
 from matchengine.exchange.money_codec import AssetNaming
-from matchengine.exchange.types import CommandType, ExecType, OrdType, Peg, Phase, Reason, Rule, TimeInForce
+from matchengine.exchange.types import (
+    AttributeFlag,
+    CommandType,
+    ExecType,
+    OrderFlag,
+    OrdType,
+    Peg,
+    Phase,
+    Reason,
+    Rule,
+    TimeInForce,
+)
 
 
 def offer(venue, *offers):
@@ -27,7 +40,7 @@ def fees(venue):
     return [each.settlement.fee for each in venue.told if each.settlement]
 
 
-@pytest.mark.parametrize(("maker_rate", "paid"), [(-250, [51, -25]), (-900, [51, -51])])
+@pytest.mark.parametrize(("maker_rate", "paid"), [(-250, [51, -25]), (-900, [51, -50])])
 def test_a_rebate_is_rounded_down_and_comes_out_of_the_takers_fee(venue, maker_rate, paid):
     venue.rules((Rule.MAKER_FEE, maker_rate), (Rule.POSITIONS, 1))
     venue.give(BUYER, USD, 2000_00)
@@ -57,19 +70,37 @@ def test_a_rate_has_to_fit_the_mode(venue):
     assert reasons((Rule.MAKER_FEE, -1)) == [Reason.INVALID_RULE]
 
 
-def test_a_market_buy_in_an_auction_is_cut_to_its_funds_and_the_price_is_found_again(venue):
+def test_a_market_buy_counts_at_each_price_of_an_auction_for_what_it_can_pay(venue):
     venue.rules((Rule.PHASE, Phase.OPENING_AUCTION))
     venue.give(BUYER, USD, 100_00)
     offer(venue, (8, 10_00), (50, 20_00))
     venue.send(market(1, BUY, 30))
-    assert (venue.has(BUYER), venue.engine.auction_result(1).price) == ((100_00, 0), 20_00)
+    # It can pay for exactly the 8 from 11.11 to 12.49.
+    assert (venue.has(BUYER), venue.engine.auction_result(1).price) == ((100_00, 0), 11_80)
     venue.restart()
     venue.rules((Rule.PHASE, Phase.CONTINUOUS))
     assert of_buyer(venue) == [
-        (ExecType.RESTATED, Reason.INSUFFICIENT_FUNDS, 0, 4),
-        (ExecType.TRADE, Reason.AUCTION, 4, 0),
+        (ExecType.RESTATED, Reason.INSUFFICIENT_FUNDS, 0, 8),
+        (ExecType.TRADE, Reason.AUCTION, 8, 0),
     ]
-    assert (venue.engine.last_price(1), venue.has(BUYER)) == (10_00, (59_99, 0))
+    assert (venue.engine.last_price(1), venue.has(BUYER)) == (11_80, (5_58, 0))
+
+
+def test_a_far_ask_does_not_cancel_a_market_buy_in_an_auction(venue):
+    venue.rules((Rule.PHASE, Phase.OPENING_AUCTION))
+    venue.give(BUYER, USD, 1100_00)
+    offer(venue, (9, 100_00), (1, 5000_00))
+    venue.send(market(1, BUY, 10))
+    venue.rules((Rule.PHASE, Phase.CONTINUOUS))
+    assert venue.has(BUYER, ACME) == (9, 0)
+
+
+def test_a_waiting_market_buy_cannot_be_amended_beyond_its_funds(venue):
+    venue.rules((Rule.PHASE, Phase.OPENING_AUCTION))
+    venue.give(BUYER, USD, 100_00)
+    venue.send(market(1, BUY, 1))
+    (refused,) = venue.send(replace(1, 1_000_000, 0, flags=OrderFlag.KEEP_PRICE))
+    assert (refused.exec_type, refused.reason) == (ExecType.CANCEL_REJECTED, Reason.INSUFFICIENT_FUNDS)
 
 
 def test_two_market_buys_in_an_auction_do_not_spend_the_same_money(venue):
@@ -90,7 +121,58 @@ def test_a_market_buy_that_must_be_filled_does_not_run_out_of_money_halfway(venu
     venue.send(market(1, BUY, 10, tif=TimeInForce.FOK))
     assert of_buyer(venue) == [(ExecType.CANCELED, Reason.FOK_UNFILLED, 0, 0)]
     venue.send(terms(least=5) + market(1, BUY, 10))
-    assert of_buyer(venue) == [(ExecType.TRADE, 0, 5, 5), (ExecType.CANCELED, Reason.INSUFFICIENT_FUNDS, 0, 0)]
+    assert of_buyer(venue) == [
+        (ExecType.TRADE, 0, 5, 5),
+        (ExecType.TRADE, 0, 4, 1),
+        (ExecType.CANCELED, Reason.INSUFFICIENT_FUNDS, 0, 0),
+    ]
+
+
+def test_a_market_buy_that_must_be_filled_is_not_stopped_for_money_that_it_has(venue):
+    venue.give(BUYER, USD, 1010_51)
+    offer(venue, (9, 100_00), (1, 110_00))
+    venue.send(market(1, BUY, 10, tif=TimeInForce.FOK))
+    assert [venue.has(BUYER, ACME), venue.has(BUYER)] == [(10, 0), (0, 0)]
+
+
+def test_a_buy_for_the_whole_balance_takes_its_fee_out_of_the_amount(venue):
+    venue.give(BUYER, USD, 1000_00)
+    offer(venue, (200, 10_00))
+    venue.send(terms(flags=AttributeFlag.BY_AMOUNT) + market(1, BUY, 1000_00))
+    assert [venue.has(BUYER, ACME), venue.has(BUYER)] == [(99, 0), (9_50, 0)]
+
+
+def test_an_iceberg_does_not_multiply_a_fee_in_the_received_asset(venue):
+    assert not venue.name(AssetNaming(1, ACME, USD, FEES, is_fee_received=True))
+    venue.rules((Rule.TAKER_FEE, 1000))
+    venue.give(BUYER, USD, 12_000_00)
+    venue.give(SELLER, ACME, 100)
+    venue.send(terms(display=1) + new(1, SELL, 100, 120_00, account=SELLER), new(1, BUY, 100, 120_00))
+    assert [venue.has(BUYER, ACME), venue.has(FEES, ACME)] == [(99, 0), (1, 0)]
+
+
+def test_without_assets_fees_are_exact_and_a_bust_takes_them_back(venue):
+    venue.execute(instrument_batch(b"BOLT"))
+    venue.rules((Rule.POSITIONS, 1), (Rule.TAKER_FEE, 200), instrument=2)
+    venue.send(new(1, SELL, 2, 1000, account=SELLER, instrument=2))
+    venue.send(*(new(number, BUY, 1, 1000, instrument=2) for number in (1, 2)))
+    assert [each.exact_fee for each in venue.fills(1)] == [200_000, 0]
+    venue.restart()
+    assert venue.engine.position(BUYER, 2).exact_fees == 400_000
+    assert not venue.bust(1).reason
+    assert venue.engine.position(BUYER, 2).exact_fees == 200_000
+
+
+@every_build
+def test_an_order_from_before_the_running_fees_keeps_its_hold_until_it_trades(build):
+    venue = Venue(build, level=RUNNING_FEES - 1)
+    venue.give(BUYER, USD, 100_10)
+    venue.send(new(1, BUY, 10, 10_00))
+    venue.engine.raise_level(RUNNING_FEES)
+    venue.restart()
+    assert venue.has(BUYER) == (0, 100_10)
+    offer(venue, (2, 10_00))
+    assert venue.has(BUYER) == (5, 80_04)
 
 
 def test_pro_rata_shares_what_a_market_buy_can_pay(venue):
@@ -107,7 +189,7 @@ def test_a_floating_buy_needs_a_limit(venue):
     floating = terms(peg=Peg.FLOATING_PRIMARY)
     venue.send(floating + new(1, BUY, 5, 0), floating + new(2, BUY, 5, 10_00))
     assert of_buyer(venue) == [(ExecType.REJECTED, Reason.PRICE_ZERO, 0, 0)]
-    assert venue.has(BUYER) == (49_95, 50_05)
+    assert venue.has(BUYER) == (49_97, 50_03)
 
 
 def test_in_a_mass_cancel_oco_legs_hold_until_the_first_of_them_ends(venue):

@@ -52,6 +52,11 @@ def _small(build=MatchingEngine):
 SMALL = b"".join(_small().snapshot())
 
 
+def pack(*fields):
+    """The record of an order whose fee is not rounded."""
+    return order_layout(NEWEST_LEVEL).pack(*fields, 0)
+
+
 def _restore(build, content):
     engine = build()
     engine.restore([content])
@@ -116,7 +121,6 @@ def test_orders_out_of_place_are_refused(build):
     engine = listed(build())
     engine.execute(batch(new(1, BUY, 5, 99), new(2, SELL, 5, 101)), 0)
     content = b"".join(engine.snapshot())
-    pack = order_layout(engine.level).pack
     bid, ask = pack(1, 1, 1, -99, 5, 0, 0), pack(2, 2, 1, 101, 5, 0, 0)
     assert bid + ask in content
     for crossing in (ask + bid, bid + pack(2, 2, 1, 99, 5, 0, 0), bid + pack(2, 2, 1, 101, 5, 2**63 - 5, 0)):
@@ -225,7 +229,6 @@ def test_an_impossible_stop_price_is_refused(build, stop):
 )
 @every_build
 def test_an_impossible_stop_is_refused(build, record):
-    pack = order_layout(NEWEST_LEVEL).pack
     with pytest.raises(ValueError, match="snapshot: "):
         _restore(build, RULED.replace(pack(3, 3, 1, -90, 5, -1, 0), pack(*record)))
 

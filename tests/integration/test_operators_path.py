@@ -32,7 +32,7 @@ from tiers import nightly
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(1800)]
 
 #: The last release with a lower feature level than today's, so that the upgrade raises it.
-RELEASE = "7f92ef4c"
+RELEASE = "263a4f69"
 HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
 NGINX = ROOT / "build/nginx/usr"
 (
@@ -97,8 +97,6 @@ def network(tmp_path, tmp_path_factory, namespaces):
     if Path(sys.base_prefix).is_relative_to(Path.home()):
         pytest.skip("services need a Python outside the home directory")
     release = program_at(RELEASE, tmp_path_factory, ".")
-    for name in ("matchengine-gateway@.service", "nginx.conf", "nftables.conf"):  # it had none
-        shutil.copy(ROOT / "ops" / name, release / "ops")
     git = ["git", f"--git-dir={tmp_path}/origin", "-c", "user.name=test", "-c", "user.email=test@localhost"]
     subprocess.run([*git, "init", "-q", "--bare"], check=True)
     for tag, tree in (("release", release), ("today", ROOT)):
@@ -170,7 +168,7 @@ class Site:
             self.trader.goes_on()
         self.gateway.run(RESTART_OTHERS.text)
         self.trader.goes_on()
-        assert re.search(r"3\.6.* 4\.7", self.operator.run(block_with("cluster upgrade").text))
+        assert re.search(r"4\.7.* 5\.8", self.operator.run(block_with("cluster upgrade").text))
 
     def start_exporters(self):
         self.exporter = machine = self.machine("exporter", "10.0.1.3")

@@ -222,6 +222,16 @@ async def calendars_have_special_days(cluster, _channel):
     return True
 
 
+async def accounts_are_frozen(cluster, _channel):
+    """Before, the request is refused with the level that it needs."""
+    async with ExchangeClient(cluster.addresses) as client:
+        try:
+            await client.freeze(77)
+        except RefusedError as error:
+            return "needs feature level" not in str(error)
+    return True
+
+
 FEATURES = [
     Feature("the level in force is told", Levels(1, 0), level_is_told),
     Feature("session ids are random", Levels(1, 0), session_ids_are_random),
@@ -248,6 +258,7 @@ FEATURES = [
     Feature("traders of gateways need grants", Levels(0, 7), traders_of_gateways_need_grants),
     Feature("assets are added", Levels(0, 7), assets_are_added),
     Feature("calendars have special days", Levels(0, 8), calendars_have_special_days),
+    Feature("accounts are frozen", Levels(0, 8), accounts_are_frozen),
 ]
 
 
@@ -450,7 +461,7 @@ async def given_money(cluster):
         for client.account, *order in (SELLER, SELL, "40", "9.90"), (BUYER, BUY, "100", "10.00"):
             await client.new_order("WIDGET", *order, cl_ord_id=100)
         assert {(each.account, each.asset, each.free, each.locked) async for each in reader.all_balances()} == {
-            (BUYER, "USD", "1003.20", "600.60"),
+            (BUYER, "USD", "1003.50", "600.30"),
             (BUYER, "WIDGET", "40", "0"),
             (SELLER, "USD", "395.92", "0.00"),
             (FEES, "USD", "0.28", "0.00"),

@@ -244,6 +244,7 @@ async def test_members_that_have_lost_their_journals_give_up_what_a_third_has_dr
     await venue.trade()
     await venue.snapshot()
     await venue.restart("a")
+    await venue.repaired("a")
     await venue.cut_log()
     for name in "bc":
         await venue.join(name)

@@ -19,9 +19,8 @@ from matchengine import ExchangeClient, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from postgres_server import query
 
-SECRETS, VALUES, INSTALL, UPGRADE, SHRINK, REPLACE, RECOVER, BACK_UP, RESTORE, CONTINUE = run_by(
-    __file__, "docs/kubernetes.md"
-)
+BLOCKS = run_by(__file__, "docs/kubernetes.md")
+SECRETS, VALUES, INSTALL, UPGRADE, SHRINK, REPLACE, RECOVER, BACK_UP, RESTORE, CONTINUE = BLOCKS
 VOTERS = [f"venue-voter-{number}" for number in range(3)]
 NODES = [*VOTERS, "venue-nonvoter-0"]
 ADDRESSES = ",".join(f"{name}.venue-nodes.default.svc.cluster.local:50051" for name in VOTERS)

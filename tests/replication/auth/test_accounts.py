@@ -225,12 +225,9 @@ async def test_every_method_with_an_account_refuses_the_trader_of_another(certif
     exchange = Exchange(certificates, tmp_path, ["a"])
 
     async def followed(channel, trader):
-        async def requests():
-            yield pb.ManyReportsRequest(number=1, begin=pb.ReportsRequest(account=7, trader=trader))
-            await asyncio.Event().wait()
-
-        call = FeedsStub(channel).ManyReports(requests())
+        call = FeedsStub(channel).ManyReports()
         try:
+            await call.write(pb.ManyReportsRequest(number=1, begin=pb.ReportsRequest(account=7, trader=trader)))
             (part,) = (await call.read()).parts
         except grpc.aio.AioRpcError as error:
             return error.code()

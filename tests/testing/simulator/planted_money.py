@@ -11,7 +11,7 @@ from matchengine.exchange import matching_engine
 from matchengine.exchange.busts import Busts, _opposites
 from matchengine.exchange.funding import Funding
 from matchengine.exchange.reference.command_flow import CommandFlow
-from matchengine.exchange.reference.funds import Funds, hold_per_lot, own_hold
+from matchengine.exchange.reference.funds import Funds, cost, own_hold
 from matchengine.exchange.reference.matching import Matching
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.reference.triggers import Triggers
@@ -33,10 +33,9 @@ def bug(name, function, changes, seed=0, caught_by="money"):
 MONEY = (
     # --- holds ---
     bug("a buy holds its quantity, not its notional", own_hold,
-        {"hold_per_lot(assets, order.price or order.hold_price)": "assets.quote_per_amount"}),
+        {"price = order.price or order.hold_price": "price = 1"}),
     bug("a stop buy without a limit holds nothing", own_hold, {" or order.hold_price": ""}),
-    bug("the fee of a hold is rounded down", hold_per_lot,
-        {"fee_of(notional, assets.max_fee)": "-fee_of(-notional, assets.max_fee)"}),
+    bug("the fee of a hold is rounded down", cost, {"fee_of(amount, rate, prepaid)": "-fee_of(-amount, rate)"}),
     bug("a hold overwrites what is locked", Funds.hold,
         {"balance.locked += needed - before": "balance.free += balance.locked - before; balance.locked = needed"}),
     bug("OCO legs hold the sum of their holds", Funds.hold,
@@ -47,7 +46,7 @@ MONEY = (
     bug("a triggered stop keeps its hold", Triggers._trigger, {"state.hold(order)": "pass"}),
     # --- settlement ---
     bug("a market buy spends more than its account has", Matching._payable,
-        {"min(taker.leaves, affordable(book.assets, book.rules, free) // price)": "taker.leaves"},
+        {"min(taker.leaves, most // price)": "taker.leaves"},
         caught_by="clear stop"),  # no report can carry a balance below 0
     bug("a buyer pays its limit, not the price of the trade", Funds.settle,
         {"(quote, base) if": "(quote // price * (order.price or price), base) if"}),

@@ -118,7 +118,7 @@ def test_files_that_are_no_venue(path):
     assert mistake_in(path, "[accounts.Zoë]").endswith("E WITH DIAERESIS, and only ASCII can stand there")
     assert mistake_in(path, "#" * 1_000_001).startswith("has more than 1,000,000 characters")
     assets = "".join(f"assets.A{n}.decimals = 0\naccounts.s.funds.A{n} = 1\n" for n in range(5))
-    assert "4096 sources" in mistake_in(path, assets + "accounts.s.number = 1\naccounts.s.count = 820")
+    assert "at most 4000 amounts" in mistake_in(path, assets + "accounts.s.number = 1\naccounts.s.count = 820")
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

@@ -77,11 +77,11 @@ async def test_answers_have_fees_and_shortfalls(venue, client):
             (SELLER, "0.08", "USD", pb.LIQUIDITY_MAKER),
         ]
         (change,) = await buyer.replace("ACME", "first", price="30.00")
-        assert (change.reason, change.text) == ("INSUFFICIENT_FUNDS", "needs 1801.20 USD, and 1603.80 USD is available")
+        assert (change.reason, change.text) == ("INSUFFICIENT_FUNDS", "needs 1800.90 USD, and 1603.80 USD is available")
         assert (change.trade_id, change.last_px, change.last_qty) == (0, "", "")
         (sale,) = await seller.new_order("ACME", SELL, "61", "11.00", cl_ord_id=2)
         assert sale.text == "needs 61 ACME, and 60 ACME is available"
-        assert await owned(reader, BUYER) == {"USD": ("1003.20", "600.60"), "ACME": ("40", "0")}
+        assert await owned(reader, BUYER) == {"USD": ("1003.50", "600.30"), "ACME": ("40", "0")}
         (position,) = (await reader.account_status()).positions
         assert (position.fees, position.cash) == ("0.20", "-396.20")
 
@@ -158,8 +158,8 @@ async def test_the_feed_has_every_change_of_a_balance_and_only_orders_are_tracke
             kind=pb.CHANGE_KIND_DEPOSIT, amount="2000.00", source="auto", number=1
         )
         assert deposit.ord_status == transfer.ord_status == ""
-        assert held(fill.balances) == {"USD": ("1003.20", "600.60"), "ACME": ("40", "0")}
-        assert (bust.trade_id, bust.fee, held(bust.balances)["USD"]) == (1, "-0.20", ("1399.40", "600.60"))
+        assert held(fill.balances) == {"USD": ("1003.50", "600.30"), "ACME": ("40", "0")}
+        assert (bust.trade_id, bust.fee, held(bust.balances)["USD"]) == (1, "-0.20", ("1399.70", "600.30"))
         assert (transfer.change.amount, transfer.change.other_account) == ("-0.50", SELLER)
         assert held(cancel.balances) == {"USD": ("1999.50", "0.00")}
         assert (await reader.order(cl_ord_id="first")).last_report == cancel
