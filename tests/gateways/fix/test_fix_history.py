@@ -4,13 +4,18 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 from tests.gateways.fix.fix_desk import RESET, STATE, desk, exchange_node, gateway, log_on  # noqa: F401 - fixtures
+from tests.venue.client.scripted_nodes import Node, T, serving
 
+from matchengine import ExchangeReader
 from matchengine.gateways.fix import trade_capture
+from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.link import FixLink
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.journal_pb2 import ReportPage
 from matchengine.venue.client.feeds import SharedReports
 
 GONE = ": no longer kept, complete since "
@@ -194,3 +199,16 @@ async def test_an_order_right_after_a_gap_is_answered(desk, exchange_node, monke
             lose_the_past(exchange_node)
         has_traded.set()
         assert await at.hear(len(told)) == told
+
+
+async def test_a_trade_capture_without_a_beginning_passes_a_gap_after_its_first_page(monkeypatch):
+    def page(sequence, **fields):
+        return ReportPage(reports=[pb.Report(sequence=sequence, trade_id=sequence, side=pb.SIDE_BUY)], **fields)
+
+    monkeypatch.setattr(ExchangeReader, "last_report", AsyncMock(return_value=9))
+    with serving(Node({b"": page(1, next=b"a", more=True), b"a": page(3, complete_since=T)})) as addresses:
+        async with ExchangeReader(addresses) as reader:
+            capture = trade_capture.TradeCapture(Message("FIX.4.4", "AD", {568: "all", 569: "0"}), reader, "1")
+            accepted, *reports = [dict(each.body) async for part in capture.answers() for each in part]
+    assert GONE in accepted[58]
+    assert (accepted[749], [each[880] for each in reports]) == (0, [1, 3])

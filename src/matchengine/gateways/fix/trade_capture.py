@@ -15,7 +15,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import ReportPage
 from matchengine.venue.client.arguments import ReportArguments
 from matchengine.venue.client.exchange import ExchangeReader
-from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.client.journal_queries import next_after, no_longer_kept
 from matchengine.venue.client.order_tracker import client_id
 
 _ACK: Final = "AQ"
@@ -53,6 +53,8 @@ class TradeCapture:
             limit=_PAGE,
         )
         self._query["since"], self._query["until"] = _period(request)
+        #: The latest of all pages that have been read.
+        self._complete_since = 0
         #: Whether the last answer has been made.
         self.is_done = False
 
@@ -69,7 +71,7 @@ class TradeCapture:
             if self._goes_on(first, last):
                 yield []
             total = sum([len(fills) async for fills in self._fills(first, last)])
-            answers, left = [self._acknowledgement(total, first.complete_since)], total
+            answers, left = [self._acknowledgement(total)], total
             async for fills in self._fills(first, last):
                 for fill in fills:
                     left -= 1
@@ -86,10 +88,11 @@ class TradeCapture:
     async def _fills(self, page: ReportPage, last: int) -> AsyncGenerator[list[pb.Report]]:
         """Those that are meant, from a page on and up to the sequence ``last``."""
         while True:
+            self._complete_since = max(self._complete_since, page.complete_since)
             yield [fill for fill in page.reports if fill.sequence <= last and self._is_meant(fill)]
             if not self._goes_on(page, last):
                 return
-            page = await self._reader.past_reports(**self._query | ReportArguments(after=page.next))
+            page = await self._reader.past_reports(**self._query | ReportArguments(after=next_after(None, page)))
 
     def _goes_on(self, page: ReportPage, last: int) -> bool:
         return page.more and page.reports[-1].sequence < last and not 0 < self._trade_id < page.reports[-1].trade_id
@@ -101,10 +104,10 @@ class TradeCapture:
         has_ids = all(request.get(tag) == exec_id(fill) for tag in _EXEC_IDS if request.get(tag))
         return has_side and has_ids and self._trade_id in (0, fill.trade_id)
 
-    def _acknowledgement(self, total: int, complete_since: int) -> OutgoingMessage:
+    def _acknowledgement(self, total: int) -> OutgoingMessage:
         body: Body = [(748, total), *(_ACCEPTED if total else _COMPLETED)]
-        if complete_since:
-            body.append((58, str(no_longer_kept("earlier trades", complete_since))))
+        if self._complete_since:
+            body.append((58, str(no_longer_kept("earlier trades", self._complete_since))))
         return self._ack(body)
 
     def _ack(self, body: Body) -> OutgoingMessage:
