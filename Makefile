@@ -127,7 +127,7 @@ test-ci test-nightly: $(COMPILED)
 nightly: $(COMPILED) ## Run fresh seeds, long chaos, more old versions and trading programs; needs root
 	tests/install.sh system
 	tests/install.sh clients go java nginx nautilus hummingbot
-	$(MAKE) -j1 --keep-going test-nightly hostile fuzz chaos sim
+	$(MAKE) -j1 --keep-going sim test-nightly hostile fuzz chaos
 
 sim: $(COMPILED)
 	$(BIN)/matchengine simulate --seeds $(SEEDS) --steps 20000 --workers $(WORKERS)
