@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from exchange_tools import BUY, SELL, cancel, instrument_batch, new, terms
+from exchange_tools import BUY, SELL, cancel, instrument_batch, market, new, terms
 from implementations import every_build
 from money_tools import ACME, BUYER, FEES, OTHER, SELLER, USD, Venue, deposit, reserve, transfer, void
 from msgspec.structs import replace
@@ -12,7 +12,7 @@ from matchengine.exchange import busts
 from matchengine.exchange.levels import FAIR_BUSTS
 from matchengine.exchange.money_codec import AssetNaming, MoneyOutcome, pack_asset, pack_bust
 from matchengine.exchange.queries import Position
-from matchengine.exchange.types import ExecType, Listing, OrdStatus, Peg, Reason, Rule, TimeInForce
+from matchengine.exchange.types import ExecType, Listing, OrdStatus, Peg, Phase, Reason, Rule, TimeInForce
 
 NO_POSITION = Position(0, 0, 0, 0, 0, 0, 0, 0)
 
@@ -193,6 +193,23 @@ def test_a_symbol_that_is_listed_again_with_other_assets_pays_no_old_fees(venue)
     assert not venue.name(AssetNaming(2, ACME, venue.request(pack_asset("EUR", 2)).number, 7))
     assert not venue.bust(1).reason
     assert venue.engine.all_balances() == before
+
+
+def test_a_seller_that_has_no_shares_left_can_cover_the_buyer(venue):
+    venue.fund(deposit(BUYER, USD, 200_00), deposit(SELLER, ACME, 10), deposit(SELLER, USD, 1_00))
+    venue.send(new(1, SELL, 10, 10_00, account=SELLER), new(1, BUY, 10, 10_00))
+    venue.fund(transfer(BUYER, OTHER, ACME, 3))
+    assert not venue.bust(1, cover=SELLER).reason
+    assert [venue.has(SELLER, ACME), venue.has(SELLER), venue.has(BUYER)] == [(7, 0), (31_00, 0), (170_00, 0)]
+
+
+def test_an_order_that_holds_nothing_is_not_cancelled(venue):
+    venue.fund(deposit(BUYER, USD, 200_00), deposit(SELLER, ACME, 10), deposit(SELLER, USD, 50_00))
+    venue.send(new(1, SELL, 10, 10_00, account=SELLER), new(1, BUY, 10, 10_00), new(2, BUY, 10, 9_00, account=SELLER))
+    venue.rules((Rule.PHASE, Phase.CLOSING_AUCTION))
+    venue.send(market(3, BUY, 2, account=SELLER))
+    assert not venue.bust(1).reason
+    assert [order.cl_ord_id for order in venue.engine.open_orders(SELLER)] == [3]
 
 
 def test_a_frozen_party_gives_back_but_a_frozen_account_covers_nothing(venue):

@@ -25,6 +25,7 @@ from matchengine.exchange.books import BatchOutcome, Books
 from matchengine.exchange.client_ids import MAX_TEXT_ID
 from matchengine.exchange.codec import CommandRecord, pack_batch
 from matchengine.exchange.full_reports import (
+    WAITS,
     BalancePart,
     FullReport,
     MovementPart,
@@ -200,6 +201,15 @@ def _open_order(order_id: int, books: Books) -> FullReport | None:
         return None
 
 
+def _held_asset(order: FullReport, books: Books) -> int | None:
+    """The asset that an open order holds.  A market buy that waits for an auction holds none."""
+    if (assets := books.assets(order.instrument)) is None:
+        return None
+    if order.side == Side.SELL:
+        return assets.base
+    return assets.quote if order.price or order.flags & WAITS else None
+
+
 class _Orders:
     """Cancels orders for a bust, and knows the state of the trade's two orders, also if they end meanwhile."""
 
@@ -226,7 +236,7 @@ class _Orders:
             self._last |= {each.order_id: each for each in unpack_full_reports(chunk) if each.order_id in self._ids}
 
     def cancel(self, account: int, asset: int, amount: int) -> Generator[None, None, None]:
-        """Cancel the newest orders of an account that pay with an asset, until ``amount`` more of it is free."""
+        """Cancel the newest orders of an account that hold an asset, until ``amount`` more of it is free."""
         books = self._books
         needed = books.balance(account, asset).free + amount
         for place, order_id in enumerate(sorted(books.order_ids(account), reverse=True), 1):
@@ -234,8 +244,7 @@ class _Orders:
                 return
             # It may have ended with its other OCO leg.
             order = _open_order(order_id, books)
-            assets = None if order is None else books.assets(order.instrument)
-            if order and assets and asset == (assets.quote if order.side == Side.BUY else assets.base):
+            if order and _held_asset(order, books) == asset:
                 command = CommandRecord(CommandType.CANCEL, account=account, orig_cl_ord_id=order.cl_ord_id)
                 yield from self.run(command.pack())
             if not place % _ORDERS_PER_STEP:
@@ -253,10 +262,14 @@ def _changes(report: FullReport) -> Counter[int]:
     return changes
 
 
-def _opposites(fills: Sequence[FullReport], orders: _Orders, setting: BustSetting) -> Iterator[FullReport]:
+def _opposites(
+    fills: Sequence[FullReport], cover: int | None, orders: _Orders, setting: BustSetting
+) -> Iterator[FullReport]:
     """The report to each party, followed by that to the fee account."""
-    # A rebate comes back first, because the fee account may need it to give back the other fee.
-    for fill in sorted(fills, key=lambda each: each.settlement.fee if each.settlement else 0):
+    # A party that covers the other may need what it gets back.  Otherwise a rebate comes back first, because the fee
+    # account may need it to give back the other fee.
+    first = cover if setting.is_fair else None
+    for fill in sorted(fills, key=lambda each: (each.account != first, each.settlement.fee if each.settlement else 0)):
         report = replace(fill, exec_type=ExecType.TRADE_CANCEL, command=0, balance=None, **orders.state(fill))
         settled, assets = fill.settlement, setting.bookings.books.assets(fill.instrument)
         if settled is None or fill.balance is None or assets is None:
@@ -302,7 +315,7 @@ class _Plan:
         self._planned: Counter[tuple[int, int]] = Counter()
         #: What the cover has paid for nothing in return.
         self._lent: Counter[tuple[int, int]] = Counter()
-        for report in _opposites(fills, orders, setting):
+        for report in _opposites(fills, cover, orders, setting):
             self.refusal = self.refusal or self._add(report)
         # An account on both sides gets back later what it has given first, and must not keep the cover for that.
         for (account, asset), amount in self._lent.items():
