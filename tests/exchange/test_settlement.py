@@ -95,6 +95,16 @@ def test_a_far_ask_does_not_cancel_a_market_buy_in_an_auction(venue):
     assert venue.has(BUYER, ACME) == (9, 0)
 
 
+def test_only_lots_that_cannot_be_paid_at_a_higher_limit_give_way_to_it(venue):
+    venue.rules((Rule.PHASE, Phase.OPENING_AUCTION))
+    venue.give(BUYER, USD, 1000_50)
+    venue.give(OTHER, USD, 1000_00)
+    offer(venue, (1005, 1_00))
+    venue.send(market(1, BUY, 1000), market(1, BUY, 5, account=OTHER), new(2, BUY, 5, 1_01, account=OTHER))
+    venue.rules((Rule.PHASE, Phase.CONTINUOUS))
+    assert [venue.has(BUYER, ACME), venue.has(OTHER, ACME)] == [(995, 0), (10, 0)]
+
+
 def test_a_waiting_market_buy_cannot_be_amended_beyond_its_funds(venue):
     venue.rules((Rule.PHASE, Phase.OPENING_AUCTION))
     venue.give(BUYER, USD, 100_00)

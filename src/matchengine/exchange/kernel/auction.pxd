@@ -76,9 +76,10 @@ cdef inline void _cut(State* state, Instrument* instrument, int64_t price) noexc
         )
     cdef int64_t leaves = min(allowed, funded)
     cdef uint8_t reason = AMOUNT_OUT_OF_LIMITS if allowed <= funded else INSUFFICIENT_FUNDS
-    if state.auction.found.room < <uint128_t> leaves:
-        leaves, reason = <int64_t> state.auction.found.room, AUCTION_REMAINDER
-    state.auction.found.room -= leaves
+    cdef int64_t firm = min(leaves, terms_of(state, order).firm_allowance)
+    if state.auction.found.room < <uint128_t> (leaves - firm):
+        leaves, reason = firm + <int64_t> state.auction.found.room, AUCTION_REMAINDER
+    state.auction.found.room -= leaves - firm
     cdef bint is_cut = leaves < order.leaves
     # From that level on, the price was found with the allowances.
     state.auction.is_cut |= is_cut and state.level < PAYABLE_ORDERS

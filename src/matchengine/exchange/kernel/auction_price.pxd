@@ -19,8 +19,9 @@ from matchengine.exchange.kernel.state cimport *
 # What would be bought and sold at a price.
 cdef struct Trial:
     uint128_t demand, supply
-    # The part of the demand that has a higher limit.
+    # The part of the demand that has a higher limit, and the lowest of those limits.
     uint128_t higher_bids
+    int64_t next_limit
     # The nearest prices that an auction may have, from this one down and from this one up, or 0.
     int64_t below, above
 
@@ -182,11 +183,29 @@ cdef inline void _conclude(State* state, const Instrument* instrument, AuctionPr
     # A lot that cannot be paid for at a higher price comes after the bids that can, or they would stay crossed.
     if trial.higher_bids:
         found.room = found.volume - trial.higher_bids
+        found.room -= smaller(found.room, _allow_firmly(state, instrument, price, trial.next_limit))
+
+
+cdef inline uint128_t _allow_firmly(State* state, const Instrument* instrument, int64_t price, int64_t limit) noexcept:
+    """Note how much of its allowance at a price each market buy also has at a higher limit; returns the sum."""
+    cdef uint32_t first = market_orders(state, instrument, BUY).first, slot = first
+    cdef uint128_t total = 0
+    cdef Terms* terms
+    _allow(state, instrument, limit)
+    while slot:
+        terms, slot = terms_of(state, order_at(state, slot)), order_at(state, slot).place.behind
+        terms.firm_allowance = terms.allowance
+    _allow(state, instrument, price)
+    slot = first
+    while slot:
+        terms, slot = terms_of(state, order_at(state, slot)), order_at(state, slot).place.behind
+        total += min(terms.firm_allowance, terms.allowance)
+    return total
 
 
 cdef inline Trial _try(State* state, const Instrument* instrument, const AuctionPrice* found, int64_t price) noexcept:
     """Everything is 0 for the price 0."""
-    cdef Trial trial = Trial(0, 0, 0, 0, 0)
+    cdef Trial trial = Trial(0, 0, 0, 0, 0, 0)
     cdef Crossing bids, asks = found.sides[SELL]
     if not price:
         return trial
@@ -197,7 +216,8 @@ cdef inline Trial _try(State* state, const Instrument* instrument, const Auction
     _go_to(state, &bids, instrument.book[BUY].best)
     while _note_limit(&trial, price, bids.price) >= price:
         trial.demand += bids.left
-        trial.higher_bids += bids.left if bids.price > price else <uint128_t> 0
+        if bids.price > price:
+            trial.higher_bids, trial.next_limit = trial.higher_bids + bids.left, bids.price
         _go_to(state, &bids, bids.next)
         state.work -= 1
     while 0 < _note_limit(&trial, price, asks.price) <= price:

@@ -58,8 +58,8 @@ cdef struct Terms:
     int64_t display, stop_price, distance
     # The price at which a buy without a limit holds, or 0.
     int64_t hold_price
-    # What a waiting market buy may buy at the price that an auction has tried last.
-    int64_t allowance
+    # What a waiting market buy may buy at the price that an auction has tried last, and at the next limit above it.
+    int64_t allowance, firm_allowance
     # When a hidden order came to the end of its queue, counted in ``last_turn``.
     int64_t turn
     Attributes sent
@@ -230,7 +230,7 @@ cdef struct AuctionPrice:
     uint128_t volume, surplus
     uint8_t surplus_side
     # With allowances: the range that is left of a bisection, the result of the first one or -1, and how much all market
-    # buys may get together.
+    # buys together may get beyond their firm allowances.
     bint has_allowances
     int64_t low, high, last_with_buyers
     uint128_t room

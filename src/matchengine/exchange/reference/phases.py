@@ -106,17 +106,19 @@ class Phases:
         if not price or not bids.at_market():
             return
         # A lot that cannot be paid for at a higher price comes after the bids that can, or they would stay crossed.
-        higher = 0
+        room, next_limit = result.quantity, price
         for order in takewhile(lambda order: order.price > price, bids.displayed):
-            higher += order.leaves
+            room, next_limit = room - order.leaves, order.price
             yield
-        room = result.quantity - higher
-        for order, lots in allowances(self._state, book, price):
+        pairs = zip(allowances(self._state, book, price), allowances(self._state, book, next_limit), strict=True)
+        shares = [(order, lots, min(lots, at_limit)) for (order, lots), (_, at_limit) in pairs]
+        room = max(room - sum(firm for *_, firm in shares), 0)
+        for order, lots, firm in shares:
             is_short = lots < self._state.within_notional(order, price)
             leaves, reason = lots, Reason.INSUFFICIENT_FUNDS if is_short else Reason.AMOUNT_OUT_OF_LIMITS
-            if higher and room < lots:
-                leaves, reason = room, Reason.AUCTION_REMAINDER
-            room -= leaves
+            if room < lots - firm:
+                leaves, reason = firm + room, Reason.AUCTION_REMAINDER
+            room -= leaves - firm
             order.fee_rounding = max(order.fee_rounding, 0)
             self._cut(book, order, price, leaves, reason)
             yield
