@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator
-from enum import IntEnum
+from enum import IntEnum, StrEnum
 from typing import Any, Final
 
 import msgspec
 
 from matchengine.exchange.codec import Attributes, ReportRecord, unpack_attributes
 from matchengine.exchange.layout import REPORT, TERMS
-from matchengine.exchange.types import WHOLE_RATE, OrderFlag
+from matchengine.exchange.types import WHOLE_RATE, ExecType, OrderFlag, OrdStatus
 
 #: Behind the report: sequence, index, exchange time, order quantity, entry time,
 #: size, parts, order type, time in force, flags, liquidity
@@ -66,6 +66,39 @@ _number: Final = int.from_bytes
 _MONEY_BYTES: Final = [
     sum(part.size for bit, part in enumerate((BALANCE, SETTLEMENT, MOVEMENT)) if bits >> bit & 1) for bits in range(8)
 ]
+
+
+class ReportType(StrEnum):
+    """The ``exec_type`` of a report in the protocol, which has the letters of :class:`~.types.ExecType`."""
+
+    NEW = chr(ExecType.NEW)
+    CANCELED = chr(ExecType.CANCELED)
+    REPLACED = chr(ExecType.REPLACED)
+    REJECTED = chr(ExecType.REJECTED)
+    CANCEL_REJECTED = chr(ExecType.CANCEL_REJECTED)
+    EXPIRED = chr(ExecType.EXPIRED)
+    RESTATED = chr(ExecType.RESTATED)
+    TRADE = chr(ExecType.TRADE)
+    TRADE_CANCEL = chr(ExecType.TRADE_CANCEL)
+    TRIGGERED = chr(ExecType.TRIGGERED)
+    MOVEMENT = chr(ExecType.MOVEMENT)
+    ALL_CANCELED = chr(ExecType.ALL_CANCELED)
+    ORDER_STATUS = chr(ORDER_STATUS)
+
+
+class ReportStatus(StrEnum):
+    """The ``ord_status`` of a report in the protocol, which has the letters of :class:`~.types.OrdStatus`."""
+
+    NEW = chr(OrdStatus.NEW)
+    PARTIALLY_FILLED = chr(OrdStatus.PARTIALLY_FILLED)
+    FILLED = chr(OrdStatus.FILLED)
+    CANCELED = chr(OrdStatus.CANCELED)
+    REJECTED = chr(OrdStatus.REJECTED)
+    EXPIRED = chr(OrdStatus.EXPIRED)
+
+
+#: The types of the reports that reject a command.  The feed of an account does not have them.
+REJECTIONS: Final = frozenset({ReportType.REJECTED, ReportType.CANCEL_REJECTED})
 
 
 class Liquidity(IntEnum):

@@ -5,13 +5,14 @@ from __future__ import annotations
 from decimal import Decimal, localcontext
 from typing import Final
 
+from matchengine.exchange.full_reports import ReportType
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import AnyReport
 
-#: The ``exec_type`` of the report that a stop price was reached.
-_TRIGGERED: Final = "L"
 #: A rejected request, the end of a mass cancellation, a bust and a movement of money change no order.
-_NO_CHANGE: Final = frozenset("9rHM")
+_NO_CHANGE: Final = frozenset(
+    {ReportType.CANCEL_REJECTED, ReportType.ALL_CANCELED, ReportType.TRADE_CANCEL, ReportType.MOVEMENT}
+)
 #: Digits of the sum of two quantities; Decimal would round to 28.
 _DIGITS: Final = 100
 
@@ -93,7 +94,7 @@ class OrderTracker:
         if not is_full and (before := self.open.get(report.order_id)) is not None:
             # The reports of nodes without a journal have no attributes.
             report.MergeFrom(pb.Report(**{field: getattr(before, field) for field in _ATTRIBUTES}))
-            report.waiting = before.waiting and report.exec_type != _TRIGGERED
+            report.waiting = before.waiting and report.exec_type != ReportType.TRIGGERED
         self.update(report)
         fields = {field: getattr(report, field) for field in (*_STATE, *_ATTRIBUTES)}
         order = pb.OrderResponse(found=is_open(report), last_report=report if is_full else None, **fields)
