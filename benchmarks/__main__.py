@@ -14,7 +14,7 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from benchmarks import batches, distance, engines, etcd, gateways, go_nodes, journal, readers, recovery, single_orders
+from benchmarks import batches, bots, distance, engines, etcd, fix, go_nodes, journal, readers, recovery, single_orders
 from benchmarks.cluster import Plan
 from benchmarks.flow import ROOT, full_flow, generated_flow
 from benchmarks.pages import Samples, headlines, rewrite, table
@@ -30,6 +30,9 @@ SCALING = {
 }
 #: Each is an asynchronous generator of (row, {column: figure} or a reason), and has a table of its name in a page.
 PARTS = {
+    "bots": bots.crowds,
+    "web": bots.requests,
+    "fix": fix.orders,
     "batches": batches.cluster,
     "subscribers": batches.subscribers,
     "drop_copy": batches.drop_copy,
@@ -38,8 +41,6 @@ PARTS = {
     "exchange_core": engines.exchange_core,
     "single": single_orders.clients,
     "etcd": etcd.single_writes,
-    "fix": gateways.fix,
-    "web": gateways.web,
     "failover": recovery.failover,
     "book": recovery.large_book,
     "go": go_nodes.word_trackers,
@@ -47,7 +48,7 @@ PARTS = {
 }
 #: These take too long for every round.
 _ONCE = ("subscribers", "drop_copy", "journal", "exchange_core", "book", *SCALING)
-LIMIT_S = 640
+LIMIT_S = 900
 #: A round begins only if it would end within the limit even if it took so many times as long as the last one.
 _MARGIN = 1.25
 
@@ -90,7 +91,7 @@ def main(arguments: list[str]) -> None:
     parser.add_argument("--rounds", type=int, default=3, choices=range(1, 10), help="fewer if time runs out")
     parser.add_argument("--quick", action="store_true", help="tiny runs, which only show that the parts work")
     parser.add_argument(
-        "--beside", metavar="RELEASE", help="a commit, or a directory with a built .venv, to compare batches and engine"
+        "--beside", metavar="RELEASE", help="a commit, or a directory with a built .venv, to compare with"
     )
     options = parser.parse_args(arguments)
     if unknown := [part for part in options.parts if part not in PARTS]:
@@ -108,6 +109,7 @@ def main(arguments: list[str]) -> None:
             resting_orders=10_000,
             kept_reports=200_000,
             crowds=(10,),
+            bots=(30,),
         )
     else:
         data = ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")

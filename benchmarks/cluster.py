@@ -43,6 +43,7 @@ class Plan:
     resting_orders: int = 1_000_000
     kept_reports: int = 20_000_000
     crowds: tuple[int, ...] = (100, 1_000)
+    bots: tuple[int, ...] = (1, 30, 300)
 
     @property
     def warm_up_s(self) -> float:

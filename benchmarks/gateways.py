@@ -1,146 +1,107 @@
-"""Single orders through one FIX gateway and through one web gateway.
-
-The clients do little more than write and count, because they share the cores with what they measure.
-"""
+"""A gateway before three new nodes, of this version or of an earlier release, and the cost of a load on it."""
 
 from __future__ import annotations
 
 import asyncio
-import hmac
-import json
-import re
-import subprocess
-import sys
-import time
-from collections import deque
+import os
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from functools import partial
+from dataclasses import dataclass, field
+from typing import TypeVar
 
-from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs, running_cluster
-from benchmarks.flow import SYMBOL
+from benchmarks.cluster import Plan, running_cluster
+from benchmarks.pages import Figures
+from benchmarks.releases import THIS, Release
 from benchmarks.single_orders import Caller, closed_loop
-from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine
-from matchengine.cluster.processes import ChildProcess, free_addresses
-from matchengine.gateways.fix.codec import frame, pack
-from matchengine.gateways.fix.times import format_time
+from matchengine.cluster.processes import ChildProcess, free_addresses, process_stat
+from matchengine.venue.client.exchange import ExchangeClient
 
-_COMMAND = (sys.executable, "-m", "matchengine.cli.main")
-#: ExecType New, which every accepted order gets once.
-_NEW = b"\x01150=0\x01"
-_Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+#: The fields of :func:`process_stat` with the CPU time in user mode and in the system, in ticks.
+_CPU_FIELDS = (11, 12)
+
+P = TypeVar("P", bound=asyncio.Protocol)
 
 
-@asynccontextmanager
-async def _gateway(
-    *arguments: str, backend: ClusterEngine = ClusterEngine.MATCHENGINE
-) -> AsyncIterator[Callable[[], Awaitable[_Connection]]]:
-    """A gateway before new nodes; gives a function that connects to it as soon as it listens."""
-    (address,) = free_addresses(1)
-    writers = []
+class UnsupportedError(RuntimeError):
+    """The gateway cannot take a load.  That is an error for this version, and an empty cell for an earlier one."""
 
-    async def connect() -> _Connection:
-        while gateway.running:
+
+@dataclass
+class Gateway:
+    """``client`` is connected to its ``nodes``."""
+
+    process: ChildProcess
+    address: str
+    nodes: list[ChildProcess]
+    client: ExchangeClient
+    transports: list[asyncio.Transport] = field(default_factory=list)
+
+    async def connect(self, protocol: Callable[[], P]) -> P:
+        """A new connection, as soon as the gateway listens."""
+        while self.process.running:
             try:
-                reader, writer = await asyncio.open_connection(*address.split(":"))
+                transport, made = await asyncio.get_running_loop().create_connection(protocol, *self.address.split(":"))
             except ConnectionRefusedError:
                 await asyncio.sleep(0.05)
             else:
-                writers.append(writer)
-                return reader, writer
-        raise RuntimeError(f"the gateway has ended: {gateway.last_words()}")
+                self.transports.append(transport)
+                return made
+        raise UnsupportedError(f"the gateway has ended: {self.process.last_words()}")
 
-    async with running_cluster(backend) as (cluster, _):
-        command = [*_COMMAND, *arguments, "--listen", address, "--addresses", ",".join(cluster.addresses)]
-        gateway = ChildProcess("gateway", command, cluster.nodes[0].log.with_name("gateway.log"))
-        gateway.start()
-        try:
-            yield connect
-        finally:
-            gateway.kill()
-            for writer in writers:
-                writer.close()
+    async def measure(self, plan: Plan, callers: list[Caller], unit: str) -> Figures:
+        """:func:`closed_loop`, with the CPU time that each call costs the gateway and all nodes together."""
+        calls = 0
+
+        def counting(caller: Caller) -> Caller:
+            def call(number: int) -> Awaitable[None]:
+                nonlocal calls
+                calls += 1
+                return caller(number)
+
+            return call
+
+        groups = {
+            "gateway, ms of CPU": [self.process.pid],
+            "nodes, ms of CPU": [pid for node in self.nodes for pid in node.family()],
+        }
+        before = {column: _cpu_ms(pids) for column, pids in groups.items()}
+        figures = await closed_loop(plan, [*map(counting, callers)], unit)
+        return figures | {column: (_cpu_ms(pids) - before[column]) / calls for column, pids in groups.items()}
 
 
-class _FixSession(asyncio.Protocol):
-    """Takes over a connection, and logs on."""
-
-    def __init__(self, name: str, connection: _Connection) -> None:
-        self._transport = connection[1].transport
-        self._transport.set_protocol(self)
-        self._header = [(49, name), (56, "MATCHENGINE")]
-        self._in_flight: deque[asyncio.Future[None]] = deque()
-        self._sequence = 0
-        self._rest = b""
-        self.logged_on = asyncio.Event()
-        self._send("A", (98, 0), (108, 30), (141, "Y"))
-
-    def _send(self, kind: str, *fields: tuple[int, object]) -> None:
-        self._sequence += 1
-        now = format_time(time.time_ns())
-        fields += ((60, now),) if kind == "D" else ()
-        self._transport.write(frame(kind, pack([*self._header, (34, self._sequence), (52, now), *fields])))
-
-    def order(self, number: int) -> asyncio.Future[None]:
-        self._send("D", (11, f"o{number}"), (55, SYMBOL), (54, 2 - number % 2), (38, 1), (40, 2), (44, 100), (59, 1))
-        self._in_flight.append(asyncio.get_running_loop().create_future())
-        return self._in_flight[-1]
-
-    def data_received(self, data: bytes) -> None:
-        self.logged_on.set()
-        # A read may end in the middle of the field.
-        data = self._rest + data
-        self._rest = data[1 - len(_NEW) :]
-        for _ in range(data.count(_NEW)):
-            self._in_flight.popleft().set_result(None)
+def _cpu_ms(pids: list[int]) -> float:
+    return 1000 * sum(process_stat(pid, each) for pid in pids for each in _CPU_FIELDS) / os.sysconf("SC_CLK_TCK")
 
 
 @asynccontextmanager
-async def _fix_callers(backend: ClusterEngine) -> AsyncIterator[list[Caller]]:
-    accounts = range(1, 101)
-    options = (f"--session=S{account}={account}" for account in accounts)
-    async with _gateway("fix", *options, backend=backend) as connect:
-        sessions = [_FixSession(f"S{account}", await connect()) for account in accounts]
-        await asyncio.gather(*(session.logged_on.wait() for session in sessions))
-        yield [session.order for session in sessions]
+async def running_gateway(
+    *arguments: str, release: Release = THIS, backend: ClusterEngine = ClusterEngine.MATCHENGINE
+) -> AsyncIterator[Gateway]:
+    """The command with these arguments; everything is gone afterwards."""
+    (address,) = free_addresses(1)
+    async with running_cluster(backend, release=None if release is THIS else release) as (cluster, client):
+        options = ("--listen", address, "--addresses", ",".join(cluster.addresses))
+        command = release.python("-m", "matchengine.cli.main", *arguments, *options)
+        process = ChildProcess("gateway", command, cluster.nodes[0].log.with_name("gateway.log"))
+        gateway = Gateway(process, address, cluster.nodes, client)
+        process.start()
+        try:
+            yield gateway
+        finally:
+            process.kill()
+            for transport in gateway.transports:
+                transport.close()
 
 
-async def fix(plan: Plan) -> Rows:
-    """From a NewOrderSingle to its first ExecutionReport."""
-    async with _fix_callers(ClusterEngine.MATCHENGINE) as callers:
-        yield "1 session, 1 order in flight", await closed_loop(plan, callers[:1])
-        yield "100 sessions, 1 order in flight each", await closed_loop(plan, callers)
-        yield "100 sessions, 32 orders in flight each", await closed_loop(plan, callers * 32)
-    result = NEEDS_GO
-    if has_go_programs():
-        async with _fix_callers(ClusterEngine.HASHICORP) as callers:
-            result = await closed_loop(plan, callers * 32)
-    yield "the same, HashiCorp backend", result
-
-
-async def web(plan: Plan) -> Rows:
-    """From a signed ``POST /api/v3/order`` to its response."""
-    with work_directory(None) as directory:
-        keys = f"--keys={directory / 'keys.json'}"
-        key = json.loads(
-            await asyncio.to_thread(subprocess.check_output, [*_COMMAND, "access", "key", "1", keys, "--json"])
-        )
-        async with _gateway("web", keys, "--max-client-weight=0") as connect:
-            callers = [partial(_post_order, key, await connect()) for _ in range(32)]
-            many = await closed_loop(plan, callers)
-            yield "1 connection", await closed_loop(plan, callers[:1])
-            yield "32 connections", many
-
-
-async def _post_order(key: dict[str, str], connection: _Connection, number: int) -> None:
-    reader, writer = connection
-    query = f"symbol={SYMBOL}&side={'BUY' if number % 2 else 'SELL'}&type=LIMIT&timeInForce=GTC&quantity=1&price=100"
-    query += f"&timestamp={time.time_ns() // 10**6}&newClientOrderId=o{number}"
-    signature = hmac.digest(key["secret"].encode(), query.encode(), "sha256").hex()
-    request = f"POST /api/v3/order?{query}&signature={signature} HTTP/1.1\r\nHost: 127.0.0.1\r\n"
-    writer.write(f"{request}X-MBX-APIKEY: {key['apiKey']}\r\n\r\n".encode())
-    head = await reader.readuntil(b"\r\n\r\n")
-    body = await reader.readexactly(int(re.search(rb"(?i)content-length: (\d+)", head)[1]))
-    if not head.startswith(b"HTTP/1.1 200"):
-        raise RuntimeError(f"order {number} was refused: {body.decode()}")
+async def compared(plan: Plan, measure: Callable[[Release], Awaitable[Figures]]) -> Figures:
+    """The figures of this version, and directly afterwards the rate of the release beside it."""
+    figures = await measure(THIS)
+    if plan.beside is None:
+        return figures
+    try:
+        its_figures = await measure(plan.beside)
+    except UnsupportedError:
+        return figures
+    rate = next(iter(figures))
+    return figures | plan.beside.compared(figures[rate], its_figures[rate])

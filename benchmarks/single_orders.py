@@ -27,8 +27,8 @@ def counted(clients: int) -> str:
     return "1 client" if clients == 1 else f"{clients} clients"
 
 
-async def closed_loop(plan: Plan, callers: list[Caller]) -> Figures:
-    """The rate and the latency of the orders that are answered after the warm-up."""
+async def closed_loop(plan: Plan, callers: list[Caller], unit: str = "orders") -> Figures:
+    """The rate and the latency of the calls that are answered after the warm-up."""
     begin = time.perf_counter() + plan.warm_up_s
     took_ms: list[float] = []
 
@@ -44,7 +44,8 @@ async def closed_loop(plan: Plan, callers: list[Caller]) -> Figures:
     await asyncio.gather(*map(call, callers))
     rate = len(took_ms) / (time.perf_counter() - begin)
     took_ms.sort()
-    return {"orders/s": rate, "ms, median": took_ms[len(took_ms) // 2], "ms, p99": took_ms[len(took_ms) * 99 // 100]}
+    median_ms, p99_ms = took_ms[len(took_ms) // 2], took_ms[len(took_ms) * 99 // 100]
+    return {f"{unit}/s": rate, "ms, median": median_ms, "ms, p99": p99_ms}
 
 
 async def order(client: ExchangeClient, number: int) -> None:

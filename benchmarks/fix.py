@@ -1,0 +1,83 @@
+"""Single orders through one FIX gateway.
+
+The clients do little more than write and count, because they share the cores with what they measure.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from functools import partial
+
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs
+from benchmarks.flow import SYMBOL
+from benchmarks.gateways import compared, running_gateway
+from benchmarks.pages import Figures
+from benchmarks.releases import THIS, Release
+from matchengine.cluster.local import ClusterEngine
+from matchengine.gateways.fix.codec import frame, pack
+from matchengine.gateways.fix.times import format_time
+
+#: ExecType New, which every accepted order gets once.
+_NEW = b"\x01150=0\x01"
+#: The number of sessions, and the orders that each has in flight.
+LOADS = {
+    "1 session, 1 order in flight": (1, 1),
+    "100 sessions, 1 order in flight each": (100, 1),
+    "100 sessions, 32 orders in flight each": (100, 32),
+}
+
+
+class _Session(asyncio.Protocol):
+    """Logs on as soon as it is connected."""
+
+    def __init__(self, name: str) -> None:
+        self._header = [(49, name), (56, "MATCHENGINE")]
+        self._in_flight: deque[asyncio.Future[None]] = deque()
+        self._sequence = 0
+        self._rest = b""
+        self.logged_on = asyncio.Event()
+
+    def connection_made(self, transport: asyncio.Transport) -> None:
+        self._transport = transport
+        self._send("A", (98, 0), (108, 30), (141, "Y"))
+
+    def _send(self, kind: str, *fields: tuple[int, object]) -> None:
+        self._sequence += 1
+        now = format_time(time.time_ns())
+        fields += ((60, now),) if kind == "D" else ()
+        self._transport.write(frame(kind, pack([*self._header, (34, self._sequence), (52, now), *fields])))
+
+    def order(self, number: int) -> asyncio.Future[None]:
+        self._send("D", (11, f"o{number}"), (55, SYMBOL), (54, 2 - number % 2), (38, 1), (40, 2), (44, 100), (59, 1))
+        self._in_flight.append(asyncio.get_running_loop().create_future())
+        return self._in_flight[-1]
+
+    def data_received(self, data: bytes) -> None:
+        self.logged_on.set()
+        # A read may end in the middle of the field.
+        data = self._rest + data
+        self._rest = data[1 - len(_NEW) :]
+        for _ in range(data.count(_NEW)):
+            self._in_flight.popleft().set_result(None)
+
+
+async def measure(
+    plan: Plan, count: int, in_flight: int, release: Release = THIS, backend: ClusterEngine = ClusterEngine.MATCHENGINE
+) -> Figures:
+    """The load of so many sessions on a new gateway."""
+    accounts = range(1, count + 1)
+    options = (f"--session=S{account}={account}" for account in accounts)
+    async with running_gateway("fix", *options, release=release, backend=backend) as gateway:
+        sessions = [await gateway.connect(partial(_Session, f"S{account}")) for account in accounts]
+        await asyncio.gather(*(session.logged_on.wait() for session in sessions))
+        return await gateway.measure(plan, [session.order for session in sessions] * in_flight, "orders")
+
+
+async def orders(plan: Plan) -> Rows:
+    """From a NewOrderSingle to its first ExecutionReport."""
+    for row, load in LOADS.items():
+        yield row, await compared(plan, partial(measure, plan, *load))
+    result = await measure(plan, 100, 32, backend=ClusterEngine.HASHICORP) if has_go_programs() else NEEDS_GO
+    yield "the same, HashiCorp backend", result
