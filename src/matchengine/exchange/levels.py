@@ -121,5 +121,7 @@ RUNNING_FEES: Final = 8
 PAYABLE_ORDERS: Final = 8
 #: A REPLACE can keep the order's self-trade prevention and post-only.
 KEPT_CHOICES: Final = 8
+#: A command can have a record of conditions.
+CONDITIONS: Final = 8
 #: Two OCO legs count once for a position limit.
 LEGS_COUNT_ONCE: Final = 8

@@ -113,6 +113,25 @@ class AttributeFlag(IntEnum):
     BY_AMOUNT = 4
 
 
+class ConditionFlag(IntEnum):
+    """Bits of the flags in the conditions of a command, from level 8 on."""
+
+    #: The order to cancel or amend must have no fill, or must have one.
+    ONLY_NEW = 1
+    ONLY_PARTIALLY_FILLED = 2
+    #: A REPLACE must lower the quantity.
+    ONLY_LOWER = 4
+    #: The last trade must not have reached the stop price or the activation price of the command.
+    REJECT_IF_REACHED = 8
+    #: The command needs the order of the last command that is not linked, and cancels that order if it is rejected.
+    LINKED = 16
+    #: A NEW cancels another order first.  It is entered only if that succeeds, unless it has the next flag.
+    CANCEL_FIRST = 32
+    ALLOW_CANCEL_FAILURE = 64
+    #: The other order is cancelled even if the account's rate does not allow the new one.
+    CANCEL_IF_TOO_FAST = 128
+
+
 class Trail(IntEnum):
     """What the stop price of an order is."""
 
@@ -468,6 +487,17 @@ class Reason(IntEnum):
     # frozen accounts
     ACCOUNT_FROZEN = 89
     TOO_MANY_FREEZES = 90
+    # conditions
+    #: The order with the exchange's id has another client id than the command names.
+    ORDER_IDS_DIFFER = 91
+    WRONG_ORDER_STATUS = 92
+    QUANTITY_UNCHANGED = 93
+    QUANTITY_INCREASED = 94
+    STOP_PRICE_REACHED = 95
+    #: The last price is not between the prices of two OCO legs.
+    INVALID_LEG_PRICES = 96
+    #: The order that a linked command depends on is not open.
+    NOT_ATTEMPTED = 97
 
 
 #: What a command may have in ``invalid``.  This is replicated behaviour: reasons of higher levels are not added.

@@ -59,6 +59,12 @@ class Peg(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     PEG_MARKET: _ClassVar[Peg]
     PEG_PRIMARY: _ClassVar[Peg]
 
+class RequiredStatus(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    REQUIRED_STATUS_ANY: _ClassVar[RequiredStatus]
+    REQUIRED_STATUS_NEW: _ClassVar[RequiredStatus]
+    REQUIRED_STATUS_PARTIALLY_FILLED: _ClassVar[RequiredStatus]
+
 class SessionAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     SESSION_ACTION_UNSPECIFIED: _ClassVar[SessionAction]
@@ -140,6 +146,9 @@ PEG_NONE: Peg
 PEG_MIDPOINT: Peg
 PEG_MARKET: Peg
 PEG_PRIMARY: Peg
+REQUIRED_STATUS_ANY: RequiredStatus
+REQUIRED_STATUS_NEW: RequiredStatus
+REQUIRED_STATUS_PARTIALLY_FILLED: RequiredStatus
 SESSION_ACTION_UNSPECIFIED: SessionAction
 SESSION_ACTION_CLAIM: SessionAction
 SESSION_ACTION_STORE: SessionAction
@@ -346,8 +355,30 @@ class ReplaceOrder(_message.Message):
     set_choices: bool
     def __init__(self, orig_cl_ord_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., quantity_is_leaves: _Optional[bool] = ..., lose_place: _Optional[bool] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., orig_text_id: _Optional[str] = ..., text_id: _Optional[str] = ..., stop_price: _Optional[str] = ..., keep_post_only: _Optional[bool] = ..., keep_self_trade: _Optional[bool] = ..., set_choices: _Optional[bool] = ...) -> None: ...
 
+class Conditions(_message.Message):
+    __slots__ = ("order_id", "required_status", "only_lower", "reject_if_reached", "other_leg_price", "linked", "cancel_first", "allow_cancel_failure", "cancel_if_too_fast")
+    ORDER_ID_FIELD_NUMBER: _ClassVar[int]
+    REQUIRED_STATUS_FIELD_NUMBER: _ClassVar[int]
+    ONLY_LOWER_FIELD_NUMBER: _ClassVar[int]
+    REJECT_IF_REACHED_FIELD_NUMBER: _ClassVar[int]
+    OTHER_LEG_PRICE_FIELD_NUMBER: _ClassVar[int]
+    LINKED_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_FIRST_FIELD_NUMBER: _ClassVar[int]
+    ALLOW_CANCEL_FAILURE_FIELD_NUMBER: _ClassVar[int]
+    CANCEL_IF_TOO_FAST_FIELD_NUMBER: _ClassVar[int]
+    order_id: int
+    required_status: RequiredStatus
+    only_lower: bool
+    reject_if_reached: bool
+    other_leg_price: str
+    linked: bool
+    cancel_first: CancelOrder
+    allow_cancel_failure: bool
+    cancel_if_too_fast: bool
+    def __init__(self, order_id: _Optional[int] = ..., required_status: _Optional[_Union[RequiredStatus, str]] = ..., only_lower: _Optional[bool] = ..., reject_if_reached: _Optional[bool] = ..., other_leg_price: _Optional[str] = ..., linked: _Optional[bool] = ..., cancel_first: _Optional[_Union[CancelOrder, _Mapping]] = ..., allow_cancel_failure: _Optional[bool] = ..., cancel_if_too_fast: _Optional[bool] = ...) -> None: ...
+
 class Command(_message.Message):
-    __slots__ = ("account", "new_order", "cancel", "reduce", "replace", "cancel_all", "newer", "symbol", "session", "session_commands", "trader")
+    __slots__ = ("account", "new_order", "cancel", "reduce", "replace", "cancel_all", "newer", "conditional", "symbol", "conditions", "session", "session_commands", "trader")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     NEW_ORDER_FIELD_NUMBER: _ClassVar[int]
     CANCEL_FIELD_NUMBER: _ClassVar[int]
@@ -355,7 +386,9 @@ class Command(_message.Message):
     REPLACE_FIELD_NUMBER: _ClassVar[int]
     CANCEL_ALL_FIELD_NUMBER: _ClassVar[int]
     NEWER_FIELD_NUMBER: _ClassVar[int]
+    CONDITIONAL_FIELD_NUMBER: _ClassVar[int]
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
+    CONDITIONS_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
     SESSION_COMMANDS_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
@@ -366,11 +399,13 @@ class Command(_message.Message):
     replace: ReplaceOrder
     cancel_all: CancelAll
     newer: Command
+    conditional: Command
     symbol: str
+    conditions: Conditions
     session: GatewaySession
     session_commands: int
     trader: str
-    def __init__(self, account: _Optional[int] = ..., new_order: _Optional[_Union[NewOrder, _Mapping]] = ..., cancel: _Optional[_Union[CancelOrder, _Mapping]] = ..., reduce: _Optional[_Union[ReduceOrder, _Mapping]] = ..., replace: _Optional[_Union[ReplaceOrder, _Mapping]] = ..., cancel_all: _Optional[_Union[CancelAll, _Mapping]] = ..., newer: _Optional[_Union[Command, _Mapping]] = ..., symbol: _Optional[str] = ..., session: _Optional[_Union[GatewaySession, _Mapping]] = ..., session_commands: _Optional[int] = ..., trader: _Optional[str] = ...) -> None: ...
+    def __init__(self, account: _Optional[int] = ..., new_order: _Optional[_Union[NewOrder, _Mapping]] = ..., cancel: _Optional[_Union[CancelOrder, _Mapping]] = ..., reduce: _Optional[_Union[ReduceOrder, _Mapping]] = ..., replace: _Optional[_Union[ReplaceOrder, _Mapping]] = ..., cancel_all: _Optional[_Union[CancelAll, _Mapping]] = ..., newer: _Optional[_Union[Command, _Mapping]] = ..., conditional: _Optional[_Union[Command, _Mapping]] = ..., symbol: _Optional[str] = ..., conditions: _Optional[_Union[Conditions, _Mapping]] = ..., session: _Optional[_Union[GatewaySession, _Mapping]] = ..., session_commands: _Optional[int] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class GatewaySession(_message.Message):
     __slots__ = ("name", "epoch", "next_in", "next_out", "answered", "reported", "began", "cluster")
