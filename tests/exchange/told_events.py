@@ -65,6 +65,7 @@ def _look(engine, event, index):
         orders = engine.open_orders(account)
         told |= {
             f"orders of {account}": (orders, engine.open_orders(account, engine.totals()[1] // 2, 2)),
+            f"number of orders of {account}": engine.order_count(account),
             f"statuses of {account}": [engine.order_status(order, index) for order in orders],
             f"names of {account}": [engine.order(account, name) for name in (1, *(o.cl_ord_id for o in orders[:3]))],
             f"limits of {account}": [engine.limit(account, limit) for limit in Limit if limit <= Limit.RATE],

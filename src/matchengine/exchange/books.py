@@ -225,6 +225,9 @@ class Books(Protocol):
     def order_id(self, account: int, cl_ord_id: int) -> int:
         """The id of an account's open order, or 0."""
 
+    def order_count(self, account: int) -> int:
+        """The number of an account's open orders."""
+
     def order_ids(self, account: int) -> list[int]:
         """Those of all its open orders, in any order."""
 

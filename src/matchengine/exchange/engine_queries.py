@@ -181,6 +181,10 @@ class EngineQueries:
         """The open order with the exchange's id, or None."""
         return self._books.order(order_id, self._time) if 0 < order_id <= MAX_INT64 else None
 
+    def order_count(self, account: int) -> int:
+        """The number of the account's open orders."""
+        return self._books.order_count(account) if 0 <= account < _ACCOUNTS else 0
+
     def open_orders(self, account: int, after: int = 0, most: int | None = None) -> list[OpenOrder]:
         """The account's open orders with ids above ``after``, oldest first, and at most ``most`` of them."""
         ids = [each for each in self._books.order_ids(account) if each > after] if 0 <= account < _ACCOUNTS else []
@@ -194,7 +198,11 @@ class EngineQueries:
         It has the type :data:`~.full_reports.ORDER_STATUS`, no sequence, and the time of the order's last report, or
         0 if that is not known.
         """
-        return unpack_full_report(self._books.order_status(order.order_id, index))
+        return unpack_full_report(self.packed_status(order, index))
+
+    def packed_status(self, order: OpenOrder, index: int = 0) -> bytes:
+        """The record of :meth:`order_status`."""
+        return self._books.order_status(order.order_id, index)
 
     def text_id(self, account: int, number: int) -> str:
         """The text of an account's client order id, or "" if it is not known any more."""

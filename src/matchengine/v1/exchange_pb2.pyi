@@ -1138,26 +1138,30 @@ class OrderResponse(_message.Message):
     def __init__(self, found: _Optional[bool] = ..., order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., price: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., stop_price: _Optional[str] = ..., ord_status: _Optional[str] = ..., reason: _Optional[str] = ..., known_since: _Optional[int] = ..., text_id: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., expire_time: _Optional[int] = ..., display_quantity: _Optional[str] = ..., trail: _Optional[str] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner_order_id: _Optional[int] = ..., last_report: _Optional[_Union[Report, _Mapping]] = ..., take_profit: _Optional[bool] = ..., activation_price: _Optional[str] = ...) -> None: ...
 
 class OpenOrdersRequest(_message.Message):
-    __slots__ = ("account", "after_order_id", "trader")
+    __slots__ = ("account", "after_order_id", "trader", "packed")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     AFTER_ORDER_ID_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
     account: int
     after_order_id: int
     trader: str
-    def __init__(self, account: _Optional[int] = ..., after_order_id: _Optional[int] = ..., trader: _Optional[str] = ...) -> None: ...
+    packed: bool
+    def __init__(self, account: _Optional[int] = ..., after_order_id: _Optional[int] = ..., trader: _Optional[str] = ..., packed: _Optional[bool] = ...) -> None: ...
 
 class OpenOrdersResponse(_message.Message):
-    __slots__ = ("orders", "more", "sequence", "index")
+    __slots__ = ("orders", "more", "sequence", "index", "packed")
     ORDERS_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
     orders: _containers.RepeatedCompositeFieldContainer[OrderResponse]
     more: bool
     sequence: int
     index: int
-    def __init__(self, orders: _Optional[_Iterable[_Union[OrderResponse, _Mapping]]] = ..., more: _Optional[bool] = ..., sequence: _Optional[int] = ..., index: _Optional[int] = ...) -> None: ...
+    packed: PackedReports
+    def __init__(self, orders: _Optional[_Iterable[_Union[OrderResponse, _Mapping]]] = ..., more: _Optional[bool] = ..., sequence: _Optional[int] = ..., index: _Optional[int] = ..., packed: _Optional[_Union[PackedReports, _Mapping]] = ...) -> None: ...
 
 class QuoteRequest(_message.Message):
     __slots__ = ("symbol", "side", "quantity")

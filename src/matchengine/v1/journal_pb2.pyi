@@ -18,7 +18,7 @@ class Paging(_message.Message):
     def __init__(self, limit: _Optional[int] = ..., after: _Optional[bytes] = ..., newest: _Optional[bool] = ...) -> None: ...
 
 class ReportQuery(_message.Message):
-    __slots__ = ("account", "trader", "all_accounts", "symbol", "from_time", "to_time", "order_id", "client_id", "first_order_id", "first_trade_id", "executions", "paging", "cl_ord_id")
+    __slots__ = ("account", "trader", "all_accounts", "symbol", "from_time", "to_time", "order_id", "client_id", "first_order_id", "first_trade_id", "executions", "paging", "cl_ord_id", "packed")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
     ALL_ACCOUNTS_FIELD_NUMBER: _ClassVar[int]
@@ -32,6 +32,7 @@ class ReportQuery(_message.Message):
     EXECUTIONS_FIELD_NUMBER: _ClassVar[int]
     PAGING_FIELD_NUMBER: _ClassVar[int]
     CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
     account: int
     trader: str
     all_accounts: bool
@@ -45,23 +46,28 @@ class ReportQuery(_message.Message):
     executions: bool
     paging: Paging
     cl_ord_id: int
-    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., order_id: _Optional[int] = ..., client_id: _Optional[str] = ..., first_order_id: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., executions: _Optional[bool] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ..., cl_ord_id: _Optional[int] = ...) -> None: ...
+    packed: bool
+    def __init__(self, account: _Optional[int] = ..., trader: _Optional[str] = ..., all_accounts: _Optional[bool] = ..., symbol: _Optional[str] = ..., from_time: _Optional[int] = ..., to_time: _Optional[int] = ..., order_id: _Optional[int] = ..., client_id: _Optional[str] = ..., first_order_id: _Optional[int] = ..., first_trade_id: _Optional[int] = ..., executions: _Optional[bool] = ..., paging: _Optional[_Union[Paging, _Mapping]] = ..., cl_ord_id: _Optional[int] = ..., packed: _Optional[bool] = ...) -> None: ...
 
 class ReportPage(_message.Message):
-    __slots__ = ("reports", "next", "more", "complete_since", "index", "has_loss")
+    __slots__ = ("reports", "next", "more", "complete_since", "index", "has_loss", "packed", "busted_trade_ids")
     REPORTS_FIELD_NUMBER: _ClassVar[int]
     NEXT_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
     COMPLETE_SINCE_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     HAS_LOSS_FIELD_NUMBER: _ClassVar[int]
+    PACKED_FIELD_NUMBER: _ClassVar[int]
+    BUSTED_TRADE_IDS_FIELD_NUMBER: _ClassVar[int]
     reports: _containers.RepeatedCompositeFieldContainer[_exchange_pb2.Report]
     next: bytes
     more: bool
     complete_since: int
     index: int
     has_loss: bool
-    def __init__(self, reports: _Optional[_Iterable[_Union[_exchange_pb2.Report, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ..., has_loss: _Optional[bool] = ...) -> None: ...
+    packed: _exchange_pb2.PackedReports
+    busted_trade_ids: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, reports: _Optional[_Iterable[_Union[_exchange_pb2.Report, _Mapping]]] = ..., next: _Optional[bytes] = ..., more: _Optional[bool] = ..., complete_since: _Optional[int] = ..., index: _Optional[int] = ..., has_loss: _Optional[bool] = ..., packed: _Optional[_Union[_exchange_pb2.PackedReports, _Mapping]] = ..., busted_trade_ids: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class MovementQuery(_message.Message):
     __slots__ = ("account", "trader", "all_accounts", "asset", "from_time", "to_time", "paging")

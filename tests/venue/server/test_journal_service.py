@@ -188,7 +188,8 @@ async def test_a_revocation_during_a_query_withholds_the_page(journal, failing, 
         exchange.put(pack_grants("tom", [(1, 1)], is_grant=True))
         await stub.Reports(pb.ReportQuery(account=1, trader="tom"))
         monkeypatch.setattr(WorkShare, "on_thread", revoked_meanwhile)
-        await failing(stub.Reports(pb.ReportQuery(account=1, trader="tom")), grpc.StatusCode.PERMISSION_DENIED)
+        on_a_thread = pb.ReportQuery(account=1, trader="tom", from_time=1)
+        await failing(stub.Reports(on_a_thread), grpc.StatusCode.PERMISSION_DENIED)
 
 
 # --- batches -------------------------------------------------------------------------------

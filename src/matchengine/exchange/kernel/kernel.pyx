@@ -522,6 +522,9 @@ cdef class Kernel:
     def order_id(self, uint32_t account, uint64_t cl_ord_id):
         return order_at(&self.state, names.find_order(&self.state, account, cl_ord_id)).order_id
 
+    def order_count(self, uint32_t account):
+        return account_at(&self.state, names.find_account(&self.state, account)).open_orders
+
     def order_ids(self, uint32_t account):
         cdef uint32_t slot = account_at(&self.state, names.find_account(&self.state, account)).newest_order
         cdef list found = []

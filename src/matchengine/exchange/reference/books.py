@@ -264,6 +264,9 @@ class ReferenceBooks:
         order = self.state.find(account, cl_ord_id)
         return order.order_id if order else 0
 
+    def order_count(self, account: int) -> int:
+        return len(self.state.orders_of(account))
+
     def order_ids(self, account: int) -> list[int]:
         return [order.order_id for order in self.state.orders_of(account)]
 

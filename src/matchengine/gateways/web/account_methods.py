@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from decimal import Decimal
 from functools import partial
 from itertools import pairwise
@@ -11,7 +12,7 @@ from matchengine.gateways.web import commissions
 from matchengine.gateways.web import order_answers as answers
 from matchengine.gateways.web import order_requests as requests
 from matchengine.gateways.web.api_errors import NO_SUCH_ORDER
-from matchengine.gateways.web.balances import read_balances
+from matchengine.gateways.web.balances import read_account
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import now_ms
@@ -22,6 +23,7 @@ from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, i
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.order_tracker import client_id, report_of
+from matchengine.venue.client.packed_pages import open_rows, page_rows
 from matchengine.venue.client.reader import ExchangeReader
 
 
@@ -41,8 +43,10 @@ async def status(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """An order, open or not."""
     reader = gateway.reader_of(call)
     found = await _known_order(reader, requests.target(call.parameters))
-    lists = await (read_open_lists(reader, [found]) if found.found else read_lists(reader, [report_of(found)]))
-    return answers.queried(report_of(found), lists.get(found.order_id), found.stop_price)
+    order = report_of(found)
+    is_lone_stop = found.found and order.waiting and not found.partner_order_id
+    lists = {} if is_lone_stop else await read_lists(reader, [order])
+    return answers.queried(order, lists.get(order.order_id), found.stop_price)
 
 
 async def open_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
@@ -50,17 +54,19 @@ async def open_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     symbol, reader = call.parameters.optional("symbol"), gateway.reader_of(call)
     if symbol:
         await gateway.market(symbol)
-    orders = [found for found in await reader.open_orders() if symbol in ("", found.symbol)]
+    pages = [page async for page in reader.order_pages(packed=True)]
+    orders = [order for page in pages for order in open_rows(page) if symbol in ("", order.symbol)]
+    stop_prices = {order.order_id: order.stop_price for page in pages for order in page.orders}
     lists = await read_open_lists(reader, orders)
-    return [answers.queried(report_of(found), lists.get(found.order_id), found.stop_price) for found in orders]
+    return [answers.queried(each, lists.get(each.order_id), stop_prices.get(each.order_id, "")) for each in orders]
 
 
 async def all_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The orders of the account in a market, from an id or a time on, or the latest."""
     parameters, reader = call.parameters, gateway.reader_of(call)
     symbol, first = (await gateway.market(parameters.text("symbol"))).symbol, first_id(parameters, "orderId")
-    query = partial(reader.past_orders, symbol=symbol, first_order_id=first)
-    orders = await read_rows(query, lambda page: page.reports, parameters, first)
+    query = partial(reader.past_orders, symbol=symbol, first_order_id=first, packed=True)
+    orders = await read_rows(query, page_rows, parameters, first)
     # Only the last one can be a stop whose list ends behind these rows.
     lists = await read_lists(reader, [order for order in orders if order.partner] + orders[-1:], orders)
     return [answers.queried(order, lists.get(order.order_id)) for order in orders]
@@ -88,7 +94,7 @@ async def own_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     symbol, first = (await gateway.market(parameters.text("symbol"))).symbol, first_id(parameters, "fromId")
     reader, order_id = gateway.reader_of(call), parameters.number("orderId", 0, low=1)
     query = partial(reader.past_reports, symbol=symbol, order_id=order_id, first_trade_id=first, executions=True)
-    fills = await read_rows(query, lambda page: page.reports, parameters, first)
+    fills = await read_rows(partial(query, packed=True), page_rows, parameters, first)
     async with in_time():
         lists = await read_lists(reader, fills)
     return [answers.own_trade(fill, lists.get(fill.order_id), gateway.settings.quote) for fill in fills]
@@ -97,15 +103,14 @@ async def own_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 async def commission(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The fee rates of a market; every account has the same."""
     reader, market = gateway.reader_of(call), await gateway.market(call.parameters.text("symbol"))
-    await reader.last_report()  # refused if the account is not granted
-    return commissions.of_market(await reader.instrument_status(market.symbol))
+    # The first read is refused if the account is not granted.
+    _, found = await asyncio.gather(reader.last_report(), reader.instrument_status(market.symbol))
+    return commissions.of_market(found)
 
 
 async def account(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The account with its balances."""
-    reader = gateway.reader_of(call)
-    found = await reader.account_status()
-    rows = await read_balances(reader, found.positions, gateway.settings.quote)
+    found, rows = await read_account(gateway.reader_of(call), gateway.settings.quote)
     if call.parameters.flag("omitZeroBalances"):
         rows = [row for row in rows if Decimal(row["free"]) or Decimal(row["locked"])]
     return {

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+import asyncio
+from collections.abc import Awaitable, Iterable, Iterator
 from decimal import Decimal
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
-from matchengine.errors import RefusedError
+from matchengine.errors import BusyError, ForbiddenError, RefusedError
 from matchengine.gateways.web.markets import assets_of
 from matchengine.gateways.web.numbers import ZERO, milliseconds, plain, total
 from matchengine.v1 import exchange_pb2 as pb
@@ -18,24 +19,34 @@ _MOVEMENT: Final = "M"
 #: These move money between free and locked, and the account owns as much as before.
 _WITHIN_THE_ACCOUNT: Final = (pb.CHANGE_KIND_WITHDRAWAL_RESERVED, pb.CHANGE_KIND_WITHDRAWAL_VOIDED)
 
+T = TypeVar("T")
 
-async def read_balances(reader: ExchangeReader, positions: Iterable[pb.Position], quote: str) -> list[dict[str, str]]:
-    """A row for each asset of the exchange, and for each other name in the ``positions`` of markets without assets.
+
+async def read_account(reader: ExchangeReader, quote: str) -> tuple[pb.AccountResponse, list[dict[str, str]]]:
+    """The account, and a row for each asset of the exchange and each other name in a market without assets.
 
     For ``quote``, see :func:`markets.market_of`.
     """
-    try:
-        assets = await reader.assets()
-    except RefusedError:  # the node is older than assets, so its cluster has none
-        assets = []
-    owned = {each.symbol: ("0", "0") for each in assets}
-    if assets:
-        funded = {each.symbol for each in (await reader.instruments()).instruments if each.HasField("assets")}
-        positions = [each for each in positions if each.symbol not in funded]
-        owned |= {each.asset: (each.free, each.locked) for each in (await reader.balances()).balances}
+    account, listed, assets, held = await asyncio.gather(
+        reader.account_status(),
+        reader.instruments(),
+        _unless_older(reader.assets(), []),
+        _unless_older(reader.balances(), pb.BalancesResponse()),
+    )
+    owned = {each.symbol: ("0", "0") for each in assets} | {it.asset: (it.free, it.locked) for it in held.balances}
+    funded = {each.symbol for each in listed.instruments if each.HasField("assets")}
     # A position never adds to a true balance: a bot would spend what the account does not have.
-    found = _traded(positions, quote) | owned
-    return [{"asset": asset, "free": free, "locked": locked} for asset, (free, locked) in found.items()]
+    found = _traded([each for each in account.positions if each.symbol not in funded], quote) | owned
+    return account, [{"asset": asset, "free": free, "locked": locked} for asset, (free, locked) in found.items()]
+
+
+async def _unless_older(reading: Awaitable[T], nothing: T) -> T:
+    try:
+        return await reading
+    except (BusyError, ForbiddenError):
+        raise
+    except RefusedError:  # the node is older than assets, so its cluster has none
+        return nothing
 
 
 def _traded(positions: Iterable[pb.Position], quote: str) -> dict[str, tuple[str, str]]:

@@ -32,6 +32,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feeds import oco_leg_number
 from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.order_tracker import client_id, report_of
+from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
 
 #: A request with one of these can be told from an equal one.
@@ -152,7 +153,8 @@ async def status(gateway: WebGateway, call: Call) -> dict[str, Any]:
 async def open_lists(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The lists of the account that have an open order."""
     reader = gateway.reader_of(call)
-    lists = await read_open_lists(reader, await reader.open_orders())
+    orders = [order async for page in reader.order_pages(packed=True) for order in open_rows(page)]
+    lists = await read_open_lists(reader, orders)
     return [answers.order_list(listed) for order_id, listed in lists.items() if order_id == listed.id]
 
 

@@ -11,7 +11,6 @@ from collections.abc import Iterable, Sequence
 
 from matchengine.errors import ForbiddenError, GapError
 from matchengine.gateways.web.order_answers import OrderList, is_stop
-from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_tracker import client_id, report_of
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import AnyReport
@@ -32,10 +31,9 @@ async def read_lists(
     return lists
 
 
-async def read_open_lists(reader: ExchangeReader, orders: Iterable[pb.OrderResponse]) -> dict[int, OrderList]:
-    """The same for open orders.  A stop that waits without a partner is in no list, and needs no read."""
-    reports = [report_of(order) for order in orders if order.partner_order_id or not order.last_report.waiting]
-    return await read_lists(reader, reports)
+async def read_open_lists(reader: ExchangeReader, orders: Sequence[AnyReport]) -> dict[int, OrderList]:
+    """The same for all open orders of a market.  A waiting stop needs no read: its other leg would be among them."""
+    return await read_lists(reader, [order for order in orders if not order.waiting], orders)
 
 
 async def _read_order(reader: ExchangeReader, order_id: int) -> AnyReport | None:

@@ -155,6 +155,8 @@ class ReportArguments(PageArguments, total=False):
     executions: bool
     #: In the place of the reader's account.  With certificates, only administrators may ask.
     all_accounts: bool
+    #: The page may have packed records instead of messages; :func:`.packed_pages.page_rows` reads both forms.
+    packed: bool
 
 
 def assets_of(instrument: pb.Instrument) -> dict[str, Any]:

@@ -152,9 +152,10 @@ class JournalQueries:
                 raise NoJournalError(what)
             page.complete_since = complete_since = max(complete_since, page.complete_since)
             page.has_loss = has_loss = has_loss or page.has_loss
-            if complete_since and (must_be_whole or (is_first and not (getattr(page, rows) or page.more))):
+            has_rows = getattr(page, rows) or (isinstance(page, pb.ReportPage) and page.packed.full)
+            if complete_since and (must_be_whole or (is_first and not (has_rows or page.more))):
                 raise no_longer_kept(what, complete_since, has_loss=has_loss)
-            if getattr(page, rows) or not page.more:
+            if has_rows or not page.more:
                 return page
             # A node bounds its work for a page, and may not have come to the first row.
             query.paging.after = page.next
@@ -203,6 +204,7 @@ def _report_query(
     first_trade_id: int = 0,
     executions: bool = False,
     all_accounts: bool = False,
+    packed: bool = False,
     **page: Any,
 ) -> pb.ReportQuery:
     return pb.ReportQuery(
@@ -217,6 +219,7 @@ def _report_query(
         first_order_id=first_order_id,
         first_trade_id=first_trade_id,
         executions=executions,
+        packed=packed,
         **_range(**page),
     )
 

@@ -41,6 +41,7 @@ from matchengine.venue.client.journal_queries import NEVER, AnyPage, JournalQuer
 from matchengine.venue.client.landmarks import Landmark
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
 from matchengine.venue.client.order_tracker import OrderTracker, changes_order
+from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.read_nodes import ReadNodes
 from matchengine.venue.client.reads_in_turn import ReadsInTurn
 from matchengine.venue.client.statements import Period, StatementLine, statement
@@ -152,9 +153,12 @@ class ExchangeReader:
         page: pb.OpenOrdersResponse = await self._reads.read(lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S))
         return page.sequence
 
-    async def order_pages(self, *, after: int = 0) -> AsyncGenerator[pb.OpenOrdersResponse]:
-        """The open orders with ids above ``after``, in pages of at most 1,000; each is read when it is needed."""
-        request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=after)
+    async def order_pages(self, *, after: int = 0, packed: bool = False) -> AsyncGenerator[pb.OpenOrdersResponse]:
+        """The open orders with ids above ``after``, in pages of at most 1,000; each is read when it is needed.
+
+        With ``packed``, a page may have records instead of messages; :func:`.packed_pages.open_rows` reads both forms.
+        """
+        request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=after, packed=packed)
         while True:
             page: pb.OpenOrdersResponse = await self._reads.read(
                 lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S)
@@ -162,7 +166,7 @@ class ExchangeReader:
             yield page
             if not page.more:
                 return
-            request.after_order_id = page.orders[-1].order_id
+            request.after_order_id = open_rows(page)[-1].order_id
 
     async def executions(self, *, first: int = 1, limit: int = 0, all_reports: bool = False) -> pb.ExecutionsResponse:
         """What the account has traded, from its report ``first`` on: a page of at most ``limit`` trades.

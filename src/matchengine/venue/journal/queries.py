@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import islice
 from struct import Struct
-from typing import Final, Generic, TypeAlias, TypeVar
+from typing import Final, Generic, TypeAlias, TypeVar, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -51,9 +51,13 @@ R = TypeVar("R")
 MAX_SCAN_BYTES: Final = 64 * 2**20
 #: What opening a part counts.
 _PART_BYTES: Final = 256 * 1024
+#: Searching so many reports takes about a millisecond.
+_FEW_REPORTS: Final = 4096
 #: Of reports and trades: a log index, and how many matching rows of that entry have been sent.  Of orders: an order id.
 #: Of candles: a time.
 _TOKEN: Final = Struct("<qq")
+_TRADE_ID: Final = Struct("<40xq")
+_FILL: Final = int(ExecType.TRADE)
 _OPEN: Final = bytes([OrdStatus.NEW, OrdStatus.PARTIALLY_FILLED])
 #: The client id in these reports is that of a mass cancel, or one that another order may have by now.
 _NAMELESS: Final = bytes([ExecType.ALL_CANCELED, ExecType.TRADE_CANCEL])
@@ -140,6 +144,27 @@ _Reader: TypeAlias = Callable[[Part, Match, bool], Iterator[tuple[list[tuple[int
 
 
 # --- reports and orders --------------------------------------------------------------------
+
+
+def quick_view(view: JournalView, query: ReportQuery) -> JournalView | None:
+    """The part of a view that is in memory, if a search there is too short to need a thread.
+
+    An answer from it without ``complete_since`` is the answer from the whole view.
+    """
+    # After a repair of the exchange's time, only the files know whether they have anything from a time on.
+    if query.account is None or query.from_time:
+        return None
+    count = sum(table.columns[REPORTS].count(query.account) for table in view.tables)
+    return view.in_memory if count <= _FEW_REPORTS else None
+
+
+def finish(search: Search[R]) -> R:
+    """The result of a search, without its pauses."""
+    while True:
+        try:
+            next(search)
+        except StopIteration as end:
+            return cast("R", end.value)
 
 
 def reports(view: JournalView, query: ReportQuery, paging: Paging, until: int) -> Search[Page[bytes]]:
@@ -329,6 +354,11 @@ def _entry_reports(part: Part, index: int) -> bytes:
 
 def _index(report: bytes) -> int:
     return int.from_bytes(report[INDEX_AT : INDEX_AT + 8], "little")
+
+
+def trade_ids(rows: Iterable[bytes]) -> list[int]:
+    """Those of the fills among full reports."""
+    return [_TRADE_ID.unpack_from(row)[0] for row in rows if row[0] == _FILL]
 
 
 def _order_id(report: bytes) -> int:

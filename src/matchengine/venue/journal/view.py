@@ -53,6 +53,14 @@ class JournalView:
         return (*self.segments, *[table for table in self.tables if table.summary.after >= self.durable])
 
     @cached_property
+    def in_memory(self) -> JournalView | None:
+        """The view of a journal that has dropped its files; None if that would not know its ``unnumbered`` entries."""
+        if any(each.summary.unnumbered[0] for each in self.segments):
+            return None
+        first = self.tables[0].summary
+        return JournalView(self.tables, dropped=first.after, dropped_time=first.since)
+
+    @cached_property
     def missing(self) -> Sequence[Gap]:
         """What is within the retention, and not here."""
         found, until, time = [], self.dropped, self.dropped_time

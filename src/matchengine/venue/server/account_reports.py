@@ -9,29 +9,24 @@ from typing import TYPE_CHECKING, Final
 from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.exchange.decimals import format_quantity
-from matchengine.exchange.full_reports import MIN_FULL_BYTES, SIZE_AT, unpack_full_report
-from matchengine.exchange.queries import Asset
+from matchengine.exchange.full_reports import MIN_FULL_BYTES, unpack_full_report
 from matchengine.exchange.types import Rule
 from matchengine.venue.feeds.feeds import FeedGap, Lots, earlier_positions, next_reports
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.records import Step
 from matchengine.venue.server.accounts import require_account
-from matchengine.venue.server.balances import assets_of, wire_asset
 from matchengine.venue.server.instrument_status import wire_instrument
+from matchengine.venue.server.packed_reports import named_in, set_packed
 from matchengine.venue.server.subscribers import UPDATES_PER_SLICE, Feed, FeedKind, Subscribers
 from matchengine.venue.typed_records import Assets, add_reports, full_row, full_rows
 
 if TYPE_CHECKING:
-    from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.v1 import exchange_pb2 as pb
 
 #: An account with more new reports than this has a program that sends thousands of orders together, and does not wait
 #: for their reports.
 _MOST_TO_TRADE: Final = 512
-#: Where a full report has its instrument and its size, in words of four bytes.
-_INSTRUMENT_WORD: Final = 2
-_SIZE_WORD: Final = SIZE_AT // 4
 
 
 class AccountReports:
@@ -133,31 +128,15 @@ class AccountReports:
 
     def _add(self, response: pb.ReportsResponse, records: bytes, *, is_packed: bool) -> None:
         engine = self._subscribers.engine
-        instruments, assets = _named_in(engine, records)
-        if not is_packed:
-            add_reports(response.reports, full_rows(records, instruments, assets))
+        if is_packed and self._is_full:
+            set_packed(response.packed, records, engine)
             return
-        response.packed.instruments.extend([wire_instrument(engine, each) for each in instruments])
-        if self._is_full:
-            response.packed.full = records
-            response.packed.assets.extend(map(wire_asset, assets.values()))
-        else:
+        instruments, assets = named_in(engine, records)
+        if is_packed:
+            response.packed.instruments.extend([wire_instrument(engine, each) for each in instruments])
             _add_parts(response.packed, records, engine, assets)
-
-
-def _named_in(engine: MatchingEngine, records: bytes) -> tuple[list[Instrument], dict[int, Asset]]:
-    """The instruments and the assets that full reports name."""
-    words, numbers, assets, at = memoryview(records).cast("I"), set[int](), dict[int, Asset](), 0
-    while at < len(words):
-        if number := words[at + _INSTRUMENT_WORD]:
-            numbers.add(number)
-        elif balance := unpack_full_report(records, 4 * at).balance:
-            assets[balance.asset] = engine.assets[balance.asset - 1]
-        at += (words[at + _SIZE_WORD] & 0xFFFF) >> 2
-    instruments = [found for number in sorted(numbers) if (found := engine.instrument(number)) is not None]
-    for each in instruments:
-        assets |= assets_of(engine, each.number)
-    return instruments, assets
+        else:
+            add_reports(response.reports, full_rows(records, instruments, assets))
 
 
 def _add_parts(packed: pb.PackedReports, records: bytes, engine: MatchingEngine, assets: Assets) -> None:

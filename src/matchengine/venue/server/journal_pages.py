@@ -22,8 +22,9 @@ from matchengine.venue.journal import queries
 from matchengine.venue.journal.records import ANY, Search
 from matchengine.venue.journal.view import JournalView
 from matchengine.venue.server.market_data import find_definition
+from matchengine.venue.server.packed_reports import set_packed
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
-from matchengine.venue.server.work_share import WorkShare
+from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
 from matchengine.venue.typed_movements import wire_movements
 from matchengine.venue.typed_records import Assets, add_reports, add_trades, full_rows, trade_rows
 
@@ -57,13 +58,15 @@ def page_limit(limit: int, unit: str) -> int:
 
 
 class JournalPages:
-    """Answers queries, one at a time and on a thread.  Each is called behind a linearizable read."""
+    """Answers queries, one at a time and on a thread unless they are short.  Each follows a linearizable read."""
 
     def __init__(self, node: RaftNode, exchange: RecordedExchange) -> None:
         self._node = node
         self._exchange = exchange
         self._engine = exchange.engine
         self.share = WorkShare()
+        #: For short queries of an account's latest reports, which bots poll.
+        self._traders_share = WorkShare(TRADERS_SHARE)
         self._long_search = asyncio.Lock()
 
     async def read(
@@ -131,13 +134,30 @@ class JournalPages:
             executions=request.executions,
         )
         _, orders, trades = self._engine.totals()
-        found = await self._search(reader, query, self._paging(request.paging), self._exchange.index)
+        search = query, self._paging(request.paging), self._exchange.index
+        if (found := await self._search_in_memory(reader, *search)) is None:
+            found = await self._search(reader, *search)
         # Nothing is lacking of an order or a trade that is yet to come.
         if max(query.order_id, query.first_order_id) > orders or query.first_trade_id > trades:
             found.complete_since = 0
         page = pb.ReportPage(**self._ends(found))
-        await self.add_reports(page.reports, found.rows)
+        if request.packed:
+            set_packed(page.packed, b"".join(found.rows), self._engine)
+            page.busted_trade_ids.extend(each for each in queries.trade_ids(found.rows) if self._engine.is_busted(each))
+        else:
+            await self.add_reports(page.reports, found.rows)
         return page
+
+    async def _search_in_memory(
+        self, reader: ReportReader, query: queries.ReportQuery, paging: queries.Paging, until: int
+    ) -> queries.Page[bytes] | None:
+        """The page, if it needs neither a file nor a long search.  A thread would cost more than finding it."""
+        await self._traders_share.wait()
+        if (view := queries.quick_view(self._exchange.journal.view, query)) is None:
+            return None
+        with self._traders_share.working():
+            page = queries.finish(reader(view, query, paging, until))
+        return None if page.complete_since else page
 
     async def movements(self, request: pb.MovementQuery) -> pb.MovementPage:
         """A page of movements."""

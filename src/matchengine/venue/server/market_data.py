@@ -28,6 +28,7 @@ from matchengine.venue.server.funding import find_asset
 from matchengine.venue.server.gateway_sessions import wire_sessions
 from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
+from matchengine.venue.server.packed_reports import set_packed
 from matchengine.venue.server.translation import REPORTS_AT_ONCE, wire_order
 from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
 from matchengine.venue.typed_records import full_row, full_rows
@@ -37,6 +38,7 @@ if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.exchange.queries import Level, OpenOrder
     from matchengine.replication.host.raft_node import RaftNode
+    from matchengine.venue.exchange_machine import RecordedExchange
 
 SERVICE: Final = "matchengine.v1.MarketData"
 MAX_LEVELS: Final = 1000
@@ -121,7 +123,8 @@ class MarketDataService(MarketDataServicer):
             query = queries.ReportQuery(account=request.account, sequence=sequence, cl_ord_id=request.cl_ord_id)
         reader = queries.last_report if engine.level else unnumbered.last_report
         # Only batches that lead to the state just read count.  In later ones, the order may be open.
-        found = await self._share.on_thread(partial(exchange.journal.read, reader, query, exchange.index))
+        if (found := _ended_in_memory(exchange, request)) is None:
+            found = await self._share.on_thread(partial(exchange.journal.read, reader, query, exchange.index))
         # What this node lacks may have the order's end, or a later order of that name.
         if found.complete_since or not found.rows:
             return pb.OrderResponse(index=index, known_since=found.complete_since or _EVER)
@@ -150,20 +153,28 @@ class MarketDataService(MarketDataServicer):
     @unary
     async def OpenOrders(self, request: pb.OpenOrdersRequest) -> pb.OpenOrdersResponse:
         """An account's open orders."""
-        await self._node.read_index()
+        index = await self._node.read_index()
         require_account(self._node, request.account, request.trader)
-        engine = engine_of(self._node)
+        engine, is_recorded = engine_of(self._node), recorded_exchange_of(self._node) is not None
+        response = pb.OpenOrdersResponse()
 
-        def look() -> tuple[list[tuple[OpenOrder, FullReport | None]], int]:
+        def look() -> list[tuple[OpenOrder, FullReport | None]]:
+            """Fill in the response, and return the orders that have yet to be translated."""
             # No more than a page: the others would take most of the time, for every page again.
             page = engine.open_orders(request.account, request.after_order_id, MAX_ORDERS + 1)
-            applied = self._node.applied
-            return [(order, self._status(order, applied)) for order in page], engine.account_sequence(request.account)
+            response.more, response.sequence = len(page) > MAX_ORDERS, engine.account_sequence(request.account)
+            page, applied = page[:MAX_ORDERS], self._node.applied
+            if request.packed and is_recorded:
+                records = [engine.packed_status(order) for order in page if not _is_waiting(order)]
+                set_packed(response.packed, b"".join(records), engine)
+                page = [*filter(_is_waiting, page)]
+            return [(order, self._status(order, applied)) for order in page]
 
-        index, (found, sequence) = await self._node.examine(look)
-        response = pb.OpenOrdersResponse(more=len(found) > MAX_ORDERS, sequence=sequence, index=index)
-        for place, (order, status) in enumerate(found[:MAX_ORDERS], 1):
-            response.orders.append(_open_order(engine, order, status, index))
+        # For a few orders, a thread would cost more than the work.
+        is_short = engine.order_count(request.account) <= REPORTS_AT_ONCE
+        response.index, found = (index, look()) if is_short else await self._node.examine(look)
+        for place, (order, status) in enumerate(found, 1):
+            response.orders.append(_open_order(engine, order, status, response.index))
             if place % REPORTS_AT_ONCE == 0:
                 await asyncio.sleep(0)
         # The log has gone on meanwhile, perhaps with a revocation.
@@ -274,6 +285,18 @@ class MarketDataService(MarketDataServicer):
         index = await self._node.read_index()
         sessions = engine_of(self._node).gateway_sessions.all()
         return pb.GatewaySessionsResponse(sessions=wire_sessions(sessions.items()), index=index)
+
+
+def _ended_in_memory(exchange: RecordedExchange, request: pb.OrderRequest) -> queries.Page[bytes] | None:
+    """The last report of the order with the request's id, if a short search finds it in the request's account."""
+    query = queries.ReportQuery(account=request.account, order_id=request.order_id)
+    view = queries.quick_view(exchange.journal.view, query) if request.order_id and exchange.engine.level else None
+    found = view and queries.last_report(view, query, exchange.index)
+    return found if found and found.rows and not found.complete_since else None
+
+
+def _is_waiting(order: OpenOrder) -> bool:
+    return bool(order.stop_price or order.trail)
 
 
 def _open_order(engine: MatchingEngine, order: OpenOrder, status: FullReport | None, index: int) -> pb.OrderResponse:

@@ -1,0 +1,57 @@
+"""The reports in pages that were read with ``packed=True``, whether or not the node has packed them.
+
+Programs poll their open orders and their latest fills, and get mostly the same records each time.  So the translations
+of the latest records are kept.  Callers share these rows, and must not change them.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from operator import attrgetter
+from typing import Final
+
+from msgspec.structs import replace
+
+from matchengine.exchange.full_reports import unpack_full_report
+from matchengine.exchange.instruments import Instrument
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.journal_pb2 import ReportPage
+from matchengine.venue.client.feed_batches import instrument_of
+from matchengine.venue.client.order_tracker import report_of
+from matchengine.venue.journal.loops import loops
+from matchengine.venue.typed_records import AnyReport, Assets, ReportRow, full_row
+
+#: A row with its record takes up to 3 KB.
+_KEPT_ROWS: Final = 16_384
+
+
+def page_rows(page: ReportPage) -> list[AnyReport]:
+    """The reports of a page of the journal."""
+    rows = _rows(page.packed)
+    if busted := set(page.busted_trade_ids):
+        rows = [replace(row, busted=True) if row.trade_id in busted and row.liquidity else row for row in rows]
+    return [*page.reports, *rows]
+
+
+def open_rows(page: pb.OpenOrdersResponse) -> list[AnyReport]:
+    """The state of each order in a page of open orders, the oldest first."""
+    return sorted([*map(report_of, page.orders), *_rows(page.packed)], key=attrgetter("order_id"))
+
+
+def _rows(packed: pb.PackedReports) -> list[ReportRow]:
+    # The same record means something else with other instruments, as in another cluster.
+    names = pb.PackedReports(instruments=packed.instruments, assets=packed.assets).SerializeToString()
+    return [_row(record, names) for record in loops.split(packed.full)]
+
+
+@lru_cache(maxsize=_KEPT_ROWS)
+def _row(record: bytes, names: bytes) -> ReportRow:
+    report, (instruments, assets) = unpack_full_report(record), _parse_names(names)
+    return full_row(report, instruments.get(report.instrument), assets)
+
+
+@lru_cache(maxsize=16)
+def _parse_names(names: bytes) -> tuple[dict[int, Instrument], Assets]:
+    packed = pb.PackedReports.FromString(names)
+    instruments = {each.instrument: instrument_of(each) for each in packed.instruments}
+    return instruments, {each.asset: each for each in packed.assets}
