@@ -26,6 +26,7 @@ from matchengine.venue.client.arguments import (
     RULE_RANGES,
     PhaseName,
     RuleArguments,
+    WrittenRules,
     assets_of,
     phase_of,
     time_of_day_ns,
@@ -49,19 +50,8 @@ def set_(
     /,
     *,
     phase: PhaseName | None = None,
-    low_price: str | None = None,
-    high_price: str | None = None,
-    min_quantity: str | None = None,
-    max_quantity: str | None = None,
-    min_amount: str | None = None,
-    max_amount: str | None = None,
-    collar: str | None = None,
-    band: str | None = None,
-    static_band: str | None = None,
-    reference_price: str | None = None,
-    cancel_beyond_band: bool | None = None,
+    written: Annotated[WrittenRules | None, Parameter(name="*")] = None,
     auction_time: Annotated[int | None, whole(*RULE_RANGES["auction_time"])] = None,
-    positions: bool | None = None,
     maker_fee: Annotated[int | None, whole(*RULE_RANGES["maker_fee"])] = None,
     taker_fee: Annotated[int | None, whole(*RULE_RANGES["taker_fee"])] = None,
     base: BaseAsset = None,
@@ -69,14 +59,8 @@ def set_(
     fee_mode: FeeMode = None,
     max_fee: MaxFee = None,
     fee_account: FeeAccount = None,
-    pro_rata: bool | None = None,
-    min_share: str | None = None,
-    top_order: bool | None = None,
     price_digits: Annotated[int | None, whole(*RULE_RANGES["price_digits"])] = None,
-    price_steps: str | None = None,
-    reprice_post_only: bool | None = None,
     refresh_seed: Annotated[int | None, whole(*RULE_RANGES["refresh_seed"])] = None,
-    anonymous: bool | None = None,
     continuous_at: TimeOfDay = None,
     pre_open_at: TimeOfDay = None,
     opening_auction_at: TimeOfDay = None,
@@ -100,53 +84,17 @@ def set_(
         The instrument.
     phase
         Begin this phase now.
-    low_price
-        The lowest limit price.
-    high_price
-        The highest limit price.
-    min_quantity
-        The smallest quantity of an order.
-    max_quantity
-        The largest quantity of an order.
-    min_amount
-        The smallest price times quantity of an order with a limit.
-    max_amount
-        The largest price times quantity of an order.
-    collar
-        How far beyond the best price a market order trades.
-    band
-        How far from the last price the instrument trades before a volatility auction begins.
-    static_band
-        How far from the reference price it trades before such an auction begins.
-    reference_price
-        The middle of the static band, until the price of an auction replaces it.
-    cancel_beyond_band
-        Begin no such auction, but cancel what an order would trade beyond a band.
     auction_time
         Seconds that a volatility auction lasts; 0 until a command ends it.
-    positions
-        Book every fill in the positions of both accounts.
     maker_fee
         What the older order of a trade costs, in millionths of the notional; below 0, a rebate. Fees need assets or
         positions.
     taker_fee
         What the newer order costs.
-    pro_rata
-        Orders at one price share a smaller one in proportion to their quantities.
-    min_share
-        Shares below this go to the oldest order.
-    top_order
-        Before an order is shared, it trades with the one that has made the best price.
     price_digits
         Let steps grow with the price: counted in ticks, it has at most this many significant digits.
-    price_steps
-        Or by a table, such as `0:0.01 10:0.05`: steps of 0.01 for prices up to 10, and of 0.05 from there on.
-    reprice_post_only
-        Instead of rejecting a post-only order that would trade, move it to the nearest price at which it does not.
     refresh_seed
         Let icebergs that have traded show parts of different sizes. Any number above 0 will do; it is never shown.
-    anonymous
-        Hide the parties of a trade from each other.
     continuous_at
         When continuous trading begins every day, such as 09:30.
     pre_open_at
@@ -164,6 +112,7 @@ def set_(
     # Each option that is a rule has the name of its field in the protocol.
     given, fields = dict(locals()), pb.InstrumentRules.DESCRIPTOR.fields_by_name
     rules = {name: value for name, value in given.items() if name in fields and value is not None}
+    rules |= written or {}
     if phase is not None:
         rules["phase"] = phase_of(phase)
     if auction_time is not None:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from matchengine.exchange import levels
-from matchengine.exchange.types import A_DAY, MAX_INT64, WHOLE_RATE, Limit, Phase, Rule
+from matchengine.exchange.types import A_DAY, MAX_INT64, WHOLE_RATE, Limit, Phase, Rule, Unit
 
 #: Of each limit that holds for all instruments.
 HIGHEST_LIMITS: Final[dict[int, int]] = {
@@ -13,23 +13,57 @@ HIGHEST_LIMITS: Final[dict[int, int]] = {
     Limit.BLOCKED: 1,
     Limit.GROUP: 2**32 - 1,
 }
-_HIGHEST_RULES: Final[dict[int, int]] = {
-    **dict.fromkeys(Rule, MAX_INT64),
-    **{rule: A_DAY for rule in Rule if Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT},
-    **dict.fromkeys((Rule.POSITIONS, Rule.PRO_RATA, Rule.REPRICE_POST_ONLY), 1),
-    **dict.fromkeys((Rule.TOP_ORDER, Rule.ANONYMOUS, Rule.CANCEL_BEYOND_BAND, Rule.CALENDAR), 1),
-    **dict.fromkeys((Rule.MAKER_FEE, Rule.TAKER_FEE), WHOLE_RATE),
-    Rule.PRICE_DIGITS: len(str(MAX_INT64)),
+
+
+class RuleValues(NamedTuple):
+    """The unit of a rule's values, the highest value, and the machine level that has added the rule."""
+
+    unit: Unit = Unit.NONE
+    highest: int = MAX_INT64
+    level: int = 0
+
+
+#: Checks of values and levels, texts and conversions all follow this table.  Only the kernel has checks of its own.
+RULES: Final[dict[int, RuleValues]] = {
+    Rule.PHASE: RuleValues(),
+    Rule.LOW_PRICE: RuleValues(Unit.TICKS),
+    Rule.HIGH_PRICE: RuleValues(Unit.TICKS),
+    Rule.MIN_QUANTITY: RuleValues(Unit.LOTS),
+    Rule.MAX_QUANTITY: RuleValues(Unit.LOTS),
+    Rule.MIN_AMOUNT: RuleValues(Unit.AMOUNT),
+    Rule.MAX_AMOUNT: RuleValues(Unit.AMOUNT),
+    Rule.COLLAR: RuleValues(Unit.TICKS),
+    Rule.BAND: RuleValues(Unit.TICKS),
+    Rule.AUCTION_TIME: RuleValues(),
+    Rule.AUCTION_END: RuleValues(),
+    Rule.DUE: RuleValues(),
+    Rule.POSITIONS: RuleValues(highest=1),
+    Rule.MAKER_FEE: RuleValues(highest=WHOLE_RATE),
+    Rule.TAKER_FEE: RuleValues(highest=WHOLE_RATE),
+    Rule.CONTINUOUS_AT: RuleValues(highest=A_DAY),
+    Rule.PRE_OPEN_AT: RuleValues(highest=A_DAY),
+    Rule.OPENING_AUCTION_AT: RuleValues(highest=A_DAY),
+    Rule.CLOSING_AUCTION_AT: RuleValues(highest=A_DAY),
+    Rule.CLOSED_AT: RuleValues(highest=A_DAY),
+    Rule.PRO_RATA: RuleValues(highest=1),
+    Rule.MIN_SHARE: RuleValues(Unit.LOTS),
+    Rule.PRICE_DIGITS: RuleValues(highest=len(str(MAX_INT64))),
+    Rule.REPRICE_POST_ONLY: RuleValues(highest=1),
+    Rule.REFRESH_SEED: RuleValues(),
+    Rule.TOP_ORDER: RuleValues(highest=1, level=levels.TOP_ORDERS),
+    Rule.TOP_BID: RuleValues(level=levels.TOP_ORDERS),
+    Rule.TOP_ASK: RuleValues(level=levels.TOP_ORDERS),
+    Rule.PRICE_STEP: RuleValues(level=levels.TICK_TABLES),
+    Rule.ANONYMOUS: RuleValues(highest=1, level=levels.ANONYMOUS_INSTRUMENTS),
+    Rule.CANCEL_BEYOND_BAND: RuleValues(highest=1, level=levels.CANCELLING_BANDS),
+    Rule.STATIC_BAND: RuleValues(Unit.TICKS, level=levels.STATIC_BANDS),
+    Rule.REFERENCE_PRICE: RuleValues(Unit.TICKS, level=levels.STATIC_BANDS),
+    Rule.DAY_END: RuleValues(level=levels.TRADING_DAYS),
+    Rule.CALENDAR: RuleValues(highest=1, level=levels.TRADING_DAYS),
+    Rule.END_DAY: RuleValues(highest=1, level=levels.TRADING_DAYS),
 }
-#: The first level of those that have come later than the others.
-_LATER_RULES: Final[dict[int, int]] = {
-    **dict.fromkeys((Rule.TOP_ORDER, Rule.TOP_BID, Rule.TOP_ASK), levels.TOP_ORDERS),
-    Rule.PRICE_STEP: levels.TICK_TABLES,
-    Rule.ANONYMOUS: levels.ANONYMOUS_INSTRUMENTS,
-    Rule.CANCEL_BEYOND_BAND: levels.CANCELLING_BANDS,
-    **dict.fromkeys((Rule.STATIC_BAND, Rule.REFERENCE_PRICE), levels.STATIC_BANDS),
-    **dict.fromkeys((Rule.DAY_END, Rule.CALENDAR), levels.TRADING_DAYS),
-}
+#: The units of those rules that have one.
+RULE_UNITS: Final = {Rule(rule): values.unit for rule, values in RULES.items() if values.unit}
 
 
 def is_rule_value(rule: int, value: int, level: int) -> bool:
@@ -39,7 +73,9 @@ def is_rule_value(rule: int, value: int, level: int) -> bool:
     """
     if rule == Rule.PHASE:
         return value in list(Phase) and (value != Phase.DELISTED or level >= levels.RELISTING)
+    if rule not in RULES or level < RULES[rule].level:
+        return False
     if rule == Rule.END_DAY:
-        return value == 1 and level >= levels.TRADING_DAYS
+        return value == 1
     lowest = -WHOLE_RATE if rule == Rule.MAKER_FEE and level >= levels.BALANCES else 0
-    return lowest <= value <= _HIGHEST_RULES.get(rule, -1) and level >= _LATER_RULES.get(rule, 0)
+    return lowest <= value <= RULES[rule].highest

@@ -271,22 +271,6 @@ class Unit(IntEnum):
     AMOUNT = 3
 
 
-#: The units of those rules that have one.
-RULE_UNITS = {
-    Rule.LOW_PRICE: Unit.TICKS,
-    Rule.HIGH_PRICE: Unit.TICKS,
-    Rule.MIN_QUANTITY: Unit.LOTS,
-    Rule.MAX_QUANTITY: Unit.LOTS,
-    Rule.MIN_AMOUNT: Unit.AMOUNT,
-    Rule.MAX_AMOUNT: Unit.AMOUNT,
-    Rule.COLLAR: Unit.TICKS,
-    Rule.BAND: Unit.TICKS,
-    Rule.MIN_SHARE: Unit.LOTS,
-    Rule.STATIC_BAND: Unit.TICKS,
-    Rule.REFERENCE_PRICE: Unit.TICKS,
-}
-
-
 class Listing(IntEnum):
     """What the definition of an instrument does; from level 3 on, it can do more than to add one."""
 

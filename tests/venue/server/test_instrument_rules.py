@@ -81,11 +81,11 @@ async def test_rules_are_set_told_and_removed(trading):
         ("ACME", {"low_price": "0.51"}, "low_price: '0.51' breaks the rule PRICE_OFF_TICK"),
         ("ACME", {"max_amount": "x"}, "max_amount: 'x' breaks the rule QUANTITY_MALFORMED"),
         ("ACME", {"phase": 3}, "phase: 3 is not one of 0, 1, 2, 4, 5, 7, 9"),
-        ("ACME", {"maker_fee": 1_000_001}, "maker_fee: 1000001 millionths are more than the whole amount"),
-        ("ACME", {"price_digits": 20}, "price_digits: no price has 20 digits"),
-        ("ACME", {"refresh_seed": -1}, "refresh_seed: -1 is below 0"),
-        ("ACME", {"auction_time": -1}, "auction_time: -1 ns is not a time from 0"),
-        ("ACME", {"closed_at": 25 * HOUR}, "closed_at: 90000000000000 ns is not a time from 0 to 86400000000000"),
+        ("ACME", {"maker_fee": 1_000_001}, "maker_fee: 1000001 is not a number from 0 to 1000000"),
+        ("ACME", {"price_digits": 20}, "price_digits: 20 is not a number from 0 to 19"),
+        ("ACME", {"refresh_seed": -1}, "refresh_seed: -1 is not a number from 0"),
+        ("ACME", {"auction_time": -1}, "auction_time: -1 is not a number from 0"),
+        ("ACME", {"closed_at": 25 * HOUR}, "closed_at: 90000000000000 is not a number from 0 to 86400000000000"),
     ],
     ids=str,
 )
@@ -200,13 +200,13 @@ async def test_those_who_trade_anonymously_are_shown_to_operators_only(trading, 
 
 async def test_anonymous_instruments_need_their_level(trading):
     async with trading(level=2) as (client, _):
-        with pytest.raises(RefusedError, match=r"anonymous instruments: this needs feature level 0\.3"):
+        with pytest.raises(RefusedError, match=r"anonymous: this needs feature level 0\.3"):
             await client.set_rules("ACME", anonymous=True)
 
 
 async def test_a_band_cancels_orders_from_its_level_on(trading):
     async with trading(level=3) as (client, _):
-        with pytest.raises(RefusedError, match=r"bands that cancel orders: this needs feature level 0\.4"):
+        with pytest.raises(RefusedError, match=r"cancel_beyond_band: this needs feature level 0\.4"):
             await client.set_rules("ACME", cancel_beyond_band=True)
     async with trading(level=4) as (client, reader):
         await client.set_rules("ACME", band="0.10", cancel_beyond_band=True)
@@ -220,7 +220,7 @@ async def test_a_band_cancels_orders_from_its_level_on(trading):
 async def test_a_static_band_holds_from_its_level_on(trading):
     async with trading(level=5) as (client, _):
         for rule in ("static_band", "reference_price"):
-            with pytest.raises(RefusedError, match=r"s: this needs feature level 0\.6"):
+            with pytest.raises(RefusedError, match=rf"{rule}: this needs feature level 0\.6"):
                 await client.set_rules("ACME", **{rule: "1.00"})
     async with trading(level=6) as (client, reader):
         await client.set_rules("ACME", static_band="0.10", reference_price="1.00")

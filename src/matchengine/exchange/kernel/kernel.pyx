@@ -20,7 +20,8 @@ from itertools import chain, islice
 
 from matchengine.exchange import positions, queries
 from matchengine.exchange.books import BatchOutcome
-from matchengine.exchange.types import RULE_UNITS, Unit
+from matchengine.exchange.bounds import RULE_UNITS
+from matchengine.exchange.types import Unit
 
 cdef enum:
     CHUNK_BYTES = 1 << 20

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Generator
 from fractions import Fraction
 
+from matchengine.exchange.bounds import RULE_UNITS
 from matchengine.exchange.instruments import Ratios
 from matchengine.exchange.positions import converted
 from matchengine.exchange.queries import DaySummary
 from matchengine.exchange.reference.order_book import OrderBook
 from matchengine.exchange.reference.state import State
-from matchengine.exchange.types import MAX_INT64, RULE_UNITS, Rule, Unit
+from matchengine.exchange.types import MAX_INT64, Rule, Unit
 
 
 def replace_book(state: State, old: OrderBook, units: Ratios, time: int) -> Generator[None, None, bool]:

@@ -9,7 +9,8 @@ from random import Random
 from typing import Any, Final
 
 from matchengine.errors import MatchEngineError
-from matchengine.exchange.types import RULE_UNITS, Limit, Phase, Rule, Unit
+from matchengine.exchange.bounds import RULE_UNITS
+from matchengine.exchange.types import Limit, Phase, Rule, Unit
 from matchengine.tools.chaos.call_history import CallHistory, Setting, decimal_price, decimal_quantity
 from matchengine.tools.chaos.traders import MIDDLE, ChaosMarket
 from matchengine.venue.client.exchange import ExchangeClient

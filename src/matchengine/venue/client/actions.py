@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from matchengine.exchange import layout, money_codec
+from matchengine.exchange.bounds import RULE_UNITS
 from matchengine.exchange.calendars import CalendarAction
 from matchengine.exchange.codec import (
     BATCH_HEADER_BYTES,
@@ -29,7 +30,6 @@ from matchengine.exchange.grants import unpack_grants
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.movements import movements
 from matchengine.exchange.types import (
-    RULE_UNITS,
     CommandType,
     ExecType,
     Limit,

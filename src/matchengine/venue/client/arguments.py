@@ -7,7 +7,9 @@ import re
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, Literal, Required, TypeAlias, TypedDict, cast
 
+from matchengine.exchange.bounds import RULES
 from matchengine.exchange.grants import account_range
+from matchengine.exchange.types import Rule
 from matchengine.v1 import exchange_pb2 as pb
 
 #: A time with a time zone, or nanoseconds since the epoch.
@@ -21,10 +23,8 @@ PhaseName: TypeAlias = Literal[
 #: The rules that people write as whole numbers, with the lowest and the highest; ``auction_time`` is in seconds there.
 RULE_RANGES: Final = {
     "auction_time": (0, 86_400),
-    "maker_fee": (-(10**6), 10**6),
-    "taker_fee": (0, 10**6),
-    "price_digits": (0, 19),
-    "refresh_seed": (0, 2**63 - 1),
+    "maker_fee": (-RULES[Rule.MAKER_FEE].highest, RULES[Rule.MAKER_FEE].highest),
+    **{rule.name.lower(): (0, RULES[rule].highest) for rule in (Rule.TAKER_FEE, Rule.PRICE_DIGITS, Rule.REFRESH_SEED)},
 }
 #: The arguments of ``set_assets``.
 ASSET_OPTIONS: Final = ("base", "quote", "fee_mode", "max_fee", "fee_account")
@@ -64,10 +64,50 @@ class OrderTerms(TypedDict, total=False):
     amount: str
 
 
-class RuleArguments(TypedDict, total=False):
-    """Rules of an instrument, as in ``InstrumentRules`` of the protocol."""
+class WrittenRules(TypedDict, total=False):
+    """The rules that programs, the options of ``instrument set`` and venue files all write in the same way.
 
-    phase: pb.Phase
+    Attributes
+    ----------
+    low_price
+        The lowest limit price.
+    high_price
+        The highest limit price.
+    min_quantity
+        The smallest quantity of an order.
+    max_quantity
+        The largest quantity of an order.
+    min_amount
+        The smallest price times quantity of an order with a limit.
+    max_amount
+        The largest price times quantity of an order.
+    collar
+        How far beyond the best price a market order trades.
+    band
+        How far from the last price the instrument trades before a volatility auction begins.
+    static_band
+        How far from the reference price it trades before such an auction begins.
+    reference_price
+        The middle of the static band, until the price of an auction replaces it.
+    cancel_beyond_band
+        Begin no such auction, but cancel what an order would trade beyond a band.
+    positions
+        Book every fill in the positions of both accounts.
+    pro_rata
+        Orders at one price share a smaller one in proportion to their quantities.
+    min_share
+        Shares below this go to the oldest order.
+    top_order
+        Before an order is shared, it trades with the one that has made the best price.
+    price_steps
+        Let steps grow with the price. `0:0.01 10:0.05` means steps of 0.01 up to 10, and of 0.05 from there on.
+    reprice_post_only
+        Instead of rejecting a post-only order that would trade, move it to the nearest price at which it does not.
+    anonymous
+        Hide the parties of a trade from each other.
+
+    """
+
     low_price: str
     high_price: str
     min_quantity: str
@@ -76,30 +116,31 @@ class RuleArguments(TypedDict, total=False):
     max_amount: str
     collar: str
     band: str
-    #: A second band, around the reference price.  The price of each auction replaces that.
     static_band: str
     reference_price: str
-    #: Whether what an order would trade beyond a band is cancelled, in the place of a volatility auction.
     cancel_beyond_band: bool
-    #: In nanoseconds, like the times of day.
-    auction_time: int
-    #: Whether fills are booked in the accounts' positions, and the fees in millionths of the amount.
     positions: bool
-    #: Below 0 a rebate, in an instrument whose fees are paid in its quote asset; its status has ``maker_rebate`` then.
-    maker_fee: int
-    taker_fee: int
     pro_rata: bool
     min_share: str
-    #: Whether the order that has made the best price trades before the others get their shares.
     top_order: bool
-    #: Steps grow with the price: it has at most so many digits, counted in ticks, before its zeros.
-    price_digits: int
-    #: Or by a table: "0:0.01 10:0.05" are steps of 0.01 for prices up to 10, and of 0.05 from there on.
     price_steps: str
     reprice_post_only: bool
-    refresh_seed: int
-    #: Whether answers have reports about the sender's own orders only.
     anonymous: bool
+
+
+class RuleArguments(WrittenRules, total=False):
+    """Rules of an instrument, as in ``InstrumentRules`` of the protocol."""
+
+    phase: pb.Phase
+    #: In nanoseconds, like the times of day.
+    auction_time: int
+    #: In millionths of the amount.  Below 0 a rebate, in an instrument whose fees are paid in its quote asset; its
+    #: status has ``maker_rebate`` then.
+    maker_fee: int
+    taker_fee: int
+    #: Steps grow with the price: it has at most so many digits, counted in ticks, before its zeros.
+    price_digits: int
+    refresh_seed: int
     continuous_at: int
     pre_open_at: int
     opening_auction_at: int

@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from matchengine.exchange.bounds import RULE_UNITS
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.decimals import parse_amount, parse_price, parse_quantity
 from matchengine.exchange.instruments import Instrument
@@ -14,7 +15,7 @@ from matchengine.exchange.reference.checks import Checks
 from matchengine.exchange.reference.commands import decode
 from matchengine.exchange.reference.rules import Rules
 from matchengine.exchange.reference.state import State
-from matchengine.exchange.types import RULE_UNITS, Rule, Unit
+from matchengine.exchange.types import Rule, Unit
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.typed_commands import pack_commands

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, cast
 
+from matchengine.exchange.bounds import RULE_UNITS, RULES
 from matchengine.exchange.codec import (
     CommandRecord,
     Definition,
@@ -20,11 +21,10 @@ from matchengine.exchange.layout import (
     MAX_DECIMALS,
     MAX_SYMBOL_BYTES,
 )
+from matchengine.exchange.levels import BALANCES
 from matchengine.exchange.types import (
-    A_DAY,
     MAX_INT64,
     MAX_RANGES,
-    RULE_UNITS,
     WHOLE_RATE,
     CommandType,
     Listing,
@@ -53,7 +53,13 @@ _RULES: Final = TypedValues(
     {rule: _TEXTS[unit] for rule, unit in RULE_UNITS.items()} | {Rule.PRICE_STEP: _PARSED_APART},
     but_for="maker_rebate",
 )
-_MAX_DIGITS: Final = len(str(MAX_INT64))
+
+
+def needed_levels(rules: pb.InstrumentRules) -> list[tuple[str, int]]:
+    """The name of each given rule, and the machine level that it needs."""
+    levels = {field: RULES[rule].level for rule, field in _RULES.fields.items()}
+    levels["maker_rebate"] = BALANCES if rules.maker_rebate else 0
+    return [(field.name, levels[field.name]) for field, _ in rules.ListFields()]
 
 
 def pack_rules(instrument: Instrument, rules: pb.InstrumentRules, *, cancels_orders: bool = False) -> bytes:
@@ -111,15 +117,8 @@ def _check(rule: Rule, value: int) -> None:
     phases = [int(phase) for phase in Phase if phase != Phase.DELISTED]
     if rule == Rule.PHASE and value not in phases:
         raise InvalidArgumentError(f"{field}: {value} is not one of {', '.join(map(str, phases))}")
-    if rule == Rule.PRICE_DIGITS and value > _MAX_DIGITS:
-        raise InvalidArgumentError(f"{field}: no price has {value} digits; it is a number from 0 to {_MAX_DIGITS}")
-    if rule == Rule.REFRESH_SEED and value < 0:
-        raise InvalidArgumentError(f"{field}: {value} is below 0")
-    is_time_of_day = Rule.CONTINUOUS_AT <= rule <= Rule.CLOSED_AT
-    if value < 0 or (is_time_of_day and value > A_DAY):
-        raise InvalidArgumentError(f"{field}: {value} ns is not a time from 0 to {A_DAY}")
-    if rule in (Rule.MAKER_FEE, Rule.TAKER_FEE) and value > WHOLE_RATE:
-        raise InvalidArgumentError(f"{field}: {value} millionths are more than the whole amount")
+    if not 0 <= value <= RULES[rule].highest:
+        raise InvalidArgumentError(f"{field}: {value} is not a number from 0 to {RULES[rule].highest}")
 
 
 def check_fees(assets: InstrumentAssets | None, rules: pb.InstrumentRules) -> None:

@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import grpc
 import msgspec
@@ -59,6 +59,7 @@ from matchengine.venue.server.instrument_rules import (
     check_daily_times,
     check_fees,
     instrument_answer,
+    needed_levels,
     pack_instrument,
     pack_rules,
 )
@@ -86,19 +87,6 @@ _INSTRUMENTS_AT_ONCE: Final = 256
 _OUTDATED: Final = pack_batch(b"", KIND_SESSIONS)
 #: How the identity of a funder begins.
 _FUNDER: Final = f"{AccessRole.FUNDER.name.lower()} "
-
-_NewerRule: TypeAlias = Literal[
-    "price_steps", "anonymous", "top_order", "cancel_beyond_band", "static_band", "reference_price"
-]
-#: What rules are called in errors, and the machine level that they need.
-_NEWER_RULES: Final[dict[_NewerRule, tuple[str, int]]] = {
-    "price_steps": ("steps of prices", 3),
-    "anonymous": ("anonymous instruments", 3),
-    "top_order": ("the preference for top orders", 3),
-    "cancel_beyond_band": ("bands that cancel orders", 4),
-    "static_band": ("static bands", 6),
-    "reference_price": ("reference prices", 6),
-}
 
 _Definition: TypeAlias = pb.AddInstrumentRequest | pb.DelistInstrumentRequest
 _Setting: TypeAlias = pb.SetRulesRequest | pb.SetLimitsRequest | pb.SetGrantsRequest
@@ -327,13 +315,10 @@ class OrderEntryService(OrderEntryServicer):
     async def SetRules(self, request: pb.SetRulesRequest) -> pb.SetRulesResponse:
         """Set rules of an instrument, and begin a phase."""
         await self._prepare(request, "rules of instruments")
-        for field, (what, level) in _NEWER_RULES.items():
-            if request.rules.HasField(field):
-                await require_level(self._node, what, machine=level)
+        for field, level in needed_levels(request.rules):
+            await require_level(self._node, field, machine=level)
         if request.cancel_orders:
             await require_level(self._node, "cancelling the orders of an instrument", machine=3)
-        if request.rules.maker_rebate:
-            await require_level(self._node, "rebates", machine=BALANCES)
         instrument = find_instrument(engine_of(self._node), request.symbol)
         check_fees(engine_of(self._node).instrument_assets(instrument.number), request.rules)
         check_daily_times(engine_of(self._node), instrument, request.rules)
