@@ -25,8 +25,14 @@ VOTERS = [f"venue-voter-{number}" for number in range(3)]
 NODES = [*VOTERS, "venue-nonvoter-0"]
 ADDRESSES = ",".join(f"{name}.venue-nodes.default.svc.cluster.local:50051" for name in VOTERS)
 TLS = "certs/venue-export"
-#: A real kubelet would serve `kubectl exec`.
+#: A real kubelet would serve `kubectl exec`.  The wait of `kubectl delete` can take the new pod of a StatefulSet for
+#: the old one, and then never ends (kubernetes/kubectl#1803).
 KUBECTL = """kubectl() {
+    if [[ $1 == delete ]]; then
+        command kubectl "$@" --wait=false
+        while [[ $(command kubectl get --ignore-not-found -o yaml "${@:2}") == *deletionTimestamp* ]]; do sleep 1; done
+        return
+    fi
     if [[ $1 != exec ]]; then command kubectl "$@"; return; fi
     [[ $2 != -i ]] || shift
     sh "/run/exec/$2" "${@:4}"
@@ -181,7 +187,7 @@ class Scenario:
         assert restored != identity and asyncio.run(orders_on_record()) == orders
         self.shell(CONTINUE.changed({"IDENTITY": restored}).text)
         assert query(self.database, "SELECT count(*) FROM matchengine.export_breaks") == [(1,)]
-        assert self.pod("venue-export-postgres").is_ready
+        until(lambda: (pod := self.pod("venue-export-postgres")) and pod.is_ready, "the exporter is ready")
 
         change_values("#kafka:", "kafka:")
         self.shell("helm upgrade venue ops/helm --values venue.yaml")
