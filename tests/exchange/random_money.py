@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from exchange_tools import rules_batch, terms
-from random_batches import BANDS, DAY, FEES, GTC, IOC, PHASE, SCHEDULE, SHARES, Market
+from random_batches import BANDS, DAY, EDGES, FEES, GTC, IOC, PHASE, SCHEDULE, SHARES, Market
 
-from matchengine.exchange.codec import pack_batch_header
+from matchengine.exchange.codec import Conditions, pack_batch_header
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import COMMAND, KIND_TIME, TERMS_FLAGS_AT
-from matchengine.exchange.levels import BALANCES, KEPT_CHOICES
+from matchengine.exchange.levels import BALANCES, CONDITIONS, KEPT_CHOICES
 from matchengine.exchange.money_codec import (
     AssetNaming,
     FundingRequest,
@@ -22,9 +22,11 @@ from matchengine.exchange.types import (
     WHOLE_RATE,
     AttributeFlag,
     CommandType,
+    ConditionFlag,
     ExecType,
     Limit,
     MovementKind,
+    OrderFlag,
     OrdType,
     Rule,
     Side,
@@ -33,6 +35,7 @@ from matchengine.exchange.types import (
 
 BASE, QUOTE = 1, 2
 DAYS = (Rule.CALENDAR, Rule.END_DAY)
+STATUSES = (ConditionFlag.ONLY_NEW, ConditionFlag.ONLY_PARTIALLY_FILLED)
 MINIMUMS = (Rule.MIN_QUANTITY, Rule.MIN_AMOUNT)
 
 
@@ -45,6 +48,8 @@ class MoneyMarket(Market):
     def __init__(self, chance, recorded=()):
         super().__init__(chance)
         self.recorded, self.level = recorded, 0
+        #: The exchange's ids of open orders, by account and client id.
+        self.order_ids = {}
 
     def vary(self):
         self.makers += [self._take_profit, self._activated, self._by_amount, self._new_stop_price, self._for_uncrossing]
@@ -108,6 +113,69 @@ class MoneyMarket(Market):
         if self.level < KEPT_CHOICES or self.chance.random() < 0.5:
             return record
         return record[:2] + bytes([self.chance.randint(7, 15)]) + record[3:]
+
+    # --- conditions ------------------------------------------------------------------------
+
+    def command(self):
+        if self.level < CONDITIONS or self.chance.random() < 0.7:
+            return super().command()
+        records = super().command() if self.chance.random() < 0.8 else self._new_stop_price()
+        if records[-COMMAND.size] != CommandType.NEW:
+            return self._on_order(records)
+        makers = (self._cancelling, self._cancelling, self._unless_reached, self._order_list)
+        return self.pick(makers)(records)
+
+    def follow(self, engine, time):
+        super().follow(engine, time)
+        open_orders = (each for account in self.accounts[:3] for each in engine.open_orders(account, 0, 30))
+        self.order_ids = {(each.account, each.cl_ord_id): each.order_id for each in open_orders}
+
+    def _with(self, records, *flags, **fields):
+        """The records of a command with conditions, which have each of ``flags`` by chance."""
+        fields["flags"] = fields.get("flags", 0) | sum(flag for flag in flags if self.chance.random() < 0.3)
+        if self._is_odd():
+            name = self.pick(Conditions.__struct_fields__)
+            fields[name] = self.pick(EDGES if name == "other_leg_price" else (0, 1, self.chance.randrange(512)))
+        return records[: -COMMAND.size] + Conditions(**fields).pack() + records[-COMMAND.size :]
+
+    def _ids(self, account, name):
+        """The exchange's id and the client id by which a command names an order; either may be 0 or wrong."""
+        order_id, other = self.order_ids.get((account, name), 0), self.pick((1, *self.order_ids.values()))
+        return self.pick(((0, name), (order_id, 0), (order_id, 0), (order_id, name), (other, name), (other, 0)))
+
+    def _on_order(self, records):
+        fields = [*COMMAND.unpack(records[-COMMAND.size :])]
+        order_id, fields[8] = self._ids(fields[5], fields[8])
+        flags = [self.pick(STATUSES)]
+        flags += [ConditionFlag.ONLY_LOWER, ConditionFlag.REJECT_IF_REACHED] if fields[0] == CommandType.REPLACE else []
+        return self._with(records[: -COMMAND.size] + COMMAND.pack(*fields), *flags, order_id=order_id)
+
+    def _cancelling(self, records):
+        fields = [*COMMAND.unpack(records[-COMMAND.size :])]
+        account, name, instrument, *_ = self._open_order()
+        fields[4:6], (order_id, name) = (instrument, account), self._ids(account, name)
+        return self._with(
+            records[: -COMMAND.size] + COMMAND.pack(*fields),
+            *(ConditionFlag.ALLOW_CANCEL_FAILURE, ConditionFlag.CANCEL_IF_TOO_FAST, ConditionFlag.REJECT_IF_REACHED),
+            self.pick(STATUSES),
+            flags=ConditionFlag.CANCEL_FIRST,
+            order_id=order_id,
+            orig_cl_ord_id=name,
+        )
+
+    def _unless_reached(self, records):
+        records = self.pick((records, self._stop(), self._take_profit(), self._activated()))
+        return self._with(records, self.pick((0, ConditionFlag.LINKED)), flags=ConditionFlag.REJECT_IF_REACHED)
+
+    def _order_list(self, records):
+        """A stop, its other leg, and a change of it; or other linked commands."""
+        stop = self.pick((self._stop, self._stop, self._trailing_stop, self._activated, self._limit))()
+        account, name, instrument, side, *_ = first = self.orders[-1]
+        limit = self._new(OrdType.LIMIT, flags=OrderFlag.POST_ONLY, place=(account, instrument, side), partner=name)
+        renaming = self._amendment(CommandType.REPLACE, first, 192, self._name())
+        linked = self.pick(([limit], [limit, renaming], [limit, renaming], [records, self._cancel()]))
+        stop = self._with(stop, other_leg_price=self.pick((0, self.pick(self.prices))))
+        return stop + b"".join(self._with(each, flags=ConditionFlag.LINKED) for each in linked)
 
     # --- what operators send ---------------------------------------------------------------
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
-from matchengine.exchange.codec import CommandRecord, batch_header, unpack_batch
+from matchengine.exchange.codec import CommandRecord, ConditionFlag, batch_header, unpack_batch
 from matchengine.exchange.grants import unpack_traders
 from matchengine.exchange.layout import KIND_SESSIONS, KIND_TRADERS, VERSION
 from matchengine.exchange.types import CommandType, Side
@@ -119,6 +119,10 @@ def _orders_text(commands: list[CommandRecord]) -> str:
         return f"{len(commands):,} orders ({', '.join(f'{count:,} {name}' for name, count in counts.items())})"
     [order] = commands
     what = f"{_NAMES.get(order.type, 'unknown')} {order.cl_ord_id or order.orig_cl_ord_id or ''}".rstrip()
+    if given := order.conditions:
+        named = [flag.name.lower().replace("_", " ") for flag in ConditionFlag if given.flags & flag]
+        named += [f"order id {given.order_id}"] if given.order_id else []
+        what += f" ({', '.join(named)})" if named else ""
     terms = f", {_SIDES.get(order.side, 'side?')} {order.quantity} @ {order.price} of instrument {order.instrument}"
     return f"{what}, account {order.account}{terms if order.type == CommandType.NEW else ''}"
 

@@ -20,6 +20,8 @@ from matchengine.exchange.layout import (
     ANSWER_HEADER,
     BATCH_HEADER,
     COMMAND,
+    CONDITION_RECORD,
+    CONDITIONS_MARK,
     INSTRUMENT,
     INSTRUMENT_ANSWER,
     KIND_INSTRUMENT,
@@ -36,6 +38,7 @@ from matchengine.exchange.layout import (
 from matchengine.exchange.types import (
     AttributeFlag,
     CommandType,
+    ConditionFlag,
     ExecType,
     OrderFlag,
     OrdStatus,
@@ -55,6 +58,8 @@ __all__ = [
     "Attributes",
     "CommandRecord",
     "CommandType",
+    "ConditionFlag",
+    "Conditions",
     "ExecType",
     "OrdStatus",
     "OrdType",
@@ -77,7 +82,7 @@ __all__ = [
 
 BATCH_HEADER_BYTES: Final = BATCH_HEADER.size
 ANSWER_HEADER_BYTES: Final = ANSWER_HEADER.size
-#: Of a command, and of its attributes.
+#: Of a command, of its attributes, and of its conditions.
 COMMAND_BYTES: Final = COMMAND.size
 REPORT_BYTES: Final = REPORT.size
 
@@ -143,6 +148,31 @@ def unpack_attributes(records: bytes | memoryview, start: int = 0) -> Attributes
     return Attributes(*fields)
 
 
+class Conditions(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
+    """What must hold for a command to be executed, from level 8 on; ``flags`` has bits of :class:`ConditionFlag`.
+
+    ``order_id`` is the exchange's id of the order to cancel or amend.  A NEW that cancels an order first names that by
+    ``order_id``, ``orig_cl_ord_id`` or both.  ``other_leg_price`` is the limit of the OCO leg that follows a new stop.
+    """
+
+    flags: int = 0
+    order_id: int = 0
+    orig_cl_ord_id: int = 0
+    other_leg_price: int = 0
+
+    def pack(self) -> bytes:
+        """The record that precedes the command."""
+        try:
+            return CONDITION_RECORD.pack(CommandType.TERMS, CONDITIONS_MARK, *msgspec.structs.astuple(self))
+        except struct.error:
+            raise _misfit(self, "IQQq") from None
+
+
+def unpack_conditions(records: bytes, start: int) -> Conditions:
+    """The conditions whose record begins at the byte ``start``."""
+    return Conditions(*CONDITION_RECORD.unpack_from(records, start)[2:])
+
+
 class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     """One command; ``type`` is a :class:`CommandType`.
 
@@ -163,9 +193,10 @@ class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tr
     price: int = 0
     quantity: int = 0
     attributes: Attributes | None = None
+    conditions: Conditions | None = None
 
     def pack(self) -> bytes:
-        """Its record, behind that of its attributes if it has any."""
+        """Its record, after those of its attributes and its conditions if it has any."""
         try:
             # The two share a byte, so an order type that is too large would become a time in force.
             how = -1 if self.ord_type > 15 else self.ord_type | self.time_in_force << 4
@@ -175,6 +206,8 @@ class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tr
             )  # fmt: skip
         except (struct.error, TypeError):
             raise _misfit(self, "BBnnBIIIQQqq") from None
+        if self.conditions is not None:
+            record = self.conditions.pack() + record
         return record if self.attributes is None else self.attributes.pack() + record
 
 
@@ -184,14 +217,16 @@ def pack_setting(kind: CommandType, name: int, value: int, instrument: int, acco
 
 
 def unpack_commands(records: bytes) -> Iterator[CommandRecord]:
-    """The commands in whole records, each with the attributes before it."""
-    attributes = None
+    """The commands in whole records, each with the attributes and the conditions before it."""
+    attributes = conditions = None
     for place, (kind, side, how, *others) in enumerate(COMMAND.iter_unpack(records)):
-        if kind == CommandType.TERMS:
-            attributes = unpack_attributes(records, place * COMMAND_BYTES)
+        if kind != CommandType.TERMS:
+            yield CommandRecord(kind, side, how & 15, how >> 4, *(*others, attributes, conditions))
+            attributes = conditions = None
+        elif side == CONDITIONS_MARK:
+            conditions = unpack_conditions(records, place * COMMAND_BYTES)
         else:
-            yield CommandRecord(kind, side, how & 15, how >> 4, *others, attributes=attributes)  # type: ignore[misc]
-            attributes = None
+            attributes = unpack_attributes(records, place * COMMAND_BYTES)
 
 
 # --- batches -------------------------------------------------------------------------------
@@ -219,7 +254,7 @@ def batch_header(batch: bytes) -> BatchHeader:
 
 
 def pack_batch(records: bytes, kind: int = KIND_ORDERS) -> bytes:
-    """The batch of packed commands, joined.  A node accepts up to MAX_COMMANDS records; attributes count as one."""
+    """The batch of packed commands, joined.  A node accepts up to MAX_COMMANDS records, those of type T included."""
     count, rest = divmod(len(records), COMMAND_BYTES)
     if rest:
         raise ValueError(f"records: {len(records)} bytes are not whole commands of {COMMAND_BYTES}")

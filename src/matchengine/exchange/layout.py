@@ -94,6 +94,14 @@ TERMS: Final = Struct("<BBBxiqqqqQ")
 #: The byte that :data:`TERMS` skips has :class:`~matchengine.exchange.types.AttributeFlag` from level 7 on.
 TERMS_FLAGS_AT: Final = 3
 
+#: type (TERMS), CONDITIONS_MARK, flags (:class:`~matchengine.exchange.types.ConditionFlag`),
+#: order_id, the cl_ord_id of the order that a NEW cancels first, the price of the other OCO leg
+#:
+#: From level 8 on, a second kind of record before a command, behind its attributes: what must hold for its execution.
+#: Lower levels take it for attributes with an unknown ``trail``, and reject the command.
+CONDITION_RECORD: Final = Struct("<BBxxIQQq16x")
+CONDITIONS_MARK: Final = ord("C")
+
 #: action, side, reserved, instrument, order_id, price, quantity, trade_id
 #:
 #: One change of a book.  ``quantity`` is what the order has open (ADDED: at the end of its price's queue; DELETED), or

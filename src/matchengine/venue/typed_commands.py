@@ -12,11 +12,14 @@ from itertools import accumulate, groupby
 from operator import itemgetter
 from typing import Final, TypeAlias
 
+from msgspec.structs import replace
+
 from matchengine.exchange.client_ids import FIRST_TEXT, number_of, pack_text
 from matchengine.exchange.codec import (
     COMMAND_BYTES,
     Attributes,
     CommandRecord,
+    Conditions,
     pack_batch,
 )
 from matchengine.exchange.decimals import (
@@ -40,11 +43,12 @@ from matchengine.exchange.layout import (
     KIND_SESSION_ORDERS,
     KIND_TEXT_ORDERS,
 )
-from matchengine.exchange.levels import ATTRIBUTE_FLAGS, EVERY_ROUTE_LEVEL, KEPT_CHOICES, STOP_AMENDMENTS
+from matchengine.exchange.levels import ATTRIBUTE_FLAGS, CONDITIONS, EVERY_ROUTE_LEVEL, KEPT_CHOICES, STOP_AMENDMENTS
 from matchengine.exchange.types import (
     FLOATING,
     AttributeFlag,
     CommandType,
+    ConditionFlag,
     OrderFlag,
     Reason,
     ReplaceFlag,
@@ -71,6 +75,18 @@ _TIMES_IN_FORCE: Final = {
     pb.TIME_IN_FORCE_DAY: TimeInForce.DAY,
 }
 
+_STATUSES: Final = {
+    pb.REQUIRED_STATUS_ANY: 0,
+    pb.REQUIRED_STATUS_NEW: ConditionFlag.ONLY_NEW,
+    pb.REQUIRED_STATUS_PARTIALLY_FILLED: ConditionFlag.ONLY_PARTIALLY_FILLED,
+}
+#: The other flags have the names of their fields.
+_CONDITION_FLAGS: Final = {flag.name.lower(): int(flag) for flag in ConditionFlag}
+#: The engine rejects this flag.
+_UNKNOWN_CONDITION: Final = 2**31
+#: For a client id that is not valid, and a symbol that is not listed: with 0, the command would accept any.
+_NO_NAME, _NO_INSTRUMENT = 2**64 - 1, 2**32 - 1
+
 #: For percentages with up to two decimals.
 _PERCENT: Final = Instrument(0, "%", 2, 0, 1, 1)
 #: The engine rejects this kind of stop price with INVALID_STOP_PRICE, which a record cannot have in ``invalid``.
@@ -92,7 +108,7 @@ def pack_commands(commands: Sequence[pb.Command], find: FindInstrument, level: i
     if none is named.
     """
     batch = _Batch(find, level)
-    records = [_COMMANDS[command.WhichOneof("command")](command, batch).pack() for command in commands]
+    records = [_record(command, batch).pack() for command in commands]
     rest = b"".join(batch.texts)
     kind = KIND_TEXT_ORDERS if rest else KIND_ORDERS
     if changes := _ordered_changes(commands, records):
@@ -339,8 +355,33 @@ def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
     )
 
 
-def _newer(command: pb.Command, batch: _Batch) -> CommandRecord:
-    return _COMMANDS[command.newer.WhichOneof("command")](command.newer, batch)
+def _record(command: pb.Command, batch: _Batch) -> CommandRecord:
+    kind = command.WhichOneof("command")
+    if kind in ("newer", "conditional"):
+        return _record(getattr(command, kind), batch)
+    if not command.HasField("conditions"):
+        return _COMMANDS[kind](command, batch)
+    if batch.level < CONDITIONS:
+        return _nothing(command, batch)
+    return _with_conditions(_COMMANDS[kind](command, batch), command, batch)
+
+
+def _with_conditions(record: CommandRecord, command: pb.Command, batch: _Batch) -> CommandRecord:
+    given, is_new, name = command.conditions, record.type == _NEW, 0
+    # At most one of these is there.
+    for old in (given.cancel_first,) if is_new else (command.cancel, command.replace, command.reduce):
+        stand_in = _NO_NAME if given.order_id and old.orig_text_id else 0
+        name = name or _order_name(old.orig_cl_ord_id, old.orig_text_id, batch.level) or stand_in
+    flags = _STATUSES.get(given.required_status, _UNKNOWN_CONDITION)
+    flags += sum([_CONDITION_FLAGS.get(field.name, 0) for field, _ in given.ListFields()])
+    if is_new:
+        _, reason, leg_price, _ = batch.amounts(command.new_order.symbol, given.other_leg_price or None, None)
+        conditions = Conditions(flags, given.order_id, name, leg_price)
+        return replace(record, invalid=record.invalid or reason, conditions=conditions)
+    if command.symbol:
+        record = replace(record, instrument=batch.amounts(command.symbol, None, None)[0] or _NO_INSTRUMENT)
+    flags |= _UNKNOWN_CONDITION if given.other_leg_price else 0
+    return replace(record, orig_cl_ord_id=name, conditions=Conditions(flags, given.order_id))
 
 
 def _nothing(command: pb.Command, _batch: _Batch) -> CommandRecord:
@@ -354,7 +395,6 @@ _COMMANDS: Final[dict[str | None, Callable[[pb.Command, _Batch], CommandRecord]]
     "reduce": _reduce,
     "replace": _replace,
     "cancel_all": _cancel_all,
-    "newer": _newer,
     None: _nothing,
 }
 

@@ -135,6 +135,10 @@ cdef inline uint8_t new_order(State* state, uint32_t account, uint32_t position)
             return reason
     if state.attributes.trail and not stop:
         return INVALID_STOP_PRICE
+    if state.conditions.type:
+        reason = _conditions_of_new(state, instrument)
+        if reason:
+            return reason
     if state.attributes.oco_leg and not oco_leg(state):
         return INVALID_PARTNER
     if position:
@@ -298,6 +302,10 @@ cdef inline uint8_t amendment(State* state, const Order* order) noexcept:
     cdef const Command* command = &state.command
     if command.invalid:
         return _from_gateway(command)
+    if command.orig_cl_ord_id != order.cl_ord_id:
+        return ORDER_IDS_DIFFER
+    if state.conditions.flags & (ONLY_NEW if order.cum else ONLY_PARTIALLY_FILLED):
+        return WRONG_ORDER_STATUS
     if state.attributes.type and not _amends_stop_price(state):
         return TERMS_NOT_ALLOWED
     if command.type == REPLACE:
@@ -374,6 +382,10 @@ cdef inline uint8_t _replacement(State* state, const Order* order) noexcept:
         command.flags |= QUANTITY_IS_LEAVES
         command.quantity = order.leaves
     cdef int64_t leaves = leaves_after(command, order), valued_at
+    if state.conditions.flags & ONLY_LOWER and leaves >= order.leaves:
+        return QUANTITY_INCREASED if leaves > order.leaves else QUANTITY_UNCHANGED
+    if _is_refused_as_reached(state, instrument, state.attributes.stop_price, order.side, order.marks & TAKES_PROFIT):
+        return STOP_PRICE_REACHED
     # An iceberg of an older level may have too many parts already.
     if _has_too_many_parts(leaves, terms.display) and leaves > order.leaves:
         return INVALID_DISPLAY_QUANTITY
@@ -411,6 +423,77 @@ cdef inline bint only_reduces(const State* state, const Order* order) noexcept:
 
 cdef inline bint _is_floating(const State* state, const Order* order) noexcept:
     return order.kind == HIDDEN and pegs.is_peg(terms_of(state, order).peg)
+
+
+# --- conditions ------------------------------------------------------------------------------
+
+cdef inline uint8_t conditions(const State* state) noexcept:
+    """Why a command with conditions is rejected before it looks for an order, or cancels one."""
+    if not _has_right_conditions(&state.command, &state.conditions):
+        return TERMS_NOT_ALLOWED
+    if not state.conditions.flags & CANCEL_FIRST:
+        return 0
+    cdef const Account* account = account_at(state, names.find_account(state, state.command.account))
+    cdef bint must_wait = _has_used_up_rate(state, account) and not state.conditions.flags & CANCEL_IF_TOO_FAST
+    return _form_of_new(state) or _filters(state) or (TOO_FAST if must_wait else 0)
+
+
+cdef inline bint _has_right_conditions(const Command* command, const Conditions* given) noexcept:
+    """Whether each condition applies to the command."""
+    cdef uint32_t statuses = ONLY_NEW | ONLY_PARTIALLY_FILLED, flags = given.flags
+    if given.other_leg_price and not (command.type == NEW and is_stop(command) and given.other_leg_price > 0):
+        return False
+    if command.type == NEW and flags & CANCEL_FIRST:
+        return not flags & ~(CANCEL_FIRST | ALLOW_CANCEL_FAILURE | CANCEL_IF_TOO_FAST | REJECT_IF_REACHED | statuses)
+    if given.orig_cl_ord_id:
+        return False
+    if command.type == NEW:
+        return not (flags & ~(LINKED | REJECT_IF_REACHED) or given.order_id)
+    if command.type == REPLACE:
+        return not flags & ~(LINKED | statuses | REJECT_IF_REACHED | ONLY_LOWER)
+    return command.type in (CANCEL, REDUCE) and not flags & ~(LINKED | statuses)
+
+
+cdef inline uint8_t _filters(const State* state) noexcept:
+    """Why the instrument does not take a new order of a right form, whatever its book and the account have."""
+    cdef Command known = state.command
+    cdef const Instrument* instrument = instrument_at(state, known.instrument)
+    if not _fits_phase(state, instrument.rules[PHASE]):
+        return INSTRUMENT_DELISTED if instrument.rules[PHASE] == DELISTED else NOT_IN_THIS_PHASE
+    # The book gives a pegged order its price, and one with an amount its quantity.
+    known.price = 0 if state.attributes.peg else known.price
+    known.quantity = 0 if state.attributes.flags & BY_AMOUNT else known.quantity
+    return _limits_of_instrument(instrument, &known, known.price, known.quantity)
+
+
+cdef inline uint8_t _conditions_of_new(const State* state, const Instrument* instrument) noexcept:
+    """Why the last price, or the price of its other OCO leg, does not allow a new stop order."""
+    cdef const Attributes* given = &state.attributes
+    cdef int64_t stop = activation_price(given) if given.trail else given.stop_price, last = instrument.last_price
+    cdef Command leg = state.command
+    cdef uint8_t reason
+    leg.price = state.conditions.other_leg_price
+    if leg.price:
+        reason = _limits_of_instrument(instrument, &leg, leg.price, leg.quantity)
+        if reason:
+            return reason
+        if not (_comes_before(leg.side, stop, last) and _comes_before(leg.side, last or stop, leg.price)):
+            return INVALID_LEG_PRICES
+    cdef bint waits_for_profit = given.flags & (TAKE_PROFIT | ACTIVATION)
+    return STOP_PRICE_REACHED if _is_refused_as_reached(state, instrument, stop, leg.side, waits_for_profit) else 0
+
+
+cdef inline bint _comes_before(uint8_t side, int64_t price, int64_t other) noexcept:
+    """Whether a price is below another one, or above it for a buy.  That also holds if one of them is 0, for none."""
+    return not price or not other or key_of(side, price) < key_of(side, other)
+
+
+cdef inline bint _is_refused_as_reached(
+    const State* state, const Instrument* instrument, int64_t stop, uint8_t side, bint waits_for_profit
+) noexcept:
+    if not state.conditions.flags & REJECT_IF_REACHED:
+        return False
+    return not _comes_before(opposite(side) if waits_for_profit else side, stop, instrument.last_price)
 
 
 # --- funds -----------------------------------------------------------------------------------
@@ -522,13 +605,17 @@ cdef inline uint8_t _limits_of_account(const State* state, Account* account, bin
         return TOO_MANY_ORDERS
     if not account.max_rate:
         return 0
-    # Whole seconds, because a window that slides would need the time of every command.
+    if _has_used_up_rate(state, account):
+        return TOO_FAST
     if account.second != state.time // A_SECOND:
         account.second, account.rate = state.time // A_SECOND, 0
-    if account.rate >= account.max_rate:
-        return TOO_FAST
     account.rate += 1
     return 0
+
+
+cdef inline bint _has_used_up_rate(const State* state, const Account* account) noexcept:
+    """In whole seconds, because a window that slides would need the time of every command."""
+    return 0 < account.max_rate <= account.rate and account.second == state.time // A_SECOND
 
 
 cdef inline bint _exceeds(int128_t value, int64_t limit) noexcept:

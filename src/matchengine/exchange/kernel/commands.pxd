@@ -3,7 +3,7 @@
 # Rules of this file.  What a command has caused is finished before the next one, so no result depends on where a batch
 # or a step ends.
 
-from libc.stdint cimport int64_t, uint8_t, uint32_t
+from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memset
 
 from matchengine.exchange.kernel cimport (
@@ -11,15 +11,15 @@ from matchengine.exchange.kernel cimport (
 )
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Level
-from matchengine.exchange.kernel.records cimport Attributes, Command
+from matchengine.exchange.kernel.records cimport Attributes, Command, Conditions
 from matchengine.exchange.kernel.state cimport *
 
 
 cdef inline void begin(State* state) noexcept:
     """Begin a batch with what has come about by time, whose reports name no command."""
     memset(&state.command, 0, sizeof(Command))
-    memset(&state.attributes, 0, sizeof(Attributes))
-    state.command_position = state.commands_read = 0
+    _forget_terms(state)
+    state.command_position = state.commands_read = state.linked_to = 0
     state.is_expiring = 0 < next_end(state) <= state.time
     state.tasks = EXPIRING if state.is_expiring else 0
 
@@ -61,12 +61,15 @@ cdef inline void _decode(State* state) noexcept:
     cdef const Command* record = state.unread
     state.unread += 1
     if record.type == TERMS:
-        state.attributes = (<const Attributes*> record)[0]
-        if state.level < ATTRIBUTE_FLAGS:
-            state.attributes.flags = 0
+        _read_terms(state, record)
         return
     state.command, state.command_position = record[0], state.commands_read
     state.commands_read += 1
+    if not state.conditions.flags & LINKED:
+        state.linked_to = state.last_order_id + 1
+    if state.conditions.type:
+        _conditional(state)
+        return
     if record.type == NEW:
         _new(state)
     elif record.type in (CANCEL, REPLACE, REDUCE):
@@ -81,19 +84,73 @@ cdef inline void _decode(State* state) noexcept:
         report.rejected(state, UNKNOWN_COMMAND)
     # Attributes are for one command, even if that was rejected.
     if state.attributes.type:
-        memset(&state.attributes, 0, sizeof(Attributes))
+        _forget_terms(state)
+
+
+cdef inline void _read_terms(State* state, const Command* record) noexcept:
+    if record.side == CONDITIONS_MARK and state.level >= CONDITIONS:
+        state.conditions = (<const Conditions*> record)[0]
+        return
+    state.attributes = (<const Attributes*> record)[0]
+    if state.level < ATTRIBUTE_FLAGS:
+        state.attributes.flags = 0
+
+
+cdef inline void _forget_terms(State* state) noexcept:
+    memset(&state.attributes, 0, sizeof(Attributes))
+    memset(&state.conditions, 0, sizeof(Conditions))
+
+
+# --- conditions ------------------------------------------------------------------------------
+
+cdef inline void _conditional(State* state) noexcept:
+    """Execute a command with conditions.  A linked one takes the order before it with it if it is rejected."""
+    cdef bint is_linked = state.conditions.flags & LINKED, is_accepted = False
+    cdef uint32_t first = names.find_own_order_id(state, state.command.account, state.linked_to) if is_linked else 0
+    cdef uint8_t reason = NOT_ATTEMPTED if is_linked and not first else check.conditions(state)
+    if state.command.invalid == ACCOUNT_NOT_GRANTED:
+        reason, first = ACCOUNT_NOT_GRANTED, 0
+    if reason and state.command.type in (CANCEL, REPLACE, REDUCE):
+        report.amendment_rejected(state, NULL, reason)
+    elif reason:
+        report.rejected(state, reason)
+    elif not state.conditions.flags & CANCEL_FIRST:
+        is_accepted = _new(state) if state.command.type == NEW else _amend(state)
+    elif _cancel_first(state) or state.conditions.flags & ALLOW_CANCEL_FAILURE:
+        # What the cancellation has caused comes first.  Then the record is read again, as a new order alone.
+        state.unread -= 1
+        state.commands_read -= 1
+        state.conditions.flags &= REJECT_IF_REACHED
+        state.conditions.order_id = state.conditions.orig_cl_ord_id = 0
+        return
+    if first and not is_accepted:
+        book.cancel(state, order_at(state, first), PARTNER_DONE, 0)
+    _forget_terms(state)
+
+
+cdef inline bint _cancel_first(State* state) noexcept:
+    """Cancel the order that the conditions of a new one name; whether that was accepted."""
+    cdef Attributes of_new = state.attributes
+    memset(&state.attributes, 0, sizeof(Attributes))
+    state.command = Command(
+        CANCEL, 0, 0, 0, state.command.instrument, state.command.account, 0, 0, state.conditions.orig_cl_ord_id, 0, 0
+    )
+    cdef bint is_accepted = _amend(state)
+    state.attributes = of_new
+    return is_accepted
 
 
 # --- new orders ------------------------------------------------------------------------------
 
-cdef inline void _new(State* state) noexcept:
+cdef inline bint _new(State* state) noexcept:
+    """Whether the order is accepted."""
     cdef const Command* command = &state.command
     cdef uint32_t account = names.find_account(state, command.account)
     cdef uint32_t position = names.find_position(state, account, command.instrument)
     cdef uint8_t reason = check.new_order(state, account, position)
     if reason:
         report.rejected(state, reason)
-        return
+        return False
     state.last_order_id += 1
     cdef Order* order = book.open_order(
         state, state.last_order_id, account or names.add_account(state, command.account), command.cl_ord_id,
@@ -113,6 +170,7 @@ cdef inline void _new(State* state) noexcept:
         _take(state, order, lasting)
     elif order.kind == HIDDEN:
         _enter(state, order, 0)
+    return True
 
 
 cdef inline void _take(State* state, Order* order, uint8_t lasting) noexcept:
@@ -185,18 +243,24 @@ cdef inline void _enter(State* state, Order* order, uint8_t remainder) noexcept:
 
 # --- commands on open orders -----------------------------------------------------------------
 
-cdef inline void _amend(State* state) noexcept:
+cdef inline bint _amend(State* state) noexcept:
+    """Whether the command is accepted."""
     cdef const Command* command = &state.command
     # First of all, because other rejections tell about the order.
     if command.invalid == ACCOUNT_NOT_GRANTED:
         report.amendment_rejected(state, NULL, ACCOUNT_NOT_GRANTED)
-        return
-    cdef uint32_t slot = names.find_order(state, command.account, command.orig_cl_ord_id)
+        return False
+    cdef uint64_t order_id = state.conditions.order_id
+    cdef uint32_t slot = (
+        names.find_own_order_id(state, command.account, order_id) if order_id
+        else names.find_order(state, command.account, command.orig_cl_ord_id)
+    )
     cdef Order* order = order_at(state, slot)
     # The instrument is optional, because account and id are enough to find the order.
     if not slot or command.instrument not in (0, order.instrument):
         report.amendment_rejected(state, NULL, UNKNOWN_ORDER)
-        return
+        return False
+    state.command.orig_cl_ord_id = command.orig_cl_ord_id or order.cl_ord_id
     cdef uint8_t kept = SELF_TRADE_BITS if check.has_replace_flag(state, KEEP_SELF_TRADE) else 0
     kept |= POST_ONLY if check.has_replace_flag(state, KEEP_POST_ONLY) else 0
     state.command.flags = command.flags & ~kept | order.description.flags & kept
@@ -211,6 +275,7 @@ cdef inline void _amend(State* state) noexcept:
         book.lower_leg(state, order)
     else:
         book.cancel(state, order, REDUCED_TO_ZERO if command.type == REDUCE else 0, command.orig_cl_ord_id)
+    return not reason
 
 
 cdef inline void _replace(State* state, Order* order) noexcept:

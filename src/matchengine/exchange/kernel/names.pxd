@@ -37,6 +37,11 @@ cdef inline uint32_t find_order_id(const State* state, uint64_t order_id) noexce
     return slot
 
 
+cdef inline uint32_t find_own_order_id(const State* state, uint32_t account, uint64_t order_id) noexcept:
+    cdef uint32_t slot = find_order_id(state, order_id)
+    return slot if account_at(state, order_at(state, slot).account).number == account else 0
+
+
 cdef inline void add_order(State* state, const Order* order) noexcept:
     cdef uint32_t slot = slot_of(state, order)
     add_to_index(&state.orders_by_name, slot, code_of(state, account_at(state, order.account).number, order.cl_ord_id))

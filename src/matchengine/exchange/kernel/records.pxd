@@ -30,6 +30,13 @@ cdef packed struct Attributes:
     int64_t stop_price, display, min_quantity, expire_time
     uint64_t oco_leg
 
+cdef packed struct Conditions:
+    uint8_t type, mark
+    uint16_t reserved
+    uint32_t flags
+    uint64_t order_id, orig_cl_ord_id
+    int64_t other_leg_price
+
 cdef packed struct TextHeader:
     uint32_t account
     uint8_t size

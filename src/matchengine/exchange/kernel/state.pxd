@@ -269,10 +269,13 @@ cdef struct State:
     bint is_from_operator, is_expiring
     const Command* unread
     const Command* end
-    # The command under way, its position, and its attributes, which are all 0 if no record has come before it.
+    # The command under way and its position.  Its attributes and its conditions are all 0 if it has no such record.
     Command command
     uint32_t command_position, commands_read
     Attributes attributes
+    Conditions conditions
+    # The id of the order that the last command without a link has entered, if it has entered one.
+    uint64_t linked_to
     # What its check has found: the balance that it pays with, or 0; what it needs, and what it can have.
     uint32_t paying
     uint128_t needed, available

@@ -96,15 +96,19 @@ class Accounts:
 
     def count_message(self, account: int, time: int) -> Reason:
         """Count a new order or a change, unless the account has sent too many within this second."""
-        most = self.limit(account, Limit.MAX_RATE)
-        if not most:
+        if not self.limit(account, Limit.MAX_RATE):
             return NO_REASON
+        if self.has_used_up_rate(account, time):
+            return Reason.TOO_FAST
         if self.limit(account, Limit.SECOND) != time // _SECOND_NS:
             self.limits[account, Limit.SECOND], self.limits[account, Limit.RATE] = time // _SECOND_NS, 0
-        if (sent := self.limit(account, Limit.RATE)) >= most:
-            return Reason.TOO_FAST
-        self.limits[account, Limit.RATE] = sent + 1
+        self.limits[account, Limit.RATE] = self.limit(account, Limit.RATE) + 1
         return NO_REASON
+
+    def has_used_up_rate(self, account: int, time: int) -> bool:
+        """Whether the account has sent as many new orders and changes as it may within this second."""
+        is_this_second = self.limit(account, Limit.SECOND) == time // _SECOND_NS
+        return is_this_second and 0 < self.limit(account, Limit.MAX_RATE) <= self.limit(account, Limit.RATE)
 
     # --- reserve ---------------------------------------------------------------------------
 

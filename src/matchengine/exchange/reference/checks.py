@@ -5,13 +5,14 @@ The order of the rules is part of the replicated behaviour, because only the fir
 
 from __future__ import annotations
 
+from itertools import pairwise
 from typing import Final
 
 import msgspec
 
 from matchengine.exchange import levels
 from matchengine.exchange.bounds import HIGHEST_LIMITS, is_rule_value
-from matchengine.exchange.codec import Attributes
+from matchengine.exchange.codec import Attributes, Conditions
 from matchengine.exchange.reference.accounts import INSTRUMENT_LIMITS
 from matchengine.exchange.reference.commands import IMMEDIATE, LASTING, NO_ATTRIBUTES, DecodedCommand
 from matchengine.exchange.reference.funds import cost, is_fee_rate, own_hold
@@ -26,6 +27,7 @@ from matchengine.exchange.types import (
     MAX_PARTS,
     AttributeFlag,
     CommandType,
+    ConditionFlag,
     Limit,
     OrderFlag,
     OrdType,
@@ -44,6 +46,22 @@ _KEPT_LIMITS: Final = (Limit.ORDERS, Limit.SECOND, Limit.RATE)
 _ORD_TYPES: Final = frozenset(OrdType)
 _PEGS: Final = frozenset(Peg)
 _BY_AMOUNT: Final = Attributes(flags=AttributeFlag.BY_AMOUNT)
+_STATUSES: Final = ConditionFlag.ONLY_NEW | ConditionFlag.ONLY_PARTIALLY_FILLED
+#: The flags that the conditions of a command may have, by its type.
+_CONDITION_FLAGS: Final[dict[int, int]] = {
+    CommandType.NEW: ConditionFlag.LINKED | ConditionFlag.REJECT_IF_REACHED,
+    CommandType.CANCEL: ConditionFlag.LINKED | _STATUSES,
+    CommandType.REDUCE: ConditionFlag.LINKED | _STATUSES,
+    CommandType.REPLACE: ConditionFlag.LINKED | _STATUSES | ConditionFlag.REJECT_IF_REACHED | ConditionFlag.ONLY_LOWER,
+}
+#: The same for a NEW that cancels an order first.
+_CANCEL_FIRST_FLAGS: Final = (
+    ConditionFlag.CANCEL_FIRST
+    | ConditionFlag.ALLOW_CANCEL_FAILURE
+    | ConditionFlag.CANCEL_IF_TOO_FAST
+    | ConditionFlag.REJECT_IF_REACHED
+    | _STATUSES
+)
 
 
 class Checks:
@@ -66,13 +84,19 @@ class Checks:
 
     def new_order(self, command: DecodedCommand) -> Reason:
         """The rules that a new order has to keep before it gets a price."""
-        return (
-            self.gateway(command)
-            or self._kind(command)
-            or self._numbers(command)
-            or self._attributes(command)
-            or self._admission(command)
-        )
+        return self._form(command) or self._admission(command) or self._phase(command)
+
+    def filters(self, command: DecodedCommand) -> Reason:
+        """Why the instrument does not take a new order, whatever its book and the account have."""
+        if reason := self._form(command) or self._phase(command):
+            return reason
+        # The book gives a pegged order its price, and one with an amount its quantity.
+        price = 0 if command.attributes and command.attributes.peg else command.price
+        quantity = 0 if command.has(AttributeFlag.BY_AMOUNT) else command.quantity
+        return self._state.books[command.instrument].rules.fault(price, price, quantity, quantity)
+
+    def _form(self, command: DecodedCommand) -> Reason:
+        return self.gateway(command) or self._kind(command) or self._numbers(command) or self._attributes(command)
 
     def _kind(self, command: DecodedCommand) -> Reason:
         is_basic = self._state.level < levels.ORDER_ATTRIBUTES
@@ -146,8 +170,9 @@ class Checks:
     def _admission(self, command: DecodedCommand) -> Reason:
         if self._state.find(command.account, command.cl_ord_id):
             return Reason.DUPLICATE_CL_ORD_ID
-        if self._is_one_too_many(command.account):
-            return Reason.TOO_MANY_ACCOUNTS
+        return Reason.TOO_MANY_ACCOUNTS if self._is_one_too_many(command.account) else NO_REASON
+
+    def _phase(self, command: DecodedCommand) -> Reason:
         if self._is_delisted(command.instrument):
             return Reason.INSTRUMENT_DELISTED
         return NO_REASON if self._fits_phase(command) else Reason.NOT_IN_THIS_PHASE
@@ -183,6 +208,8 @@ class Checks:
             return reason
         if given.trail and not order.stop:
             return Reason.INVALID_STOP_PRICE
+        if command.conditions and (reason := _conditions_of_new(command, command.conditions, book)):
+            return reason
         leg = self.oco_leg(command)
         if given.oco_leg and not leg:
             return Reason.INVALID_PARTNER
@@ -281,6 +308,10 @@ class Checks:
         """The rules for the form of a CANCEL, REDUCE or REPLACE."""
         if reason := self.gateway(command):
             return reason
+        if command.orig_cl_ord_id != order.cl_ord_id:
+            return Reason.ORDER_IDS_DIFFER
+        if command.has_condition(ConditionFlag.ONLY_NEW if order.cum else ConditionFlag.ONLY_PARTIALLY_FILLED):
+            return Reason.WRONG_ORDER_STATUS
         if given := command.attributes:
             may_move_stop = command.type == CommandType.REPLACE and self._state.level >= levels.STOP_AMENDMENTS
             if not may_move_stop or given != Attributes(stop_price=given.stop_price):
@@ -322,6 +353,12 @@ class Checks:
             return Reason.PRICE_NOT_ALLOWED
         if command.attributes and (command.stop_of(order) <= 0 or not order.stop or order.distance or order.is_reached):
             return Reason.INVALID_STOP_PRICE
+        if command.has_condition(ConditionFlag.ONLY_LOWER) and leaves >= order.leaves:
+            return Reason.QUANTITY_INCREASED if leaves > order.leaves else Reason.QUANTITY_UNCHANGED
+        if command.has_condition(ConditionFlag.REJECT_IF_REACHED) and command.attributes:
+            book, stop = self._state.books[order.instrument], command.stop_of(order)
+            if _is_reached(book, stop, opposite(order.side) if order.is_take_profit else order.side):
+                return Reason.STOP_PRICE_REACHED
         if leaves > order.leaves and self._has_too_many_parts(leaves, order.display):
             return Reason.INVALID_DISPLAY_QUANTITY
         if leaves > order.leaves and order.oco_leg and level >= levels.MATCHED_LEGS:
@@ -352,6 +389,18 @@ class Checks:
             or self._funds(book, changed, order.held + (leg.held if leg else 0), is_larger=is_larger)
             or self._post_only(command, book, changed)
         )
+
+    # --- conditions ------------------------------------------------------------------------
+
+    def conditions(self, command: DecodedCommand, given: Conditions) -> Reason:
+        """Why a command with conditions is rejected before it looks for an order, or cancels one."""
+        if not _has_right_conditions(command, given):
+            return Reason.TERMS_NOT_ALLOWED
+        if not command.has_condition(ConditionFlag.CANCEL_FIRST):
+            return NO_REASON
+        is_too_fast = self._state.accounts.has_used_up_rate(command.account, self._state.time)
+        must_wait = is_too_fast and not command.has_condition(ConditionFlag.CANCEL_IF_TOO_FAST)
+        return self.filters(command) or (Reason.TOO_FAST if must_wait else NO_REASON)
 
     # --- mass cancellations ----------------------------------------------------------------
 
@@ -429,6 +478,39 @@ def _has_flags_of_new(command: DecodedCommand) -> bool:
     can_post = command.ord_type == OrdType.LIMIT and command.can_rest
     others = command.flags - command.self_trade * OrderFlag.SELF_TRADE
     return command.self_trade <= SelfTrade.DECREMENT and others in (0, can_post * OrderFlag.POST_ONLY)
+
+
+def _has_right_conditions(command: DecodedCommand, given: Conditions) -> bool:
+    """Whether each condition applies to the command."""
+    is_new = command.type == CommandType.NEW
+    if command.type not in _CONDITION_FLAGS:
+        return False
+    if given.other_leg_price and not (is_new and command.is_stop and given.other_leg_price > 0):
+        return False
+    if is_new and command.has_condition(ConditionFlag.CANCEL_FIRST):
+        return not given.flags & ~_CANCEL_FIRST_FLAGS
+    return not (given.flags & ~_CONDITION_FLAGS[command.type] or given.orig_cl_ord_id or (is_new and given.order_id))
+
+
+def _conditions_of_new(command: DecodedCommand, conditions: Conditions, book: OrderBook) -> Reason:
+    """Why the last price, or the price of its other OCO leg, does not allow a new stop order."""
+    given = command.attributes or NO_ATTRIBUTES
+    stop = command.activation if given.trail else given.stop_price
+    if limit := conditions.other_leg_price:
+        if reason := book.rules.fault(limit, limit, command.quantity, command.quantity):
+            return reason
+        prices = [price for price in (stop, book.last_price, limit) if price]
+        if any(low >= high for low, high in pairwise(prices if command.side == SELL else reversed(prices))):
+            return Reason.INVALID_LEG_PRICES
+    waits_for_profit = command.has(AttributeFlag.TAKE_PROFIT) or command.has(AttributeFlag.ACTIVATION)
+    is_reached = _is_reached(book, stop, opposite(command.side) if waits_for_profit else command.side)
+    is_refused = is_reached and command.has_condition(ConditionFlag.REJECT_IF_REACHED)
+    return Reason.STOP_PRICE_REACHED if is_refused else NO_REASON
+
+
+def _is_reached(book: OrderBook, stop: int, side: int) -> bool:
+    """Whether the last trade would trigger a stop-loss order of this side."""
+    return bool(stop and book.last_price) and (book.last_price >= stop if side == BUY else book.last_price <= stop)
 
 
 def _has_right_stop(command: DecodedCommand, given: Attributes) -> bool:

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Iterable, Iterator
-from typing import Final
 
 from msgspec.structs import replace
 
 from matchengine.exchange import levels
+from matchengine.exchange.codec import Conditions
 from matchengine.exchange.full_reports import SELF_TRADE_BITS, WAITS
 from matchengine.exchange.layout import KIND_RULES
 from matchengine.exchange.reference.checks import Checks
-from matchengine.exchange.reference.commands import NO_ATTRIBUTES, DecodedCommand, decode
+from matchengine.exchange.reference.commands import AMENDMENTS, NO_ATTRIBUTES, DecodedCommand, decode
 from matchengine.exchange.reference.matching import Matching
 from matchengine.exchange.reference.order_book import OrderBook
 from matchengine.exchange.reference.orders import BUY, FOR_CLOSE, NO_REASON, Order, by_rank, limited, opposite, trailed
@@ -24,6 +24,7 @@ from matchengine.exchange.types import (
     FLOATING,
     AttributeFlag,
     CommandType,
+    ConditionFlag,
     ExecType,
     Limit,
     OrderFlag,
@@ -34,8 +35,6 @@ from matchengine.exchange.types import (
     Rule,
     TimeInForce,
 )
-
-_AMENDMENTS: Final = (CommandType.CANCEL, CommandType.REDUCE, CommandType.REPLACE)
 
 
 class CommandFlow:
@@ -56,20 +55,24 @@ class CommandFlow:
         if 0 < self._state.next_end() <= self._state.time:
             yield from self._pass_time()
             self._reports.end_notices()
-        is_of_operator = batch[1] == KIND_RULES
+        # The id of the order that the last command without a link has entered, if it has entered one.
+        is_of_operator, linked_to = batch[1] == KIND_RULES, 0
         for position, command in enumerate(decode(batch, self._state.level)):
             self._reports.position = position
             if is_of_operator:
                 yield from self._operate(command)
             else:
                 self.senders.append(command.account)
-                yield from self._execute(command)
+                if not command.has_condition(ConditionFlag.LINKED):
+                    linked_to = self._state.last_order_id + 1
+                given = command.conditions
+                yield from self._conditional(command, given, linked_to) if given else self._execute(command)
             yield
 
     def _execute(self, command: DecodedCommand) -> Iterable[None]:
         if command.type == CommandType.NEW:
             return self._new(command)
-        if command.type in _AMENDMENTS:
+        if command.type in AMENDMENTS:
             return self._amend(command)
         if command.type == CommandType.CANCEL_ALL and self._state.level >= levels.MASS_CANCEL:
             return self._mass_cancel(command)
@@ -94,22 +97,58 @@ class CommandFlow:
             yield from self._triggers.run(book)
             yield
 
+    # --- conditions ------------------------------------------------------------------------
+
+    def _conditional(self, command: DecodedCommand, given: Conditions, linked_to: int) -> Iterator[None]:
+        """Execute a command with conditions.  A linked one takes the order ``linked_to`` with it if it is rejected."""
+        is_linked, first = command.has_condition(ConditionFlag.LINKED), self._state.find_id(command.account, linked_to)
+        if self._checks.gateway(command) == Reason.ACCOUNT_NOT_GRANTED:
+            self._refuse(command, Reason.ACCOUNT_NOT_GRANTED)
+        elif is_linked and not first:
+            self._refuse(command, Reason.NOT_ATTEMPTED)
+        elif not (yield from self._attempt(command, given)) and is_linked and first:
+            book = self._state.books[first.instrument]
+            self._matching.withdraw(book, first)
+            self._matching.cancel(first, Reason.PARTNER_DONE)
+            yield from self._triggers.run(book)
+
+    def _attempt(self, command: DecodedCommand, given: Conditions) -> Generator[None, None, bool]:
+        """Returns whether the command was accepted."""
+        if reason := self._checks.conditions(command, given):
+            self._refuse(command, reason)
+            return False
+        if command.has_condition(ConditionFlag.CANCEL_FIRST):
+            cancel = DecodedCommand(
+                CommandType.CANCEL, instrument=command.instrument, account=command.account,
+                orig_cl_ord_id=given.orig_cl_ord_id, conditions=given,
+            )  # fmt: skip
+            if not (yield from self._amend(cancel)) and not command.has_condition(ConditionFlag.ALLOW_CANCEL_FAILURE):
+                return False
+        return (yield from self._new(command) if command.type == CommandType.NEW else self._amend(command))
+
+    def _refuse(self, command: DecodedCommand, reason: Reason) -> None:
+        if command.type in AMENDMENTS:
+            self._reports.reject_amendment(command, None, reason)
+        else:
+            self._reports.reject(command, reason)
+
     # --- new orders ------------------------------------------------------------------------
 
-    def _new(self, command: DecodedCommand) -> Iterator[None]:
+    def _new(self, command: DecodedCommand) -> Generator[None, None, bool]:
+        """Returns whether the order was accepted."""
         state = self._state
         if reason := self._checks.new_order(command):
             self._reports.reject(command, reason)
-            return
+            return False
         book = state.books[command.instrument]
         order = self._order_of(command, book)
         if reason := self._find_price(command, book, order):
             self._reports.reject(command, reason)
-            return
+            return False
         if reason := self._checks.priced_order(command, book, order):
             priced = replace(command, price=order.price, quantity=order.leaves)
             self._reports.reject(priced, reason, self._checks.shortfall)
-            return
+            return False
         state.last_order_id = order.order_id = state.last_order_id + 1
         state.open(order)
         if leg := self._checks.oco_leg(command):
@@ -121,6 +160,7 @@ class CommandFlow:
         self._reports.order(order, ExecType.NEW, OrdStatus.NEW)
         yield from self._enter(command, book, order)
         yield from self._triggers.run(book)
+        return True
 
     def _order_of(self, command: DecodedCommand, book: OrderBook) -> Order:
         """The order that a command asks for, without an id."""
@@ -225,17 +265,21 @@ class CommandFlow:
 
     # --- amendments ------------------------------------------------------------------------
 
-    def _amend(self, command: DecodedCommand) -> Iterator[None]:
+    def _amend(self, command: DecodedCommand) -> Generator[None, None, bool]:
+        """Returns whether the command was accepted."""
         checks, matching, named = self._checks, self._matching, command.orig_cl_ord_id
         # Who may not act for an account learns nothing of its orders.
         if checks.gateway(command) == Reason.ACCOUNT_NOT_GRANTED:
             self._reports.reject_amendment(command, None, Reason.ACCOUNT_NOT_GRANTED)
-            return
-        order = self._state.find(command.account, named)
+            return False
+        order_id = command.conditions.order_id if command.conditions else 0
+        order = self._state.find_id(command.account, order_id) if order_id else self._state.find(command.account, named)
         # The instrument is optional, because account and id are enough to find the order.
         if order is None or command.instrument not in (0, order.instrument):
             self._reports.reject_amendment(command, None, Reason.UNKNOWN_ORDER)
-            return
+            return False
+        if order_id and not named:
+            named, command = order.cl_ord_id, replace(command, orig_cl_ord_id=order.cl_ord_id)
         if kept := command.kept_choices(self._state.level):
             command = replace(command, flags=command.flags & ~kept | order.flags & kept)
         book, reason = self._state.books[order.instrument], checks.amendment(command, order)
@@ -249,7 +293,7 @@ class CommandFlow:
             reason = checks.replacement(command, book, order)
         if reason:
             self._reports.reject_amendment(command, order, reason, checks.shortfall)
-            return
+            return False
         if command.type == CommandType.REPLACE:
             yield from self._replace(command, book, order)
         elif command.type == CommandType.REDUCE and command.quantity < order.leaves:
@@ -261,6 +305,7 @@ class CommandFlow:
             matching.withdraw(book, order)
             matching.cancel(order, Reason.REDUCED_TO_ZERO if command.type == CommandType.REDUCE else NO_REASON, named)
         yield from self._triggers.run(book)
+        return True
 
     def _replace(self, command: DecodedCommand, book: OrderBook, order: Order) -> Iterator[None]:
         state, matching, named = self._state, self._matching, command.orig_cl_ord_id

@@ -6,14 +6,22 @@ from collections.abc import Iterator
 from typing import Final
 
 from matchengine.exchange import levels
-from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES, Attributes, CommandRecord, unpack_attributes
+from matchengine.exchange.codec import (
+    BATCH_HEADER_BYTES,
+    COMMAND_BYTES,
+    Attributes,
+    CommandRecord,
+    unpack_attributes,
+    unpack_conditions,
+)
 from matchengine.exchange.full_reports import SELF_TRADE_BITS
-from matchengine.exchange.layout import COMMAND, TERMS
+from matchengine.exchange.layout import COMMAND, CONDITIONS_MARK, TERMS
 from matchengine.exchange.reference.orders import Order
 from matchengine.exchange.types import (
     FLOATING,
     AttributeFlag,
     CommandType,
+    ConditionFlag,
     OrderFlag,
     OrdType,
     ReplaceFlag,
@@ -22,6 +30,7 @@ from matchengine.exchange.types import (
 )
 
 NO_ATTRIBUTES: Final = Attributes()
+AMENDMENTS: Final = (CommandType.CANCEL, CommandType.REDUCE, CommandType.REPLACE)
 
 _STOPS: Final = (OrdType.STOP, OrdType.STOP_LIMIT)
 _LIMITS: Final = (OrdType.LIMIT, OrdType.STOP_LIMIT)
@@ -89,6 +98,10 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
         """Whether the attributes have a flag."""
         return bool(self.attributes and self.attributes.flags & flag)
 
+    def has_condition(self, flag: ConditionFlag) -> bool:
+        """Whether the conditions have a flag."""
+        return bool(self.conditions and self.conditions.flags & flag)
+
     @property
     def stated_attributes(self) -> Attributes | None:
         """The attributes as full reports have them: a record that says nothing is none."""
@@ -117,13 +130,16 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
 
 
 def decode(batch: bytes, level: int) -> Iterator[DecodedCommand]:
-    """The commands of a batch, each with those attributes before it that the level knows."""
-    attributes, kind_of_attributes = None, CommandType.TERMS if level >= levels.ORDER_ATTRIBUTES else None
+    """The commands of a batch, each with those attributes and conditions before it that the level knows."""
+    attributes = conditions = None
+    kind_of_attributes = CommandType.TERMS if level >= levels.ORDER_ATTRIBUTES else None
     for start in range(BATCH_HEADER_BYTES, len(batch), COMMAND_BYTES):
         kind, side, how, *others = COMMAND.unpack_from(batch, start)
         if kind != kind_of_attributes:
-            yield DecodedCommand(kind, side, how % 16, how // 16, *others, attributes=attributes)  # type: ignore[misc]
-            attributes = None
+            yield DecodedCommand(kind, side, how % 16, how // 16, *(*others, attributes, conditions))
+            attributes = conditions = None
+        elif side == CONDITIONS_MARK and level >= levels.CONDITIONS:
+            conditions = unpack_conditions(batch, start)
         elif level < levels.LINKED_ORDERS:
             attributes = Attributes(0, 0, 0, *TERMS.unpack_from(batch, start)[4:-1])
         elif level < levels.ATTRIBUTE_FLAGS:

@@ -131,6 +131,11 @@ class State:
         names = self._names.get(account)
         return names.get(cl_ord_id) if names else None
 
+    def find_id(self, account: int, order_id: int) -> Order | None:
+        """The same by the exchange's id."""
+        order = self.orders.get(order_id)
+        return order if order and order.account == account else None
+
     def orders_of(self, account: int) -> Collection[Order]:
         """All open orders of an account."""
         return self._names.get(account, {}).values()

@@ -148,12 +148,14 @@ class OrderWire:
 
 def _safe_for_older_nodes(command: pb.Command) -> pb.Command:
     """A form that such a node rejects, of a command that it would execute without one of its terms."""
-    order = command.new_order
-    if not (order.take_profit or order.activation_price or order.amount or command.replace.stop_price):
+    order, has_conditions = command.new_order, command.HasField("conditions")
+    if not (
+        has_conditions or order.take_profit or order.activation_price or order.amount or command.replace.stop_price
+    ):
         return command
     outer = pb.Command()
     outer.CopyFrom(command)
-    outer.newer.CopyFrom(command)
+    (outer.conditional if has_conditions else outer.newer).CopyFrom(command)
     return outer
 
 

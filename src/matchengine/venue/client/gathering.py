@@ -21,7 +21,8 @@ from matchengine.exchange.layout import MAX_BATCH_BYTES
 from matchengine.replication.client.session import ClientSession
 from matchengine.v1 import exchange_pb2 as pb
 
-#: Some commands take two records and a text.  The numbers of a gateway's session take less, and so does a trader.
+#: Some commands take two records and a text.  The numbers of a gateway's session take less, and so do a trader and
+#: conditions.
 _MOST_BYTES: Final = 2 * COMMAND_BYTES + len(pack_text(0, MAX_TEXT_ID * "x"))
 #: Commands of one batch, together with one session.
 MOST_COMMANDS: Final = MAX_BATCH_BYTES // _MOST_BYTES - 1
@@ -46,7 +47,12 @@ class _Caller:
         self.deadline_s = loop.time() + timeout_s
         self.reports: list[pb.Report] = []
         #: How much of a batch it needs, in commands.
-        self.room = len(commands) + sum([command.HasField("session") + bool(command.trader) for command in commands])
+        self.room = len(commands) + sum(
+            [
+                command.HasField("session") + command.HasField("conditions") + bool(command.trader)
+                for command in commands
+            ]
+        )
 
     def go_on(self, now_s: float) -> None:
         """Start the time limit again, because more reports are on their way."""
