@@ -5,16 +5,20 @@ from __future__ import annotations
 from collections import Counter
 
 import pytest
+from exchange_tools import listed, reports
 from planted_money import funded
 from planting import LAGGING, with_habits
 
 from matchengine.exchange import money_codec
 from matchengine.exchange.full_reports import unpack_full_reports
+from matchengine.exchange.layout import KIND_ORDERS
+from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType, Reason, Rule
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulator import back_office
 from matchengine.testing.simulator.chance import Chance
-from matchengine.testing.simulator.market_operator import is_administrator, trader_of
+from matchengine.testing.simulator.market_operator import TradedInstrument, is_administrator, trader_of
+from matchengine.testing.simulator.simulated_orders import random_batch
 from matchengine.testing.simulator.simulation import Plan, run
 from matchengine.testing.simulator.timeline import EPOCH_NS
 from matchengine.testing.simulator.workloads import ExchangeWorkload
@@ -49,6 +53,18 @@ def test_random_orders_do_everything() -> None:
     assert any(session.next_in for session in exchange.engine.gateway_sessions.all().values())
     assert Reason.MALFORMED_BATCH not in reasons
     assert told[ExecType.TRADE, Reason.NONE] > 500
+
+
+def test_orders_with_assets_have_conditions() -> None:
+    chance, engine = Chance(1, "orders"), listed(MatchingEngine())
+    batches = (random_batch(chance, 1, number, [TradedInstrument(1, 100, has_assets=True)]) for number in range(9, 600))
+    told = [
+        report for batch in batches if batch[1] == KIND_ORDERS for report in reports(engine.execute(batch, EPOCH_NS))
+    ]
+    assert {report.reason for report in told} >= {
+        *(Reason.ORDER_IDS_DIFFER, Reason.WRONG_ORDER_STATUS, Reason.QUANTITY_INCREASED),
+        *(Reason.STOP_PRICE_REACHED, Reason.NOT_ATTEMPTED),
+    }
 
 
 @pytest.mark.ci

@@ -9,8 +9,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from matchengine.exchange.client_ids import number_of, pack_text
-from matchengine.exchange.codec import BATCH_HEADER_BYTES, Attributes, CommandRecord, batch_header, pack_batch
+from matchengine.exchange.codec import (
+    BATCH_HEADER_BYTES,
+    Attributes,
+    CommandRecord,
+    Conditions,
+    batch_header,
+    pack_batch,
+    unpack_commands,
+)
 from matchengine.exchange.gateway_sessions import (
     GatewaySession,
     SessionAction,
@@ -26,6 +36,7 @@ from matchengine.exchange.layout import (
 from matchengine.exchange.types import (
     AttributeFlag,
     CommandType,
+    ConditionFlag,
     OrderFlag,
     OrdType,
     Peg,
@@ -71,6 +82,15 @@ _SPECIAL: Final = (
 _FLAGS: Final = (0, 0, 0, OrderFlag.POST_ONLY, *(choice * OrderFlag.SELF_TRADE for choice in SelfTrade))
 #: What a change names: price and total, price and open quantity, only a price, only a total.
 _CHANGES: Final = (0, OrderFlag.QUANTITY_IS_LEAVES, OrderFlag.KEEP_QUANTITY, OrderFlag.KEEP_PRICE)
+#: Every so many commands, one has conditions with one of these flags.
+_CONDITIONAL: Final = 5
+_OF_NEW_ORDERS: Final = (
+    ConditionFlag.CANCEL_FIRST,
+    ConditionFlag.CANCEL_FIRST | ConditionFlag.ALLOW_CANCEL_FAILURE,
+    ConditionFlag.REJECT_IF_REACHED,
+    ConditionFlag.LINKED,
+)
+_OF_AMENDMENTS: Final = (ConditionFlag.ONLY_NEW, ConditionFlag.ONLY_PARTIALLY_FILLED, ConditionFlag.ONLY_LOWER)
 
 
 def random_batch(chance: Chance, client: int, number: int, instruments: Sequence[TradedInstrument]) -> bytes:
@@ -89,7 +109,23 @@ def _any_batch(chance: Chance, client: int, number: int, instruments: Sequence[T
     for other in range(first + 1, first + 1 + chance.skewed(0, _LARGEST)):
         account = chance.randrange(ACCOUNTS[0], ACCOUNTS[1] + 1) if chance.happens(_FOR_OTHERS) else client
         records += _command(chance, account, other, instruments)
-    return pack_batch(records)
+    return pack_batch(_with_conditions(records, number) if instruments[0].has_assets else records)
+
+
+def _with_conditions(records: bytes, number: int) -> bytes:
+    """The records of the batch with this number, with conditions for some commands.  This takes no random numbers."""
+    commands = [*unpack_commands(records)]
+    for position in range(-number % _CONDITIONAL, len(commands), _CONDITIONAL):
+        command, turn = commands[position], (number + position) // _CONDITIONAL
+        if command.type == CommandType.NEW:
+            flags = _OF_NEW_ORDERS[turn % len(_OF_NEW_ORDERS)]
+            before = (number - 1) * _LARGEST if flags & ConditionFlag.CANCEL_FIRST else 0
+            commands[position] = replace(command, conditions=Conditions(flags, orig_cl_ord_id=before))
+        else:
+            # Clients do not read their answers, so they guess ids; most are those of other accounts or of ended orders.
+            given = Conditions(_OF_AMENDMENTS[turn % len(_OF_AMENDMENTS)], order_id=turn % 2 * number)
+            commands[position] = replace(command, conditions=given)
+    return b"".join(command.pack() for command in commands)
 
 
 def _for_session(batch: bytes, client: int, number: int) -> bytes:
