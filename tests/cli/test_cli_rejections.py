@@ -80,5 +80,6 @@ def test_every_reason_for_a_rejection_has_words_even_without_facts():
         and not explain_rejection(command, reason.name, RejectionFacts())
         and not explain_listing("ACME", reason.name)
     }
-    of_money = {reason.name for reason in Reason if reason >= Reason.UNKNOWN_ASSET}  # the node has their words
+    # The node has the words for these.
+    of_money = {reason.name for reason in Reason if Reason.UNKNOWN_ASSET <= reason <= Reason.TOO_MANY_FREEZES}
     assert without_words == {*of_programs, *of_money, "TOO_MANY_GRANTS"}

@@ -232,6 +232,13 @@ async def accounts_are_frozen(cluster, _channel):
     return True
 
 
+async def commands_have_conditions(cluster, _channel):
+    """Before, old and new nodes reject the command; none ignores its conditions."""
+    async with ExchangeClient(cluster.addresses) as client:
+        (report,) = await client.cancel(conditions=pb.Conditions(order_id=2**62))
+    return report.reason != "UNKNOWN_COMMAND"
+
+
 FEATURES = [
     Feature("the level in force is told", Levels(1, 0), level_is_told),
     Feature("session ids are random", Levels(1, 0), session_ids_are_random),
@@ -259,6 +266,7 @@ FEATURES = [
     Feature("assets are added", Levels(0, 7), assets_are_added),
     Feature("calendars have special days", Levels(0, 8), calendars_have_special_days),
     Feature("accounts are frozen", Levels(0, 8), accounts_are_frozen),
+    Feature("commands have conditions", Levels(0, 8), commands_have_conditions),
 ]
 
 

@@ -8,8 +8,8 @@ field, so the reject passes through the log and keeps its position among the ans
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from itertools import accumulate, groupby
-from operator import itemgetter
+from itertools import accumulate, compress, groupby
+from operator import attrgetter, itemgetter
 from typing import Final, TypeAlias
 
 from msgspec.structs import replace
@@ -43,7 +43,7 @@ from matchengine.exchange.layout import (
     KIND_SESSION_ORDERS,
     KIND_TEXT_ORDERS,
 )
-from matchengine.exchange.levels import ATTRIBUTE_FLAGS, CONDITIONS, EVERY_ROUTE_LEVEL, KEPT_CHOICES, STOP_AMENDMENTS
+from matchengine.exchange.levels import CONDITIONS, EVERY_ROUTE_LEVEL, KEPT_CHOICES, STOP_AMENDMENTS
 from matchengine.exchange.types import (
     FLOATING,
     AttributeFlag,
@@ -57,6 +57,7 @@ from matchengine.exchange.types import (
 )
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.order_attributes import ATTRIBUTES
 
 #: The latest instrument with a symbol, also if it is delisted.
 FindInstrument: TypeAlias = Callable[[str], Instrument | None]
@@ -92,6 +93,7 @@ _PERCENT: Final = Instrument(0, "%", 2, 0, 1, 1)
 #: The engine rejects this kind of stop price with INVALID_STOP_PRICE, which a record cannot have in ``invalid``.
 _UNKNOWN_TRAIL: Final = 255
 _ACTIONS: Final = frozenset(SessionAction)
+_attributes_of: Final = attrgetter(*ATTRIBUTES)
 
 #: The instrument, the first reason against a price or a quantity, and both in its units.
 _Amounts: TypeAlias = tuple[int, int, int, int]
@@ -167,29 +169,12 @@ def _fault_of_optional_name(text: str, level: int) -> Reason:
     return Reason.INVALID_CL_ORD_ID if text and not _order_name(0, text, level) else Reason.NONE
 
 
-def _has_attributes(order: pb.NewOrder) -> bool:
-    prices = order.stop_price or order.trail or order.display_quantity or order.min_quantity
-    oco_leg = order.partner or order.partner_text_id
-    return bool(
-        prices or order.expire_time or oco_leg or order.peg or order.peg_offset or order.floating or _flags(order)
-    )
-
-
 def _flags(order: pb.NewOrder) -> int:
     return (
         (order.take_profit and AttributeFlag.TAKE_PROFIT)
         | (AttributeFlag.ACTIVATION if order.activation_price else 0)
         | (AttributeFlag.BY_AMOUNT if order.amount else 0)
     )
-
-
-def _level_of_attributes(order: pb.NewOrder) -> int:
-    """The machine level from which on an order can have its attributes."""
-    if _flags(order):
-        return ATTRIBUTE_FLAGS
-    if order.floating:
-        return 3
-    return 2 if order.partner or order.partner_text_id or order.trail or order.peg or order.peg_offset else 1
 
 
 def _new_order(command: pb.Command, batch: _Batch) -> CommandRecord:
@@ -199,11 +184,11 @@ def _new_order(command: pb.Command, batch: _Batch) -> CommandRecord:
     has_price = text or not (ord_type in (pb.ORD_TYPE_MARKET, pb.ORD_TYPE_STOP) or order.peg)
     instrument, invalid, price, quantity = batch.amounts(order.symbol, text if has_price else None, order.quantity)
     attributes = None
-    if _has_attributes(order):
+    if any(given := _attributes_of(order)):
         if order.amount:
             invalid, price, quantity = _budget(order, batch)
         # Below their level they would be taken for a command, or not be seen.  The exchange rejects other new values.
-        if batch.level >= _level_of_attributes(order):
+        if batch.level >= next(compress(ATTRIBUTES.values(), given)).level:
             attributes, invalid = _attributes(order, batch, invalid)
         else:
             invalid = Reason.UNKNOWN_COMMAND

@@ -8,6 +8,7 @@ from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from datetime import date
+from operator import attrgetter
 from typing import Any, Final, Literal, TypeAlias, Unpack
 
 import grpc
@@ -16,7 +17,7 @@ from matchengine import compat
 from matchengine.errors import FundingError, MatchEngineError, RefusedError, UnknownOutcomeError
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import MAX_BATCH_BYTES, MAX_COMMANDS
-from matchengine.exchange.levels import KEPT_CHOICES
+from matchengine.exchange.levels import ATTRIBUTE_FLAGS, KEPT_CHOICES
 from matchengine.exchange.types import Reason
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.contracts import ATTEMPT_S
@@ -40,6 +41,7 @@ from matchengine.venue.client.arguments import (
 from matchengine.venue.client.gathering import MOST_COMMANDS, Gathering
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
 from matchengine.venue.client.reader import ExchangeReader as ExchangeReader  # noqa: PLC0414 - programs import it here
+from matchengine.venue.order_attributes import ATTRIBUTES
 
 logger = logging.getLogger(__name__)
 
@@ -84,9 +86,8 @@ IOC: Final = pb.TIME_IN_FORCE_IOC
 FOK: Final = pb.TIME_IN_FORCE_FOK
 DAY: Final = pb.TIME_IN_FORCE_DAY
 
-_DECIMAL_TERMS: Final = frozenset(
-    {"stop_price", "trail", "peg_offset", "display_quantity", "min_quantity", "activation_price", "amount"}
-)
+#: Nodes from before their level would ignore these.
+_newer_attributes_of: Final = attrgetter(*(name for name, each in ATTRIBUTES.items() if each.level >= ATTRIBUTE_FLAGS))
 _CHOICES_ARE_NOT_KEPT: Final = (
     "the cluster is at machine level %(level)d, where an amendment turns off post-only and self-trade prevention "
     "unless it repeats them; give post_only= and self_trade= to replace(), or run `matchengine cluster upgrade`"
@@ -148,10 +149,8 @@ class OrderWire:
 
 def _safe_for_older_nodes(command: pb.Command) -> pb.Command:
     """A form that such a node rejects, of a command that it would execute without one of its terms."""
-    order, has_conditions = command.new_order, command.HasField("conditions")
-    if not (
-        has_conditions or order.take_profit or order.activation_price or order.amount or command.replace.stop_price
-    ):
+    has_conditions = command.HasField("conditions")
+    if not (has_conditions or any(_newer_attributes_of(command.new_order)) or command.replace.stop_price):
         return command
     outer = pb.Command()
     outer.CopyFrom(command)
@@ -244,15 +243,18 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         """Any number of commands, in order; all their reports, numbered by command through all batches.
 
         Concurrent calls are executed in the order in which they were made; of a call with more than MOST_COMMANDS, that
-        many at a time.  UnknownOutcomeError when no report comes for ``timeout_s``: the commands may still take
-        effect, once.
+        many at a time, or half as many if any has conditions.  UnknownOutcomeError when no report comes for
+        ``timeout_s``: the commands may still take effect, once.
         """
         self._require_packed(commands)
         _check_commands(commands)
         reports: list[pb.Report] = []
+        most = MOST_COMMANDS // 2
+        if len(commands) > most and not any(command.HasField("conditions") for command in commands):
+            most = MOST_COMMANDS
         try:
-            for start in range(0, len(commands), MOST_COMMANDS):
-                reports += await self._gathering.add(commands[start : start + MOST_COMMANDS], start, self.timeout_s)
+            for start in range(0, len(commands), most):
+                reports += await self._gathering.add(commands[start : start + most], start, self.timeout_s)
         except TimeoutError:
             raise self._no_answer() from None
         return reports
@@ -266,14 +268,16 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         *,
         cl_ord_id: int | str,
         time_in_force: pb.TimeInForce = GTC,
+        conditions: pb.Conditions | None = None,
         **terms: Unpack[OrderTerms],
     ) -> list[pb.Report]:
         """A limit order; with a ``stop_price``, one that waits for it; with a ``peg``, ``price`` may be "".
 
-        ``cl_ord_id`` is a number from 1 on, or a text of up to 36 characters, as in all methods.
+        ``cl_ord_id`` is a number from 1 on, or a text of up to 36 characters, as in all methods.  ``conditions``
+        are checked in the same step, and can cancel another order first; see docs/orders.md.
         """
         # Filled in place, because a NewOrder made before its command is copied: a tenth of the client's time per order.
-        command = pb.Command(account=self.account)
+        command = pb.Command(account=self.account, conditions=conditions)
         order = command.new_order
         set_client_id(order, "", cl_ord_id)
         order.symbol = symbol
@@ -294,6 +298,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         *,
         cl_ord_id: int | str,
         time_in_force: pb.TimeInForce | None = None,
+        conditions: pb.Conditions | None = None,
         **terms: Unpack[OrderTerms],
     ) -> list[pb.Report]:
         """A market order, whose remainder is cancelled; with a ``stop_price``, one that waits for it.
@@ -312,7 +317,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         )
         set_client_id(order, "", cl_ord_id)
         _set_terms(order, terms)
-        return await self.send([pb.Command(account=self.account, new_order=order)])
+        return await self.send([pb.Command(account=self.account, new_order=order, conditions=conditions)])
 
     async def cancel_all(self, symbol: str = "", side: pb.Side = pb.SIDE_UNSPECIFIED) -> list[pb.Report]:
         """Cancel all orders of the account, or those in one instrument or on one side.
@@ -358,11 +363,11 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             await asyncio.wait([renewing])
         await self.cancel_all_after(0)
 
-    async def cancel(self, cl_ord_id: int | str) -> list[pb.Report]:
-        """Cancel an open order."""
+    async def cancel(self, cl_ord_id: int | str = 0, *, conditions: pb.Conditions | None = None) -> list[pb.Report]:
+        """Cancel an open order.  With an ``order_id`` in its ``conditions``, it needs no client id."""
         request = pb.CancelOrder()
         set_client_id(request, "orig_", cl_ord_id)
-        return await self.send([pb.Command(account=self.account, cancel=request)])
+        return await self.send([pb.Command(account=self.account, cancel=request, conditions=conditions)])
 
     async def reduce(self, symbol: str, cl_ord_id: int | str, quantity: str) -> list[pb.Report]:
         """Take ``quantity`` off an open order; it keeps its place."""
@@ -373,7 +378,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     async def replace(
         self,
         symbol: str,
-        cl_ord_id: int | str,
+        cl_ord_id: int | str = 0,
         quantity: str = "",
         price: str = "",
         *,
@@ -383,6 +388,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         post_only: bool | None = None,
         self_trade: pb.SelfTrade | None = None,
         stop_price: str = "",
+        conditions: pb.Conditions | None = None,
     ) -> list[pb.Report]:
         """Change price, quantity or stop price of an open order; see ``ReplaceOrder`` in the protocol for the flags.
 
@@ -404,7 +410,9 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         )
         set_client_id(change, "orig_", cl_ord_id)
         set_client_id(change, "", new_cl_ord_id)
-        reports = await self.send([pb.Command(account=self.account, symbol=symbol, replace=change)])
+        reports = await self.send(
+            [pb.Command(account=self.account, symbol=symbol, replace=change, conditions=conditions)]
+        )
         # Only afterwards: to wait for the level first would let later calls overtake this one.
         if (change.keep_post_only or change.keep_self_trade) and not self._has_checked_level:
             self._has_checked_level = True
@@ -760,7 +768,8 @@ def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
         if field == "partner" and isinstance(value, str):
             order.partner_text_id = value
         else:
-            setattr(order, field, decimal_text(field, value) if field in _DECIMAL_TERMS else value)
+            is_decimal = field in ATTRIBUTES and ATTRIBUTES[field].unit
+            setattr(order, field, decimal_text(field, value) if is_decimal else value)
     if order.expire_time:
         # GTC is the default, so it stands for "not given".
         if order.time_in_force not in (GTC, pb.TIME_IN_FORCE_GTD):

@@ -34,9 +34,7 @@ def broken_rule(order: pb.NewOrder, status: pb.InstrumentStatusResponse) -> str:
     # The books know client ids by their numbers.
     typed.new_order.cl_ord_id, typed.new_order.text_id = order.cl_ord_id or number_of(order.text_id), ""
     (command,) = decode(pack_commands([typed], lambda _symbol: instrument, state.level), state.level)
-    # The book gives a pegged order its price, and one with an amount its quantity.
-    price, quantity = 0 if order.peg else command.price, 0 if order.amount else command.quantity
-    return reason_name(Checks(state).new_order(command) or book.rules.fault(price, price, quantity, quantity))
+    return reason_name(Checks(state).filters(command))
 
 
 def _set_rules(rules: Rules, typed: pb.InstrumentRules, instrument: Instrument) -> None:

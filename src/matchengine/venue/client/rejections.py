@@ -7,7 +7,7 @@ afterwards.  Where they are missing or have changed meanwhile, the text names th
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from difflib import get_close_matches
 from typing import Final, NamedTuple
@@ -18,9 +18,10 @@ from matchengine.exchange.decimals import MAX_TEXT, parse_price, parse_quantity
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import MAX_ACCOUNTS, MAX_INSTRUMENTS
 from matchengine.exchange.phases import PHASES
-from matchengine.exchange.types import MAX_FLOATING_OFFSET, MAX_PARTS, Reason
+from matchengine.exchange.types import MAX_FLOATING_OFFSET, MAX_PARTS, Reason, Unit
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import DAY, FOK, ExchangeReader
+from matchengine.venue.order_attributes import ATTRIBUTES
 
 #: What is wrong with a price or a quantity, by the end of the reason's name.
 _OF_NUMBERS: Final = {
@@ -72,7 +73,7 @@ _RULES: Final = {
     "INVALID_FLAGS": "post-only or self-trade prevention is given for an order that cannot have it",
     "TERMS_NOT_ALLOWED": (
         "only a new order can have a peg, a partner, or a display or minimum quantity; an amount is for a market order "
-        "without other terms"
+        "without other terms; each condition has to apply to its command"
     ),
     "INSUFFICIENT_FUNDS": "account {account} lacks the funds for this order in {symbol}",
     "NO_LIQUIDITY": "the book of {symbol} has no price at which the amount could be spent",
@@ -95,6 +96,16 @@ _RULES: Final = {
         "limit{position}"
     ),
     "ACCOUNT_NOT_GRANTED": "account {account} is not granted to this trader (`matchengine access grant`)",
+    "ORDER_IDS_DIFFER": "account {account} has no open order {order}: that order id has another client id",
+    "WRONG_ORDER_STATUS": "order {order} does not have the required status {status}",
+    "QUANTITY_UNCHANGED": "quantity {quantity} is the order's present quantity, and the change may only lower it",
+    "QUANTITY_INCREASED": "quantity {quantity} is above the order's present quantity, and the change may only lower it",
+    "STOP_PRICE_REACHED": "the last trade{last} has already reached the price {trigger} that the order would wait for",
+    "INVALID_LEG_PRICES": (
+        "the last trade{last} is not between stop {stop} and the limit price {leg_price}; the stop is the lower one of "
+        "a sale, and the higher one of a purchase"
+    ),
+    "NOT_ATTEMPTED": "the command is linked to the order before it, which was rejected or has ended",
 }
 _OF_LISTINGS: Final = {
     "DUPLICATE_INSTRUMENT": "{symbol} is listed already; `matchengine instrument change` gives it other sizes",
@@ -208,37 +219,29 @@ class _Rejected:
         self._stop_price = self._order.stop_price or command.replace.stop_price
         self._text_id = self._order.text_id or command.replace.text_id
 
-    def features(self) -> Iterator[tuple[str, int]]:
-        """What the command has beyond machine level 0, each with the level that it needs."""
+    def features(self) -> list[tuple[str, int]]:
+        """What the command has beyond machine level 0, each with the level that it needs; the highest level first."""
         order, change = self._order, self._command.replace
         time_in_force = f"time in force {self.words()['time_in_force']}"
         for_auctions = (pb.TIME_IN_FORCE_AT_THE_OPENING, pb.TIME_IN_FORCE_AT_THE_CLOSE)
         found = (
-            (order.take_profit, "take-profit", 7),
-            (order.activation_price, "an activation price", 7),
-            (order.amount, "an amount in the place of a quantity", 7),
+            (self._command.HasField("conditions"), "a condition", 8),
+            *((getattr(order, field), each.words, each.level) for field, each in ATTRIBUTES.items()),
             (change.stop_price, "a new stop price", 7),
             (
                 order.ord_type == pb.ORD_TYPE_MARKET and order.time_in_force in for_auctions,
                 "a market order for an auction",
                 7,
             ),
-            (order.floating, "a floating order", 3),
             (number_of(self._text_id) >= FIRST_TEXT, f"the text id {self._text_id}", 2),
-            (order.trail, "a trailing stop", 2),
-            (order.peg, "a peg", 2),
-            (order.partner or order.partner_text_id, "a partner", 2),
             (order.time_in_force in for_auctions, time_in_force, 2),
             (self._command.cancel_all.HasField("after"), "a cancellation at a later time", 2),
             (order.time_in_force in (FOK, DAY, pb.TIME_IN_FORCE_GTD), time_in_force, 1),
-            (order.stop_price, "a stop price", 1),
-            (order.display_quantity, "a display quantity", 1),
-            (order.min_quantity, "a minimum quantity", 1),
             (order.post_only or change.post_only, "post-only", 1),
             (order.self_trade or change.self_trade, "self-trade prevention", 1),
             (self._command.HasField("cancel_all"), "cancelling all orders", 1),
         )
-        return ((what, level) for is_used, what, level in found if is_used)
+        return sorted(((what, level) for is_used, what, level in found if is_used), key=lambda each: -each[1])
 
     def wrong_number(self, reason: str) -> str:
         """The first price or quantity that is wrong in itself for ``reason``, and its fault; empty if none is."""
@@ -249,21 +252,17 @@ class _Rejected:
         if kind == "QUANTITY" and order.amount:
             rule = "is given together with a quantity" if order.quantity else _OF_AMOUNTS.get(fault, _OF_NUMBERS[fault])
             return f"amount {_shown(order.amount)} {rule.format(step='tick and the lot')}"
+        unit, fields = (
+            (Unit.TICKS, {"price": self._price}) if kind == "PRICE" else (Unit.LOTS, {"quantity": self._quantity})
+        )
+        fields |= {
+            each.words.partition(" ")[2]: getattr(order, field)
+            for field, each in ATTRIBUTES.items()
+            if each.unit is unit
+        }
         if kind == "PRICE":
-            trail, offset = order.trail.removesuffix("%"), order.peg_offset.removeprefix("-")
-            fields = {
-                "price": self._price,
-                "offset": offset,
-                "trail": trail,
-                "stop price": self._stop_price,
-                "activation price": order.activation_price,
-            }
-        else:
-            fields = {
-                "quantity": self._quantity,
-                "display quantity": order.display_quantity,
-                "minimum quantity": order.min_quantity,
-            }
+            fields |= {"trail": order.trail.removesuffix("%"), "offset": order.peg_offset.removeprefix("-")}
+            fields |= {"stop price": self._stop_price, "other leg's price": self._command.conditions.other_leg_price}
         given = [(field, text) for field, text in fields.items() if text] or [(kind.lower(), "")]
         step = "tick" if kind == "PRICE" else "lot"
         if self._facts.status is not None:
@@ -291,22 +290,28 @@ class _Rejected:
     def words(self) -> dict[str, object]:
         """What the texts of rules may name."""
         command, order = self._command, self._order
-        rules = (self._facts.status or pb.InstrumentStatusResponse()).rules
-        account = self._facts.account or pb.AccountResponse()
+        status, conditions = self._facts.status or pb.InstrumentStatusResponse(), command.conditions
+        rules, account = status.rules, self._facts.account or pb.AccountResponse()
         held = (each for each in account.positions if each.symbol == self.symbol and not each.delisted)
         position = next(held, pb.Position())
-        changes = (command.cancel, command.reduce, command.replace)
+        changes = (command.cancel, command.reduce, command.replace, conditions.cancel_first)
+        names = [_shown(str(name)) for each in changes if (name := each.orig_text_id or each.orig_cl_ord_id)]
+        names += [f"with the order id {conditions.order_id}"] if conditions.order_id else []
         return {
             "account": command.account,
             "symbol": self.symbol,
             "id": _shown(self._text_id or str(order.cl_ord_id or command.replace.cl_ord_id)),
-            "order": _shown(str(next(filter(None, (each.orig_text_id or each.orig_cl_ord_id for each in changes)), 0))),
+            "order": " ".join(names) or 0,
+            "status": _name("REQUIRED_STATUS_", pb.RequiredStatus.items(), conditions.required_status),
+            "last": _figures(at=status.last_price),
+            "trigger": self._stop_price or order.activation_price,
+            "leg_price": conditions.other_leg_price,
             "partner": _shown(order.partner_text_id or str(order.partner)),
             "type": _name("ORD_TYPE_", pb.OrdType.items(), order.ord_type),
             "time_in_force": _name("TIME_IN_FORCE_", pb.TimeInForce.items(), order.time_in_force),
             "phase": _name("PHASE_", pb.Phase.items(), rules.phase) if rules.HasField("phase") else "that it is in",
             "refused_time_in_force": self._refused_time_in_force(rules),
-            "price": self._price or "of the order",
+            "price": " or ".join(filter(None, (self._price, conditions.other_leg_price))) or "of the order",
             "quantity": self._quantity or "of the order",
             "stop": " and ".join(filter(None, (self._stop_price, order.trail))),
             "display": order.display_quantity or "of the order",
