@@ -8,6 +8,7 @@ from typing import Final
 from matchengine.gateways.fix.codec import Decoder, Message
 from matchengine.gateways.fix.fix_session import LOGON, SECOND, FixSession
 from matchengine.gateways.fix.shapes import ShapeReader
+from matchengine.gateways.fix.tags import Tag
 
 #: How long a new connection may take to send its Logon.
 _LOGON: Final = 10 * SECOND
@@ -64,7 +65,7 @@ class FixConnection:
         return []
 
     def _meet(self, logon: Message) -> None:
-        comp_id = logon.get(49)
+        comp_id = logon.get(Tag.SenderCompID)
         if logon.type != LOGON or self.decoder.garbled:
             self._refusal = "no Logon"
         elif comp_id in self._clients:

@@ -10,6 +10,7 @@ from contextlib import aclosing
 from typing import Final
 
 from matchengine.errors import GapError
+from matchengine.exchange.full_reports import ReportStatus
 from matchengine.gateways.fix.reports import exec_id
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
@@ -20,8 +21,6 @@ _OF_THE_BUST: Final = (
     "exec_type", "account", "sequence", "exchange_time", "reason", "symbol", "side", "order_id", "trade_id", "last_px",
     "last_qty",
 )  # fmt: skip
-#: OrdStatus (39).
-_FILLED: Final = "2"
 
 
 async def read_bust(reader: ExchangeReader, bust: AnyReport) -> tuple[pb.Report, str]:
@@ -54,7 +53,7 @@ async def _fill_and_order(reader: ExchangeReader, bust: AnyReport) -> tuple[pb.R
 
 
 def _only_fill(bust: AnyReport) -> pb.Report:
-    lots = bust.last_qty
+    lots, filled = bust.last_qty, ReportStatus.FILLED
     return pb.Report(
-        text_id=client_id(bust), ord_status=_FILLED, order_qty=lots, cum_qty=lots, leaves_qty="0", avg_px=bust.last_px
+        text_id=client_id(bust), ord_status=filled, order_qty=lots, cum_qty=lots, leaves_qty="0", avg_px=bust.last_px
     )

@@ -16,6 +16,8 @@ from zlib import adler32
 
 import msgspec
 
+from matchengine.gateways.fix.tags import Tag
+
 BEGIN: Final = "FIX.4.4"
 #: The largest message, from the length to the checksum.
 MAX_BODY_BYTES: Final = 16_384
@@ -59,6 +61,11 @@ class Message(msgspec.Struct, eq=False, gc=False):
     def fields(self) -> Sequence[tuple[int, str]]:
         """Tags and values in their order."""
         return [*self.values.items()] if self._fields is None else self._fields
+
+    @property
+    def number(self) -> int:
+        """The MsgSeqNum of a message that has been checked."""
+        return int(self.values[Tag.MsgSeqNum])
 
     def get(self, tag: int) -> str:
         """The value of a field, or ``""`` without it."""

@@ -13,6 +13,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from matchengine.gateways.fix.codec import DATA_FIELDS, Message
+from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import check_time, parse_date
 
 #: Longer values are checked anew each time, so that they take no memory.
@@ -166,7 +167,7 @@ class Dictionary:
         for tag in (*_REQUIRED_HEADER, *layout.required):
             if tag not in values:
                 return Problem(MISSING, tag)
-        if values.get(43) == "Y" and 122 not in values:
+        if values.get(Tag.PossDupFlag) == "Y" and Tag.OrigSendingTime not in values:
             return Problem(MISSING, 122)
         message.is_correct = True
         return None

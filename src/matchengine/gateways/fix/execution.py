@@ -15,16 +15,19 @@ from typing import Final
 
 from matchengine.errors import ForbiddenError, GapError
 from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.full_reports import REJECTIONS
 from matchengine.exchange.types import MAX_INT64
 from matchengine.gateways.fix import reports
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.fix_session import SECOND
+from matchengine.gateways.fix.messages import CANCEL, MASS_CANCEL, NEW_ORDER, REPLACE, STATUS_REQUEST
 from matchengine.gateways.fix.order_terms import FixTerms, reported_terms
 from matchengine.gateways.fix.orders import command_of, id_in, plain_request
 from matchengine.gateways.fix.pending_requests import FIRST_REPORTS, FixRequest
 from matchengine.gateways.fix.report_feed import ReportFeed
 from matchengine.gateways.fix.reports import OutgoingMessage
 from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import parse_time
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
@@ -34,8 +37,6 @@ from matchengine.venue.typed_records import AnyReport
 
 #: How much later than it was sent a message may be processed, at most.
 _DELAY: Final = 10 * SECOND
-#: Reports that are not in the feed of the account.
-_REJECTIONS: Final = ("8", "9")
 #: OrdType (40).
 _LIMIT: Final = "2"
 
@@ -83,9 +84,10 @@ class MessageExecutor:
             command = command_of(plain_request(message), self._settings, make)
         except ValueError as error:
             return FixRequest(message, reason=str(error))
-        name = message.values[11]
+        name = message.values[Tag.ClOrdID]
         # The report of the cancellation would have the ClOrdID of an order that stays open.
-        if message.type == "F" and name != message.values[41] and self._namesakes(name) and not message.is_known:
+        is_named_anew = message.type == CANCEL and name != message.values[Tag.OrigClOrdID]
+        if is_named_anew and self._namesakes(name) and not message.is_known:
             return FixRequest(message, reason=reports.DUPLICATE)
         return FixRequest(message, command)
 
@@ -97,9 +99,9 @@ class MessageExecutor:
 
     def _fits_known_order(self, request: FixRequest) -> bool:
         """Whether a request is a new order, or repeats the terms of one that the session knows; it gets them all."""
-        if request.message.type == "D":
+        if request.message.type == NEW_ORDER:
             return True
-        known = self._namesakes(request.message.values[41])
+        known = self._namesakes(request.message.values[Tag.OrigClOrdID])
         # Of two, only the exchange knows which one has the name.
         return len(known) == 1 and not request.fit_to(request.terms, known[0])
 
@@ -108,7 +110,7 @@ class MessageExecutor:
         feed = self._feed
         sent = [request for request in requests if not request.reason]
         for report in await self._submit([each.command for each in sent if each.command]) if sent else ():
-            if report.exec_type in _REJECTIONS:
+            if report.exec_type in REJECTIONS:
                 sent[report.command].reason = reports.reason_in(report)
                 feed.pending.remove(sent[report.command])
         end = await feed.end() if any(request.reason for request in requests) else 0
@@ -123,20 +125,20 @@ class MessageExecutor:
     async def _rejection(self, request: FixRequest, *, is_caught_up: bool) -> OutgoingMessage:
         """If the client ``is_caught_up`` to the request, the tracker has the orders as the request met them."""
         message, reason, feed = request.message, request.reason, self._feed
-        if message.type == "q":
+        if message.type == MASS_CANCEL:
             return reports.mass_canceled(message, 0, reason)
-        name = message.get(11 if message.type == "D" else 41)
+        name = message.get(Tag.ClOrdID if message.type == NEW_ORDER else Tag.OrigClOrdID)
         order = feed.orders.find(name) if is_caught_up else None
-        must_read = message.type != "D" or reason == reports.DUPLICATE
+        must_read = message.type != NEW_ORDER or reason == reports.DUPLICATE
         # The tracker has no earlier names and no ended orders.  A node would also report what later requests have done.
         if order is None and (not is_caught_up or (must_read and not feed.pending.naming(name))):
             try:
                 order = await self._as_heard(await self._order(name), is_caught_up=is_caught_up)
             except GapError as error:
                 # The client waits for an OrderCancelReject, which then does not give "unknown order" as its reason.
-                if message.type != "D":
+                if message.type != NEW_ORDER:
                     reason = f"{'the order is not open' if reason == reports.UNKNOWN_ORDER else reason}; {error}"
-        if message.type != "D":
+        if message.type != NEW_ORDER:
             return reports.rejected_change(message, order, reason, feed.account)
         is_namesake = order is not None and client_id(order) == name and (is_open(order) or reason == reports.DUPLICATE)
         return reports.rejected_order(message, order if is_namesake else None, reason, feed.account)
@@ -146,13 +148,13 @@ class MessageExecutor:
     async def query_and_execute(self, message: Message) -> None:
         """Execute and answer a message that :meth:`take_together` has not taken."""
         try:
-            if message.type == "H":
+            if message.type == STATUS_REQUEST:
                 await self._answer_status_request(message)
             elif (request := self._read(message)).reason:
                 await self.execute([request])
             elif message.is_known:
                 await self._answer_again(message)
-            elif message.type == "q":
+            elif message.type == MASS_CANCEL:
                 await self._cancel_all(request)
             elif _is_repeated(message):
                 await self._execute_once(request)
@@ -166,9 +168,9 @@ class MessageExecutor:
         self._feed.send(reports.refusal(message, text))
 
     async def _answer_status_request(self, message: Message) -> None:
-        name, order_id = message.get(11), 0
+        name, order_id = message.get(Tag.ClOrdID), 0
         try:
-            order_id = id_in(message, 37, "OrderID")
+            order_id = id_in(message, Tag.OrderID, "OrderID")
         except ValueError as error:
             # Clients that have not heard of the order yet fill the field with words of their own.
             if not name:
@@ -212,32 +214,32 @@ class MessageExecutor:
 
     async def _fault_of_target(self, request: FixRequest) -> str:
         """Why a request cannot cancel or replace the order that it names, or ``""``."""
-        name = request.message.get(41)
+        name = request.message.get(Tag.OrigClOrdID)
         order = await self._order(name, since=MAX_INT64)
         if not _is_open_as(order, name):
             return reports.UNKNOWN_ORDER
         named, terms = request.terms, reported_terms(report_of(order))
         # A triggered stop and a fixed peg stand in the book as limit orders, and may be called that.
-        if named.get(40) == _LIMIT and not (order.stop_price or order.trail or order.peg):
-            del named[40]
+        if named.get(Tag.OrdType) == _LIMIT and not (order.stop_price or order.trail or order.peg):
+            del named[Tag.OrdType]
         return request.fit_to(named, terms)
 
     async def _answer_again(self, message: Message) -> None:
         """Answer a message that was executed before, unless the client gets its report again."""
-        if message.type == "q":
+        if message.type == MASS_CANCEL:
             # The orders that it has cancelled are in the reports.
             await self._feed.catch_up()
             self._feed.send(reports.mass_canceled(message, None))
             return
         order = pb.OrderResponse()
         # The report of a cancellation does not name the request if another gateway has executed that.
-        if message.type != "F":
-            order = await self._order(message.get(11), since=_first_sent(message))
+        if message.type != CANCEL:
+            order = await self._order(message.get(Tag.ClOrdID), since=_first_sent(message))
             if order.order_id and await self._comes_again(message, order.order_id):
                 return
-        if message.type != "D" and not order.order_id:
-            order = await self._order(message.get(41))
-        if message.type != "D" and _is_open_as(order, message.get(41)):
+        if message.type != NEW_ORDER and not order.order_id:
+            order = await self._order(message.get(Tag.OrigClOrdID))
+        if message.type != NEW_ORDER and _is_open_as(order, message.get(Tag.OrigClOrdID)):
             # A status with the ClOrdID of the request would pass for its success.
             await self.execute([FixRequest(message, reason="the request was not executed")])
         else:
@@ -245,7 +247,7 @@ class MessageExecutor:
 
     async def _comes_again(self, message: Message, order_id: int) -> bool:
         """Whether the feed brings the first report of an order or a replacement."""
-        wanted, reader = (FIRST_REPORTS[message.type][0], message.get(11)), self._reader
+        wanted, reader = (FIRST_REPORTS[message.type][0], message.get(Tag.ClOrdID)), self._reader
         with suppress(GapError):
             async with aclosing(reader.pages(reader.past_reports, order_id=order_id)) as pages:
                 async for page in pages:
@@ -257,7 +259,7 @@ class MessageExecutor:
     async def _execute_once(self, request: FixRequest) -> None:
         """Execute a request that the exchange does not know; report the status of the order that it knows."""
         message = request.message
-        order = await self._order(message.get(11), since=_first_sent(message))
+        order = await self._order(message.get(Tag.ClOrdID), since=_first_sent(message))
         if order.order_id:
             await self._report_status(message, order)
         else:
@@ -317,10 +319,10 @@ def _is_open_as(order: pb.OrderResponse, name: str) -> bool:
 
 def _is_repeated(message: Message) -> bool:
     """Whether an order, or a change of one, may have been executed with another number."""
-    return message.values.get(97) == "Y" and message.type in ("D", "G")
+    return message.values.get(Tag.PossResend) == "Y" and message.type in (NEW_ORDER, REPLACE)
 
 
 def _first_sent(message: Message) -> int:
     """When a repeated message was sent first, or a little earlier: by this clock, because the client's may be wrong."""
-    age = parse_time(message.get(52)) - parse_time(message.get(122) or message.get(60))
-    return time.time_ns() - age - _DELAY
+    first = parse_time(message.get(Tag.OrigSendingTime) or message.get(Tag.TransactTime))
+    return time.time_ns() - (parse_time(message.get(Tag.SendingTime)) - first) - _DELAY

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from matchengine.gateways.fix.codec import Message, pack
+from matchengine.gateways.fix.tags import Tag
 
 FIX_42: Final = "FIX.4.2"
 TYPES_42: Final = frozenset("0123456789ABCDEFGHJKLMNPQRSTVWXYZabcdefghijklm")
@@ -44,8 +45,8 @@ _ACCEPTED, _PARTLY_FILLED, _FILLED, _REPLACED = "0", "1", "2", "5"
 def from_42(message: Message) -> None:
     """Give a request of a client the values of 4.4."""
     values = message.values
-    if values.get(40) in _ORD_TYPES and values.get(59, _DAY) == _DAY:
-        values[40], values[59] = _ORD_TYPES[values[40]], _AT_THE_CLOSE
+    if values.get(Tag.OrdType) in _ORD_TYPES and values.get(Tag.TimeInForce, _DAY) == _DAY:
+        values[Tag.OrdType], values[Tag.TimeInForce] = _ORD_TYPES[values[Tag.OrdType]], _AT_THE_CLOSE
 
 
 def to_42(kind: str, body: str) -> str:
@@ -66,7 +67,7 @@ def _execution_report(values: dict[int, str]) -> dict[int, str]:
         values[150] = status
     elif (exec_type, status) == (_REPLACED, _ACCEPTED):
         values[39] = _REPLACED
-    if values.get(59) == _AT_THE_CLOSE:
-        values[59], values[40] = _DAY, _ON_CLOSE.get(values.get(40, ""), "")
+    if values.get(Tag.TimeInForce) == _AT_THE_CLOSE:
+        values[Tag.TimeInForce], values[Tag.OrdType] = _DAY, _ON_CLOSE.get(values.get(Tag.OrdType, ""), "")
     # Clients of 4.2 commonly read these two of every report, as 4.1 required them.
     return values | {tag: "0" for tag in (32, 31) if tag not in values}

@@ -22,6 +22,7 @@ from matchengine.gateways.fix.market_data import MarketData
 from matchengine.gateways.fix.messages import DICTIONARY, MARKET_DATA
 from matchengine.gateways.fix.reports import news
 from matchengine.gateways.fix.session_log import MUST_RESET, SessionLog, SessionLostError
+from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.trader import FixTrader
 
 if TYPE_CHECKING:
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 _POSS_RESEND: Final = "97=Y\x01"
+_CANCEL_ON_DISCONNECT: Final = 8013
 _REMEDY: Final = "log on with ResetSeqNumFlag(141)=Y"
 _RESTORED: Final = "the exchange was restored from a backup, and what happened after that backup is void"
 
@@ -115,15 +117,15 @@ class FixClient:
         # Once more, because the exchange may have taken longer than the period lasted.
         check_logon(logon, self._own_id, self.settings, now)
         self._period = self._period_at(now)
-        begins_again = logon.get(141) == "Y" or self._is_over(stored)
+        begins_again = logon.get(Tag.ResetSeqNumFlag) == "Y" or self._is_over(stored)
         if not begins_again:
-            await self._check_number(int(logon.get(34)), stored, now)
+            await self._check_number(logon.number, stored, now)
         if self._trader is not None:
-            await self._go_on(self._trader, int(logon.get(34)), begins_again=begins_again)
+            await self._go_on(self._trader, logon.number, begins_again=begins_again)
         if self._trader is None:
             self._trader = await self._take_over(logon, now)
             self._running = [self.start(run) for run in (self._trader.trade(), self._trader.keep())]
-        self._cancels = logon.get(8013) == "Y" and not self.settings.is_read_only
+        self._cancels = logon.get(_CANCEL_ON_DISCONNECT) == "Y" and not self.settings.is_read_only
         return self._trader.session
 
     def _period_at(self, now: int) -> int | None:
@@ -208,7 +210,7 @@ class FixClient:
         last_known = await self._reader.last_report()
         is_new = not claimed.next_in
         if is_new:
-            claimed.next_in, claimed.next_out, claimed.answered, claimed.reported = int(logon.get(34)), 1, 1, last_known
+            claimed.next_in, claimed.next_out, claimed.answered, claimed.reported = logon.number, 1, 1, last_known
         elif self._is_over(claimed) or self._is_restored(claimed):
             claimed.next_in = claimed.answered = claimed.next_out = 1
             claimed.began = 0

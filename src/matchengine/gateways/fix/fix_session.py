@@ -28,7 +28,8 @@ from matchengine.gateways.fix.dictionary import (
     Problem,
 )
 from matchengine.gateways.fix.fix42 import FIX_42, TYPES_42, from_42, to_42
-from matchengine.gateways.fix.messages import REQUEST_IDS
+from matchengine.gateways.fix.messages import MASS_CANCEL, REQUEST_IDS
+from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time, parse_time
 
 HEARTBEAT: Final = "0"
@@ -39,7 +40,6 @@ SEQUENCE_RESET: Final = "4"
 LOGOUT: Final = "5"
 LOGON: Final = "A"
 BUSINESS_REJECT: Final = "j"
-_MASS_CANCEL: Final = "q"
 _SESSION_TYPES: Final = frozenset([HEARTBEAT, TEST_REQUEST, RESEND_REQUEST, REJECT, SEQUENCE_RESET, LOGOUT, LOGON])
 _ALWAYS_ANSWERED: Final = frozenset([LOGOUT, RESEND_REQUEST])
 #: All message types, by the BeginString of each version that is offered.
@@ -185,9 +185,8 @@ class FixSession:
 
     def log_on(self, logon: Message, now: int) -> bool:
         """Begin a connection with its first message; False, with ``reason``, if that is not valid."""
-        self.reason = logon_fault(logon, self.dictionary, now) or (
-            "" if (logon.get(49), logon.get(56)) == (self.peer_id, self.own_id) else REASONS[COMP_ID]
-        )
+        has_our_ids = (logon.get(Tag.SenderCompID), logon.get(Tag.TargetCompID)) == (self.peer_id, self.own_id)
+        self.reason = logon_fault(logon, self.dictionary, now) or ("" if has_our_ids else REASONS[COMP_ID])
         if self.reason:
             return False
         self.is_connected = True
@@ -195,15 +194,15 @@ class FixSession:
         self.output.clear()
         self._early.clear()
         self._heard = now
-        self.began = parse_time(logon.get(52))
+        self.began = parse_time(logon.get(Tag.SendingTime))
         self._tested = 0
         self._left = self._asked = 0
         self._answer_logon(logon, now)
         return True
 
     def _answer_logon(self, logon: Message, now: int) -> None:
-        number = int(logon.get(34))
-        resets = logon.get(141) == "Y"
+        number = logon.number
+        resets = logon.get(Tag.ResetSeqNumFlag) == "Y"
         skipped = self._take_early(max(self._early, default=0) + 1) if resets else []
         if resets:
             # The other side has read what was before when it has read anything that follows.
@@ -218,12 +217,12 @@ class FixSession:
             return
         own = self.next_out
         # After a reset nothing can be missing, and QuickFIX/Go then names 2.
-        expected = own if resets else int(logon.get(789) or own)
+        expected = own if resets else int(logon.get(Tag.NextExpectedMsgSeqNum) or own)
         if expected > own:
             self.log_out(f"NextExpectedMsgSeqNum too high, expecting at most {own} but received {expected}", now)
             self.is_connected = False
             return
-        self._heartbeat = int(logon.get(108)) * SECOND
+        self._heartbeat = int(logon.get(Tag.HeartBtInt)) * SECOND
         answer = [(98, "0"), (108, logon.get(108))]
         self.send(LOGON, [*answer, (141, "Y")] if resets else answer, now)
         self._reject_skipped(skipped, now)
@@ -352,7 +351,7 @@ class FixSession:
 
     def reject(self, message: Message, problem: Problem, now: int) -> None:
         """Say what is wrong with a message."""
-        fields = [*_route_back(message), (45, message.get(34)), (58, _text_of(problem))]
+        fields = [*_route_back(message), (45, message.get(Tag.MsgSeqNum)), (58, _text_of(problem))]
         fields.append((372, message.type[:_MOST_REPEATED]))
         if problem.tag is not None:
             fields.append((371, str(problem.tag)))
@@ -377,7 +376,7 @@ class FixSession:
         return found
 
     def _take(self, message: Message, now: int) -> list[Message]:
-        text, kind = message.values.get(34, ""), message.type
+        text, kind = message.values.get(Tag.MsgSeqNum, ""), message.type
         if message.begin != self._begin:
             self.log_out("Incorrect BeginString", now)
             return []
@@ -393,7 +392,7 @@ class FixSession:
         if number > self.next_in and not is_free:
             self._wait_for_earlier(number, message, now)
             return []
-        if number < self.next_in and not is_free and message.get(43) != "Y":
+        if number < self.next_in and not is_free and message.get(Tag.PossDupFlag) != "Y":
             self._end_too_low(number, now)
             return []
         problem = self._problem(message, now)
@@ -412,9 +411,8 @@ class FixSession:
             self._answer(message, number, now)
             return []
         message.numbering = self.numbering
-        is_earlier = (
-            self._since and message.is_correct and message.get(43) == "Y" and parse_time(message.get(122)) < self._since
-        )
+        is_resent = message.is_correct and message.get(Tag.PossDupFlag) == "Y"
+        is_earlier = is_resent and self._since and parse_time(message.get(Tag.OrigSendingTime)) < self._since
         return self._pass_on_doubtful(message, now) if is_earlier else self._pass_on(message, now)
 
     def _take_again(self, message: Message, number: int, now: int) -> list[Message]:
@@ -424,7 +422,7 @@ class FixSession:
         if self._is_in_doubt and self._answered == 1 < number:
             return []  # it answers an earlier request, and comes once more
         if message.type == SEQUENCE_RESET:
-            self._answered = max(number + 1, int(message.get(36)))
+            self._answered = max(number + 1, int(message.get(Tag.NewSeqNo)))
             # The gap may go on where nothing was processed yet.
             self._skip_to(max(self.next_in, self._answered), now)
             return []
@@ -437,7 +435,7 @@ class FixSession:
     def _pass_on_doubtful(self, message: Message, now: int) -> list[Message]:
         """Have a message answered, but not executed, of which it is not known whether it has been."""
         # The status of an order tells what has become of a request for it.  Nothing tells that of a mass cancellation.
-        if message.type == _MASS_CANCEL:
+        if message.type == MASS_CANCEL:
             text = "this was sent before the numbers of the session were agreed, and may not have been executed"
             self.send(BUSINESS_REJECT, business_reject(message, 0, text), now, is_kept=True)
             return []
@@ -470,7 +468,7 @@ class FixSession:
 
     def _note_read(self, message: Message, _number: int, _now: int) -> None:
         """A Heartbeat may answer :meth:`ask_whether_read`."""
-        text = message.get(112)
+        text = message.get(Tag.TestReqID)
         if text.isascii() and text.isdigit() and len(text) < 19 and int(text) < self.next_out:
             self.read = max(self.read, int(text))
 
@@ -478,9 +476,9 @@ class FixSession:
         self.send(HEARTBEAT, [(112, message.get(112))], now)
 
     def _answer_resend_request(self, message: Message, number: int, now: int) -> None:
-        last = int(message.get(16))
+        last = int(message.get(Tag.EndSeqNo))
         newest = self.next_out - 1
-        first = max(1, int(message.get(7)))
+        first = max(1, int(message.get(Tag.BeginSeqNo)))
         self._send_again(first, min(last, newest) if last else newest, now)
         self.lacks_some = self.lacks_some or max(first, self.read) <= self.forgotten
         if first == 1 and self._first_in:
@@ -491,7 +489,7 @@ class FixSession:
             self._wait_for_earlier(number, None, now)
 
     def _reset_sequence(self, message: Message, number: int, now: int) -> None:
-        new = int(message.get(36))
+        new = int(message.get(Tag.NewSeqNo))
         # The number of a gap fill has been counted already.
         least = self.next_in if _is_reset(message) else number + 1
         if new < least:
@@ -555,10 +553,11 @@ class FixSession:
     def _header_problem(self, message: Message, now: int) -> Problem | None:
         """What is wrong with the sender, the receiver or the time of a message whose fields are correct."""
         values = message.values
-        if values[49] != self.peer_id or values[56] != self.own_id:
+        if values[Tag.SenderCompID] != self.peer_id or values[Tag.TargetCompID] != self.own_id:
             return Problem(COMP_ID)
-        time = parse_time(values[52])
-        if abs(now - time) > _ACCURACY or (values.get(43) == "Y" and parse_time(values[122]) > time):
+        time = parse_time(values[Tag.SendingTime])
+        is_too_early = values.get(Tag.PossDupFlag) == "Y" and parse_time(values[Tag.OrigSendingTime]) > time
+        if is_too_early or abs(now - time) > _ACCURACY:
             return Problem(SENDING_TIME)
         return None
 
@@ -570,13 +569,13 @@ def logon_fault(logon: Message, dictionary: Dictionary, now: int) -> str:
     problem = dictionary.check(logon)
     if problem is not None:
         return f"invalid Logon: {_text_of(problem)}, tag {problem.tag}"
-    if abs(now - parse_time(logon.get(52))) > _ACCURACY:
-        return f"SendingTime(52) {logon.get(52)} is more than {_ACCURACY // SECOND} s from {format_time(now)}, UTC"
-    if logon.get(98) != "0":
-        return f"EncryptMethod(98) {logon.get(98)} is not 0"
-    if int(logon.get(108)) < 0:
-        return f"HeartBtInt(108) {logon.get(108)} is below 0"
-    return f"MsgSeqNum(34) {logon.get(34)} is below 1" if int(logon.get(34)) < 1 else ""
+    if abs(now - parse_time(sent := logon.get(Tag.SendingTime))) > _ACCURACY:
+        return f"SendingTime(52) {sent} is more than {_ACCURACY // SECOND} s from {format_time(now)}, UTC"
+    if logon.get(Tag.EncryptMethod) != "0":
+        return f"EncryptMethod(98) {logon.get(Tag.EncryptMethod)} is not 0"
+    if int(logon.get(Tag.HeartBtInt)) < 0:
+        return f"HeartBtInt(108) {logon.get(Tag.HeartBtInt)} is below 0"
+    return f"MsgSeqNum(34) {logon.get(Tag.MsgSeqNum)} is below 1" if logon.number < 1 else ""
 
 
 def too_low(expected: int, number: int) -> str:
@@ -593,8 +592,8 @@ def business_reject(message: Message, reason: int, text: str) -> list[tuple[int,
 
 def _is_reset(message: Message) -> bool:
     """Whether a message sets the next number whatever its own number is."""
-    return (message.type == SEQUENCE_RESET and message.get(123) != "Y") or (
-        message.type == LOGON and message.get(141) == "Y"
+    return (message.type == SEQUENCE_RESET and message.get(Tag.GapFillFlag) != "Y") or (
+        message.type == LOGON and message.get(Tag.ResetSeqNumFlag) == "Y"
     )
 
 

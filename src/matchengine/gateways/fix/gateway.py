@@ -21,6 +21,7 @@ from matchengine.gateways.fix.link import FixLink
 from matchengine.gateways.fix.logon import LogonRefusedError, logout_for
 from matchengine.gateways.fix.session_log import SessionLog
 from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.tags import Tag
 from matchengine.replication.auth.contexts import server_contexts
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.handshakes import Handshakes
@@ -211,7 +212,7 @@ class FixGateway:
 
     def log_on(self, link: FixLink, logon: Message) -> None:
         """Claim the session of a client whose Logon has come, and then begin it."""
-        client = self.clients[logon.get(49)]
+        client = self.clients[logon.get(Tag.SenderCompID)]
         if self.is_serving:
             client.start(self._log_on(link, client, logon))
         else:

@@ -12,6 +12,7 @@ from matchengine.gateways.fix.codec import Fields, Message, frame, pack
 from matchengine.gateways.fix.fix_session import LOGOUT, logon_fault
 from matchengine.gateways.fix.messages import DICTIONARY
 from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time, parse_time
 
 
@@ -25,9 +26,9 @@ class LogonRefusedError(RefusedError):
 
 def check_logon(logon: Message, own_id: str, settings: SessionSettings, now: int) -> None:
     """Raise LogonRefusedError unless a known client may log on now with this message."""
-    if logon.get(56) != own_id:
+    if logon.get(Tag.TargetCompID) != own_id:
         # FIX wants no answer to a message for another firm.
-        raise LogonRefusedError(f"TargetCompID(56) {logon.get(56)[:40]!r} is not {own_id}", 0)
+        raise LogonRefusedError(f"TargetCompID(56) {logon.get(Tag.TargetCompID)[:40]!r} is not {own_id}", 0)
     if fault := logon_fault(logon, DICTIONARY, now):
         raise LogonRefusedError(fault)
     # Both are compared, so that the time does not tell which one is wrong.
@@ -39,8 +40,8 @@ def check_logon(logon: Message, own_id: str, settings: SessionSettings, now: int
     if period is None:
         raise LogonRefusedError(f"the session is closed; it is open {settings.schedule}")
     # By its own clock, the client has not begun its numbers again yet, or has done so already.
-    if settings.schedule.period_at(parse_time(logon.get(52))) != period:
-        raise LogonRefusedError(f"SendingTime(52) {logon.get(52)} is not in the present period; try again")
+    if settings.schedule.period_at(parse_time(logon.get(Tag.SendingTime))) != period:
+        raise LogonRefusedError(f"SendingTime(52) {logon.get(Tag.SendingTime)} is not in the present period; try again")
 
 
 def _has(logon: Message, tag: int, wanted: str) -> bool:

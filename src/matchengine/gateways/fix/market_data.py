@@ -20,6 +20,7 @@ from matchengine.gateways.fix.fix_session import BUSINESS_REJECT, FixSession, bu
 from matchengine.gateways.fix.market_entries import MarketEntries
 from matchengine.gateways.fix.messages import REQUEST_IDS
 from matchengine.gateways.fix.reports import Body
+from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time, parse_time
 from matchengine.venue.client.exchange import ExchangeReader
 
@@ -105,21 +106,21 @@ class MarketData:
 
     def receive(self, request: Message) -> None:
         """Take a MarketDataRequest, a SecurityStatusRequest or a TradingSessionStatusRequest."""
-        if request.get(43) == "Y" and parse_time(request.get(122)) < self._session.began:
+        if request.get(Tag.PossDupFlag) == "Y" and parse_time(request.get(Tag.OrigSendingTime)) < self._session.began:
             return  # it was for an earlier connection, and must not end or refuse what the client has requested since
-        if request.get(263) == _END:
+        if request.get(Tag.SubscriptionRequestType) == _END:
             self._end(_name_of(request))
         elif _name_of(request) in self._subscriptions:
             self._refuse(request, _DUPLICATE, "the id of this request is in use")
         elif request.type in _STATUSES:
-            symbol = request.get(55 if request.type == _STATUS_REQUEST else 336)
+            symbol = request.get(Tag.Symbol if request.type == _STATUS_REQUEST else 336)
             publish = partial(self._publish_status, request, symbol) if symbol else partial(self._follow_all, request)
             self._begin(request, [publish], 1)
         else:
             self._begin_market_data(request)
 
     def _begin_market_data(self, request: Message) -> None:
-        wishes, is_once = _wishes_of(request), request.get(263) == _ONCE
+        wishes, is_once = _wishes_of(request), request.get(Tag.SubscriptionRequestType) == _ONCE
         if not (wishes and wishes[0].types):
             self._refuse(request, _UNKNOWN_SYMBOL, "NoMDEntryTypes(267) and NoRelatedSym(146) have to be above 0")
         elif unknown := wishes[0].types - market.OFFERED[request.begin]:
@@ -150,7 +151,7 @@ class MarketData:
         symbols = [each.symbol for each in (await self._reader.instruments()).instruments if not each.delisted]
         if not symbols:
             raise RefusedError("no instrument is listed")
-        if request.get(263) == _ONCE:
+        if request.get(Tag.SubscriptionRequestType) == _ONCE:
             for symbol in symbols:
                 await self._publish_status(request, symbol)
                 await self._until_read()
@@ -271,7 +272,7 @@ class MarketData:
                 # Nodes repeat the status to show that they are alive.
                 if now != before:
                     self._send(kind, [(id_tag, request.get(id_tag)), *now])
-                if request.get(263) == _ONCE or status.instrument.delisted:
+                if request.get(Tag.SubscriptionRequestType) == _ONCE or status.instrument.delisted:
                     return
                 before = now
                 await self._until_read()
@@ -287,4 +288,5 @@ def _wishes_of(request: Message) -> list[_Wish]:
     depth = int(request.get(264))
     levels = depth if 0 < depth < _MOST_LEVELS else _MOST_LEVELS
     is_incremental, is_by_order = request.get(265) == _INCREMENTAL, request.get(266) == "N"
-    return [_Wish(request.get(262), symbol, types, levels, is_incremental, is_by_order) for symbol in request.all(55)]
+    name = request.get(REQUEST_IDS[request.type])
+    return [_Wish(name, symbol, types, levels, is_incremental, is_by_order) for symbol in request.all(Tag.Symbol)]

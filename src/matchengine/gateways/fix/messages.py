@@ -23,61 +23,35 @@ from matchengine.gateways.fix.dictionary import (
 #: Names that go to the exchange or into answers, which are kept; no valid one is longer.
 _NAME: Final = at_most(64)
 
+#: MsgType (35) of the requests about orders.
+NEW_ORDER, CANCEL, REPLACE, STATUS_REQUEST, MASS_CANCEL = "D", "F", "G", "H", "q"
+#: The tags of prices and quantities.
+DECIMALS: Final = frozenset({38, 44, 99, 110, 111, 152, 211})
+
 FIELDS: Final = {
     **dict.fromkeys((11, 37, 41, 55, 115, 116, 128, 129, 131, 144, 145), _NAME),
     **dict.fromkeys((262, 320, 324, 335, 336, 568, 581, 584, 710, 790), _NAME),
-    7: WHOLE,
-    16: WHOLE,
+    **dict.fromkeys((7, 16, 34, 36, 45, 98, 108, 146, 264, 267, 384, 386, 453, 580, 789), WHOLE),
+    **dict.fromkeys(DECIMALS, DECIMAL),
+    **dict.fromkeys((43, 97, 123, 141, 266, 464, 8013), FLAG),
+    **dict.fromkeys((52, 60, 122, 126), TIME),
+    **dict.fromkeys((75, 432, 715), DATE),
     18: Format("[0-9A-Za-e](?: [0-9A-Za-e])*+", WRONG_VALUE),
     21: one_of("1 2 3"),
-    34: WHOLE,
-    36: WHOLE,
-    38: DECIMAL,
     40: Format("[1-9A-MP]", WRONG_VALUE),
-    43: FLAG,
-    44: DECIMAL,
-    45: WHOLE,
-    52: TIME,
     54: Format("[1-9A-G]", WRONG_VALUE),
     59: one_of("0 1 2 3 4 5 6 7"),
-    60: TIME,
-    75: DATE,
-    97: FLAG,
-    98: WHOLE,
-    99: DECIMAL,
-    108: WHOLE,
-    110: DECIMAL,
-    111: DECIMAL,
-    122: TIME,
-    123: FLAG,
-    126: TIME,
-    141: FLAG,
-    146: WHOLE,
-    152: DECIMAL,
-    211: DECIMAL,
     263: one_of("0 1 2"),
-    264: WHOLE,
     265: one_of("0 1"),
-    266: FLAG,
-    267: WHOLE,
     269: Format("[0-9A-C]", WRONG_VALUE),
     321: one_of("0 1 2 3"),
-    384: WHOLE,
-    386: WHOLE,
-    432: DATE,
-    453: WHOLE,
-    464: FLAG,
     530: one_of("1 2 3 4 5 6 7"),
     559: one_of("0 1 2 3 4"),
     569: one_of("0 1 2 3 4"),
-    580: WHOLE,
     585: one_of("1 2 3 4 5 6 7 8"),
-    715: DATE,
     724: one_of("0 1 2 3"),
-    789: WHOLE,
     835: one_of("0 1"),
     836: one_of("0 1 2 3"),
-    8013: FLAG,
 }
 
 #: The messages of the session layer.
@@ -108,11 +82,11 @@ def _request(
 
 #: Orders and what can be done with them.
 ORDERS: Final = {
-    "D": _request((11, 55, 54, 60, 40), _TERMS),
-    "F": _request((41, 11, 55, 54, 60), (1, 37)),
-    "G": _request((41, 11, 55, 54, 60, 40), (37, *_TERMS)),
-    "H": _request((55, 54), (1, 11, 37, 790)),
-    "q": _request((11, 530, 60), (1, 54, 55), {}),
+    NEW_ORDER: _request((11, 55, 54, 60, 40), _TERMS),
+    CANCEL: _request((41, 11, 55, 54, 60), (1, 37)),
+    REPLACE: _request((41, 11, 55, 54, 60, 40), (37, *_TERMS)),
+    STATUS_REQUEST: _request((55, 54), (1, 11, 37, 790)),
+    MASS_CANCEL: _request((11, 530, 60), (1, 54, 55), {}),
 }
 
 #: Questions: instruments, open orders, trades, positions, and the price of a quantity.
@@ -134,7 +108,7 @@ MARKET_DATA: Final = {
 
 #: The tag of the id by which a BusinessMessageReject names a request, also one of a type that is not offered.
 REQUEST_IDS: Final = {
-    **dict.fromkeys(("D", "F", "G", "H", "q", "AB", "AC"), 11),
+    **dict.fromkeys((*ORDERS, "AB", "AC"), 11),
     **dict.fromkeys(("E", "K", "L", "M"), 66),
     **dict.fromkeys(("S", "Z", "i"), 117),
     **dict.fromkeys(("c", "v", "x", "z"), 320),

@@ -11,9 +11,9 @@ from typing import Final, TypeAlias
 
 from matchengine.exchange.types import MAX_INT64
 from matchengine.gateways.fix.codec import Message
+from matchengine.gateways.fix.messages import CANCEL, DECIMALS, NEW_ORDER, REPLACE
 from matchengine.gateways.fix.orders import (
     BASIS_POINTS,
-    DECIMALS,
     FIXED,
     IF_TOUCHED,
     NO_ORDER,
@@ -26,6 +26,7 @@ from matchengine.gateways.fix.orders import (
     TRAILING,
     peg_of,
 )
+from matchengine.gateways.fix.tags import TAG_NAMES, Tag
 from matchengine.gateways.fix.times import format_time, parse_date, parse_time
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import AnyReport
@@ -33,28 +34,17 @@ from matchengine.venue.typed_records import AnyReport
 #: Values by their tags.
 FixTerms: TypeAlias = dict[int, str]
 
+_EXPIRIES: Final = (Tag.ExpireTime, Tag.ExpireDate)
 #: In the order in which they are checked: a field that names a term says more than the type that follows from it.
-_NAMES: Final = {
-    37: "OrderID",
-    55: "Symbol",
-    54: "Side",
-    99: "StopPx",
-    18: "ExecInst",
-    835: "PegMoveType",
-    836: "PegOffsetType",
-    211: "PegOffsetValue",
-    40: "OrdType",
-    44: "Price",
-    59: "TimeInForce",
-    126: "ExpireTime",
-    432: "ExpireDate",
-    111: "MaxFloor",
-    110: "MinQty",
-}
+_TERMS: Final = (
+    *(Tag.OrderID, Tag.Symbol, Tag.Side, Tag.StopPx, Tag.ExecInst, Tag.PegMoveType, Tag.PegOffsetType),
+    *(Tag.PegOffsetValue, Tag.OrdType, Tag.Price, Tag.TimeInForce, *_EXPIRIES, Tag.MaxFloor, Tag.MinQty),
+)
 #: Which order is meant, beside its ClOrdID.
-_IDENTITY: Final = frozenset({37, 55, 54})
-#: By the type of a request.  ExecInst and Price are terms only in part.
-_TAGS: Final = {"D": frozenset(_NAMES) - {18, 37, 44}, "F": _IDENTITY, "G": frozenset(_NAMES) - {18, 44}}
+_IDENTITY: Final = frozenset({Tag.OrderID, Tag.Symbol, Tag.Side})
+#: ExecInst and Price are terms only in part.
+_WHOLE_TERMS: Final = frozenset(_TERMS) - {Tag.ExecInst, Tag.Price}
+_TAGS: Final = {NEW_ORDER: _WHOLE_TERMS - {Tag.OrderID}, CANCEL: _IDENTITY, REPLACE: _WHOLE_TERMS}
 #: OrdType (40) and TimeInForce (59), by the values of the exchange.
 _ORD_TYPE_CODES: Final[dict[int, str]] = {value: code for code, value in ORD_TYPES.items()}
 TIME_IN_FORCE_CODES: Final[dict[int, str]] = {value: code for code, value in TIMES_IN_FORCE.items() if code}
@@ -67,16 +57,16 @@ def terms_of(message: Message) -> FixTerms:
     values = message.values
     terms = {tag: values[tag] for tag in _TAGS[message.type].intersection(values)}
     # A client that has not heard of its order yet may fill the field all the same.
-    if terms.get(37) in (NO_ORDER, "0"):
-        del terms[37]
-    if message.type == "F":
+    if terms.get(Tag.OrderID) in (NO_ORDER, "0"):
+        del terms[Tag.OrderID]
+    if message.type == CANCEL:
         return terms
-    if 18 in values and (peg := peg_of(message)):
-        terms[18] = peg
-    if 44 in values and values.get(835) == FIXED:
-        terms[44] = values[44]  # the limit of the peg, not the price that the order has got
-    if 59 not in values and message.type == "D":
-        terms[59] = _DAY
+    if Tag.ExecInst in values and (peg := peg_of(message)):
+        terms[Tag.ExecInst] = peg
+    if Tag.Price in values and values.get(Tag.PegMoveType) == FIXED:
+        terms[Tag.Price] = values[Tag.Price]  # the limit of the peg, not the price that the order has got
+    if Tag.TimeInForce not in values and message.type == NEW_ORDER:
+        terms[Tag.TimeInForce] = _DAY
     return terms
 
 
@@ -95,7 +85,7 @@ def reported_terms(order: AnyReport) -> FixTerms:
         111: order.display_quantity,
     }
     if order.time_in_force == pb.TIME_IN_FORCE_GTD:
-        terms[126] = format_time(order.expire_time)
+        terms[Tag.ExpireTime] = format_time(order.expire_time)
     if order.peg:
         terms |= {40: PEGGED, 18: _PEGS[order.peg], 211: order.peg_offset or "0", 835: "0" if order.floating else FIXED}
     elif order.trail.endswith("%"):
@@ -103,26 +93,27 @@ def reported_terms(order: AnyReport) -> FixTerms:
     elif order.trail:
         terms |= {40: PEGGED, 18: TRAILING, 211: order.trail}
     if order.post_only:
-        terms[18] = f"{POST_ONLY} {terms.get(18, '')}".strip()
+        terms[Tag.ExecInst] = f"{POST_ONLY} {terms.get(Tag.ExecInst, '')}".strip()
     return {tag: value for tag, value in terms.items() if value}
 
 
 def new_stop_price(named: FixTerms, terms: FixTerms) -> str:
     """The stop price that a request has ``named`` for an order with these ``terms``, if it has another one."""
-    return named[99] if 99 in named and 99 in terms and Decimal(named[99]) != Decimal(terms[99]) else ""
+    new, old = named.get(Tag.StopPx), terms.get(Tag.StopPx)
+    return new if new and old and Decimal(new) != Decimal(old) else ""
 
 
 def fault_in(named: FixTerms, terms: FixTerms) -> str:
     """Why a request that has ``named`` some terms does not fit an order with these ``terms``, or ``""``."""
     if named.items() <= terms.items():
         return ""
-    for tag, name in _NAMES.items():
+    for tag in _TERMS:
         if tag not in named or ((has := _value_in(terms, tag)) and _holds(tag, named[tag], has, terms)):
             continue
-        field = f"{name}({tag}) {named[tag]}"
+        field = f"{TAG_NAMES[tag]}({tag}) {named[tag]}"
         if tag in _IDENTITY:
             return f"{field} is not the order's {has}"
-        if tag == 44:
+        if tag == Tag.Price:
             return f"{field} is a limit that the order's price {has} breaks; move the order with OrdType(40) 2"
         why = "a term of the order, and a replacement cannot add"
         if has:
@@ -133,26 +124,27 @@ def fault_in(named: FixTerms, terms: FixTerms) -> str:
 
 def _value_in(terms: FixTerms, tag: int) -> str:
     """What an order has in a field, also by default or in another field; ``""`` if nothing."""
-    if tag in (126, 432):
-        return next((_expiry(each, terms[each]) for each in (126, 432) if each in terms), "")
-    if tag in (211, 835, 836) and terms.get(40) == PEGGED:
+    if tag in _EXPIRIES:
+        return next((_expiry(each, terms[each]) for each in _EXPIRIES if each in terms), "")
+    if tag in (Tag.PegOffsetValue, Tag.PegMoveType, Tag.PegOffsetType) and terms.get(Tag.OrdType) == PEGGED:
         return terms.get(tag, "0")
-    return terms.get(tag, "").removeprefix(POST_ONLY).strip() if tag == 18 else terms.get(tag, "")
+    return terms.get(tag, "").removeprefix(POST_ONLY).strip() if tag == Tag.ExecInst else terms.get(tag, "")
 
 
 def _holds(tag: int, value: str, has: str, terms: FixTerms) -> bool:
     """Whether a field says what is true of an order with these ``terms``, which ``has`` a value there."""
-    if tag in (126, 432):
+    if tag in _EXPIRIES:
         return _expiry(tag, value) == has
-    if tag == 54:
+    if tag == Tag.Side:
         return SIDES.get(value) == SIDES[has]
-    if tag == 44:
-        return Decimal(has) <= Decimal(value) if SIDES[terms[54]] == pb.SIDE_BUY else Decimal(has) >= Decimal(value)
-    if tag == 211 and terms.get(18) == TRAILING:
+    if tag == Tag.Price:
+        is_buy = SIDES[terms[Tag.Side]] == pb.SIDE_BUY
+        return Decimal(has) <= Decimal(value) if is_buy else Decimal(has) >= Decimal(value)
+    if tag == Tag.PegOffsetValue and terms.get(Tag.ExecInst) == TRAILING:
         return Decimal(value).copy_abs() == Decimal(has).copy_abs()
     return Decimal(value) == Decimal(has) if tag in DECIMALS else value == has
 
 
 def _expiry(tag: int, value: str) -> str:
     """ExpireTime or ExpireDate as reports have it: in whole milliseconds."""
-    return format_time(min((parse_time if tag == 126 else parse_date)(value), MAX_INT64))
+    return format_time(min((parse_time if tag == Tag.ExpireTime else parse_date)(value), MAX_INT64))

@@ -15,7 +15,9 @@ from typing import Any, Final, TypeAlias
 from matchengine.exchange.types import MAX_INT64
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.dictionary import LAST_TAG
+from matchengine.gateways.fix.messages import CANCEL, DECIMALS, NEW_ORDER, REPLACE
 from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.tags import TAG_NAMES, Tag
 from matchengine.gateways.fix.times import parse_date, parse_time
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -93,15 +95,16 @@ _NOT_OFFERED: Final = {
     847: "TargetStrategy",
     849: "ParticipationRate",
 }
-DECIMALS: Final = frozenset({38, 44, 99, 110, 111, 152, 211})
 #: The types of orders that need a field.  In all others, 0 there stands for "none".
-_NEEDED_BY: Final = {44: ("2", "4"), 99: ("3", "4", IF_TOUCHED), 110: (), 152: (), 211: ()}
-_NEVER_ZERO: Final = frozenset({*_NEEDED_BY, 111})
+_NEEDED_BY: Final[dict[int, tuple[str, ...]]] = {Tag.Price: ("2", "4"), Tag.StopPx: ("3", "4", IF_TOUCHED)}
+_NEVER_ZERO: Final = DECIMALS - {Tag.OrderQty}
+#: The fields of a new order that take the value of a tag as it is.
+_AMOUNTS: Final = {Tag.StopPx: "stop_price", Tag.MinQty: "min_quantity", Tag.MaxFloor: "display_quantity"}
 
 
 def check_account(message: Message, settings: SessionSettings) -> None:
     """Refuse a message that names another account."""
-    named = message.values.get(1)
+    named = message.values.get(Tag.Account)
     if named and named not in (settings.account_name, str(settings.account)):
         raise ValueError(f"Account(1) {named[:40]!r} is not {account_of(settings)}, the account of this session")
 
@@ -124,7 +127,7 @@ def id_in(message: Message, tag: int, name: str) -> int:
 def plain_request(message: Message) -> Message:
     """A checked message of the types D, F, G or q, with numbers as the exchange reads them and no idle values."""
     # Whatever else a request to cancel says, the order is safer without it.
-    if message.type == "F":
+    if message.type == CANCEL:
         return message
     values = dict(message.values)
     for tag in _tags_to_check(tuple(values)):
@@ -135,10 +138,10 @@ def plain_request(message: Message) -> Message:
                 _drop_zero(values, tag)
         elif tag not in _OFFERED or value not in _OFFERED[tag][1]:
             _check_offered(message, tag)
-    if 18 in values and (instructions := set(values.pop(18).split()) - _IDLE_INSTRUCTIONS):
+    if Tag.ExecInst in values and (instructions := set(values.pop(Tag.ExecInst).split()) - _IDLE_INSTRUCTIONS):
         if unknown := instructions - _INSTRUCTIONS:
             raise ValueError(f"ExecInst(18) {min(unknown)} is not one of {', '.join(sorted(_INSTRUCTIONS))}")
-        values[18] = " ".join(sorted(instructions))
+        values[Tag.ExecInst] = " ".join(sorted(instructions))
     return Message(message.begin, message.type, values)
 
 
@@ -159,9 +162,9 @@ def _tags_to_check(tags: tuple[int, ...]) -> list[int]:
 
 def _drop_zero(values: dict[int, str], tag: int) -> None:
     """Remove a field whose 0 stands for "none"."""
-    if tag == 111:
+    if tag == Tag.MaxFloor:
         raise ValueError("MaxFloor(111) 0 would hide the whole order; leave the field out, or show a part")
-    if values.get(40) not in _NEEDED_BY[tag]:
+    if values.get(Tag.OrdType) not in _NEEDED_BY.get(tag, ()):
         del values[tag]
 
 
@@ -191,12 +194,12 @@ def command_of(message: Message, settings: SessionSettings, make: Callable[..., 
         raise ValueError("this session is read-only: it cannot send, change or cancel orders")
     check_account(message, settings)
     account = settings.account
-    if message.type == "D":
+    if message.type == NEW_ORDER:
         return make(account=account, new_order=_preventing(_order(message), settings))
-    symbol = message.get(55)
-    if message.type == "F":
-        return make(account=account, symbol=symbol, cancel={"orig_text_id": message.get(41)})
-    if message.type == "G":
+    symbol = message.get(Tag.Symbol)
+    if message.type == CANCEL:
+        return make(account=account, symbol=symbol, cancel={"orig_text_id": message.get(Tag.OrigClOrdID)})
+    if message.type == REPLACE:
         return make(account=account, symbol=symbol, replace=_preventing(_replacement(message), settings))
     return make(account=account, symbol=symbol, cancel_all=_mass_cancel(message))
 
@@ -208,36 +211,32 @@ def _preventing(order: _Fields, settings: SessionSettings) -> _Fields:
 
 def _order(message: Message) -> _Fields:
     values = message.values
-    time_in_force = TIMES_IN_FORCE[values.get(59, "")]
+    kind, time_in_force = values[Tag.OrdType], TIMES_IN_FORCE[values.get(Tag.TimeInForce, "")]
     order: _Fields = {
-        "text_id": values[11],
-        "symbol": values[55],
-        "side": SIDES[values[54]],
-        "price": values.get(44, ""),
+        "text_id": values[Tag.ClOrdID],
+        "symbol": values[Tag.Symbol],
+        "side": SIDES[values[Tag.Side]],
+        "price": values.get(Tag.Price, ""),
         "time_in_force": time_in_force,
         **_size(message),
     }
-    if values[40] == PEGGED or values.get(18, POST_ONLY) != POST_ONLY or 211 in values:
+    if kind == PEGGED or values.get(Tag.ExecInst, POST_ONLY) != POST_ONLY or Tag.PegOffsetValue in values:
         order |= _pegged(message)
     else:
-        if values[40] == IF_TOUCHED:
+        if kind == IF_TOUCHED:
             order |= {"ord_type": _stop_type(message), "take_profit": True}
         else:
-            order["ord_type"] = ORD_TYPES[values[40]]
-        for tag, name in ((44, "Price"), (99, "StopPx")):
-            if tag not in values and values[40] in _NEEDED_BY[tag]:
-                raise ValueError(f"OrdType(40) {values[40]} needs a {name}({tag})")
-    if 99 in values:
-        order["stop_price"] = values[99]
-    if 18 in values:
-        order["post_only"] = POST_ONLY in values[18]
-    if 110 in values:
-        order["min_quantity"] = values[110]
-    if 111 in values:
-        order["display_quantity"] = values[111]
+            order["ord_type"] = ORD_TYPES[kind]
+        for tag, kinds in _NEEDED_BY.items():
+            if kind in kinds and tag not in values:
+                raise ValueError(f"OrdType(40) {kind} needs a {TAG_NAMES[tag]}({tag})")
+    for tag in _AMOUNTS.keys() & values.keys():
+        order[_AMOUNTS[tag]] = values[tag]
+    if Tag.ExecInst in values:
+        order["post_only"] = POST_ONLY in values[Tag.ExecInst]
     if time_in_force == pb.TIME_IN_FORCE_GTD:
         order["expire_time"] = _expire_time(message)
-    elif 126 in values or 432 in values:
+    elif Tag.ExpireTime in values or Tag.ExpireDate in values:
         # The order could live longer than its sender wants.
         raise ValueError("ExpireTime(126) and ExpireDate(432) need a TimeInForce(59) 6")
     return order
@@ -245,71 +244,71 @@ def _order(message: Message) -> _Fields:
 
 def peg_of(message: Message) -> str:
     """ExecInst (18) without post-only."""
-    return message.get(18).replace(POST_ONLY, "").strip()
+    return message.get(Tag.ExecInst).replace(POST_ONLY, "").strip()
 
 
 def _pegged(message: Message) -> _Fields:
     """An order whose price comes from the best prices, or whose stop price follows the trades."""
-    how, offset = peg_of(message), message.get(211)
-    is_fixed = message.get(835) == FIXED
+    how, offset = peg_of(message), message.get(Tag.PegOffsetValue)
+    is_fixed = message.get(Tag.PegMoveType) == FIXED
     is_trailing = how == TRAILING and bool(offset) and not is_fixed
-    if message.get(40) != PEGGED or message.get(99) or not (is_trailing or how in PEGS):
+    if message.get(Tag.OrdType) != PEGGED or message.get(Tag.StopPx) or not (is_trailing or how in PEGS):
         raise ValueError(
             "a trailing stop has OrdType(40) P, ExecInst(18) a and PegOffsetValue(211), other pegged orders have "
             "ExecInst(18) R, P or M; neither has a StopPx(99)"
         )
     if not is_trailing:
-        if message.get(836) == BASIS_POINTS:
+        if message.get(Tag.PegOffsetType) == BASIS_POINTS:
             raise ValueError("PegOffsetType(836) 1 is only for trailing stops")
         return {"ord_type": pb.ORD_TYPE_LIMIT, "peg": PEGS[how], "peg_offset": offset, "floating": not is_fixed}
     distance = offset.removeprefix("-")
     return {
         "ord_type": _stop_type(message),
-        "trail": f"{Decimal(distance) / 100:f}%" if message.get(836) == BASIS_POINTS else distance,
+        "trail": f"{Decimal(distance) / 100:f}%" if message.get(Tag.PegOffsetType) == BASIS_POINTS else distance,
     }
 
 
 def _stop_type(message: Message) -> pb.OrdType:
-    return pb.ORD_TYPE_STOP_LIMIT if message.get(44) else pb.ORD_TYPE_STOP
+    return pb.ORD_TYPE_STOP_LIMIT if message.get(Tag.Price) else pb.ORD_TYPE_STOP
 
 
 def _expire_time(message: Message) -> int:
-    if message.get(126) or message.get(432):
-        time = parse_time(message.get(126)) if message.get(126) else parse_date(message.get(432))
-        return min(time, MAX_INT64)
+    time, date = message.get(Tag.ExpireTime), message.get(Tag.ExpireDate)
+    if time or date:
+        return min(parse_time(time) if time else parse_date(date), MAX_INT64)
     raise ValueError("TimeInForce(59) 6 needs an ExpireTime(126) or an ExpireDate(432)")
 
 
 def _replacement(message: Message) -> _Fields:
     values = message.values
-    if values[11] == values[41]:
+    if values[Tag.ClOrdID] == values[Tag.OrigClOrdID]:
         # Reports about the order could not tell which of the two requests they answer.
         raise ValueError("ClOrdID(11) is that of the order; a replacement needs a new one")
     return {
-        "orig_text_id": values[41],
-        "text_id": values[11],
+        "orig_text_id": values[Tag.OrigClOrdID],
+        "text_id": values[Tag.ClOrdID],
         # With a peg that stays, Price repeats the limit.  The order has got its price from the book, and keeps it.
-        "price": "" if values.get(835) == FIXED else values.get(44, ""),
-        "post_only": POST_ONLY in values.get(18, ""),
+        "price": "" if values.get(Tag.PegMoveType) == FIXED else values.get(Tag.Price, ""),
+        "post_only": POST_ONLY in values.get(Tag.ExecInst, ""),
         **_size(message),
     }
 
 
 def _mass_cancel(message: Message) -> pb.CancelAll:
-    is_for_symbol = message.get(530) == "1"
-    if is_for_symbol != bool(message.get(55)):
+    is_for_symbol = message.get(Tag.MassCancelRequestType) == "1"
+    if is_for_symbol != bool(message.get(Tag.Symbol)):
         raise ValueError("MassCancelRequestType(530) is 1 with a Symbol(55), and 7 without one")
-    return pb.CancelAll(symbol=message.get(55), side=SIDES.get(message.get(54), pb.SIDE_UNSPECIFIED))
+    return pb.CancelAll(symbol=message.get(Tag.Symbol), side=SIDES.get(message.get(Tag.Side), pb.SIDE_UNSPECIFIED))
 
 
 def _size(message: Message) -> _Fields:
     """The quantity, or the amount to spend or to raise."""
     values = message.values
-    if 152 in values:
-        if message.type != "D" or values[40] != _MARKET or not is_zero(message.get(38)):
-            raise ValueError(f"CashOrderQty(152) {values[152]} is only for a new market order without an OrderQty(38)")
-        return {"amount": values[152]}
+    if amount := values.get(Tag.CashOrderQty):
+        if message.type != NEW_ORDER or values[Tag.OrdType] != _MARKET or not is_zero(message.get(Tag.OrderQty)):
+            raise ValueError(f"CashOrderQty(152) {amount} is only for a new market order without an OrderQty(38)")
+        return {"amount": amount}
     # An empty quantity would leave that of the order as it is.
-    if 38 not in values:
+    if Tag.OrderQty not in values:
         raise ValueError("OrderQty(38) is missing")
-    return {"quantity": values[38]}
+    return {"quantity": values[Tag.OrderQty]}

@@ -14,13 +14,20 @@ from typing import Final
 
 import msgspec
 
+from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.fix.codec import Message
+from matchengine.gateways.fix.messages import CANCEL, NEW_ORDER, REPLACE
 from matchengine.gateways.fix.order_terms import FixTerms, fault_in, new_stop_price, terms_of
 from matchengine.gateways.fix.orders import plain_request
+from matchengine.gateways.fix.tags import Tag
 from matchengine.v1 import exchange_pb2 as pb
 
 #: By the type of a request: the ExecType of its first report, and the tag of the name that the order has there.
-FIRST_REPORTS: Final = {"D": ("0", 11), "F": ("4", 41), "G": ("5", 11)}
+FIRST_REPORTS: Final[dict[str, tuple[str, int]]] = {
+    NEW_ORDER: (ReportType.NEW, Tag.ClOrdID),
+    CANCEL: (ReportType.CANCELED, Tag.OrigClOrdID),
+    REPLACE: (ReportType.REPLACED, Tag.ClOrdID),
+}
 #: A client that sends orders and reads nothing must not fill the memory.  The reports of older ones come all the same.
 _MOST_PENDING: Final = 10_000
 
@@ -45,7 +52,7 @@ class FixRequest(msgspec.Struct, eq=False, gc=False):
         # A stop price that is only repeated stays out of the command: with one, the exchange would take it neither for
         # a reduction nor for a triggered order.
         stop_price = new_stop_price(named, terms)
-        terms = terms | {99: stop_price} if stop_price else terms
+        terms = terms | {Tag.StopPx: stop_price} if stop_price else terms
         if fault := fault_in(named, terms):
             return fault
         self.order_terms = terms
@@ -81,7 +88,7 @@ class PendingRequests:
 
     def naming(self, name: str) -> list[FixRequest]:
         """The orders and replacements that give an order this ClOrdID."""
-        return [*self._requests.get(("0", name), ()), *self._requests.get(("5", name), ())]
+        return self._requests.get((ReportType.NEW, name), []) + self._requests.get((ReportType.REPLACED, name), [])
 
     def release(self, request: FixRequest) -> None:
         """Let the reports of a request go to the client."""

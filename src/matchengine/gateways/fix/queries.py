@@ -23,6 +23,7 @@ from matchengine.gateways.fix.fix42 import FIX_42
 from matchengine.gateways.fix.orders import SIDES, account_of, check_account, check_values, plain_number
 from matchengine.gateways.fix.reports import Body, OutgoingMessage, flag, new_id
 from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time
 from matchengine.gateways.fix.trade_capture import TradeCapture
 from matchengine.v1 import exchange_pb2 as pb
@@ -103,7 +104,7 @@ class Queries:
             check_values(request, _OFFERED)
         except ValueError as error:
             return _refusal(request, str(error))
-        if (request.get(585) == "1" or request.get(559) == "0") and not request.get(55):
+        if (request.get(585) == "1" or request.get(559) == "0") and not request.get(Tag.Symbol):
             return _refusal(request, "Symbol(55) is missing")
         answer = {
             "x": self._instruments,
@@ -117,7 +118,7 @@ class Queries:
 
     async def _listed(self, request: Message) -> list[pb.Instrument]:
         known = (await self._reader.instruments()).instruments
-        return [each for each in known if not each.delisted and request.get(55) in ("", each.symbol)]
+        return [each for each in known if not each.delisted and request.get(Tag.Symbol) in ("", each.symbol)]
 
     async def _definitions(self, request: Message) -> list[OutgoingMessage]:
         found = await self._listed(request)
@@ -180,7 +181,7 @@ class Queries:
 
     async def _positions(self, request: Message) -> list[OutgoingMessage]:
         booked = (await self._reader.account_status()).positions
-        found = [each for each in booked if not each.delisted and request.get(55) in ("", each.symbol)]
+        found = [each for each in booked if not each.delisted and request.get(Tag.Symbol) in ("", each.symbol)]
         account = self._account
         shared: Body = [(710, request.get(710)), (727, len(found)), (728, _VALID if found else _NOTHING_FOUND)]
         # One party is required: the account of the positions.
@@ -194,15 +195,15 @@ class Queries:
 
     async def _quote(self, request: Message) -> list[OutgoingMessage]:
         """The average price of a quantity in the book, on one side or on both."""
-        if len(request.all(55)) != 1 or not request.get(38):
+        if len(request.all(Tag.Symbol)) != 1 or not request.get(Tag.OrderQty):
             return _refusal(request, "a QuoteRequest has one Symbol(55), with an OrderQty(38)")
-        symbol = request.get(55)
+        symbol = request.get(Tag.Symbol)
         body: Body = [(131, request.get(131)), (117, new_id()), (537, _INDICATIVE), (55, symbol)]
         has_price = False
-        for side in [SIDES[request.get(54)]] if request.get(54) else _QUOTED_SIDES:
+        for side in [SIDES[request.get(Tag.Side)]] if request.get(Tag.Side) else _QUOTED_SIDES:
             price_tag, size_tag = _QUOTED_SIDES[side]
             try:
-                found = await self._reader.quote(symbol, side, plain_number(request.get(38)))
+                found = await self._reader.quote(symbol, side, plain_number(request.get(Tag.OrderQty)))
             except RefusedError as error:
                 return _refusal(request, str(error))
             body.append((size_tag, found.filled_quantity))
@@ -224,7 +225,7 @@ def _definition(instrument: pb.Instrument) -> Body:
 
 def _is_meant(request: Message, order: pb.OrderResponse) -> bool:
     """Whether an order has the instrument and the side that a request names, as far as it does."""
-    return request.get(55) in ("", order.symbol) and SIDES.get(request.get(54), order.side) == order.side
+    return request.get(Tag.Symbol) in ("", order.symbol) and SIDES.get(request.get(Tag.Side), order.side) == order.side
 
 
 def _average_price(notional: str, quantity: str) -> str:

@@ -16,13 +16,16 @@ from contextlib import aclosing, suppress
 from typing import Final, NamedTuple
 
 from matchengine.errors import ForbiddenError
+from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.fix import reports
 from matchengine.gateways.fix.busts import read_bust
 from matchengine.gateways.fix.client_connection import ClientLink
 from matchengine.gateways.fix.fix_session import FixSession
+from matchengine.gateways.fix.messages import CANCEL, NEW_ORDER
 from matchengine.gateways.fix.orders import SHORT_SIDES
 from matchengine.gateways.fix.pending_requests import FixRequest, PendingRequests
-from matchengine.gateways.fix.reports import NEW, OutgoingMessage
+from matchengine.gateways.fix.reports import OutgoingMessage
+from matchengine.gateways.fix.tags import Tag
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.feeds import SharedReports
 from matchengine.venue.client.journal_queries import no_longer_kept
@@ -156,7 +159,7 @@ class ReportFeed:
                 await self._wait_for(request)
             if changes_order(report):
                 body = self._execution_report(report, name, request)
-            elif report.exec_type == reports.TRADE_CANCEL:
+            elif report.exec_type == ReportType.TRADE_CANCEL:
                 # The position must not count unsent reports while this waits.
                 self._flush(bodies)
                 body = await self._trade_cancel(report)
@@ -173,7 +176,7 @@ class ReportFeed:
         """The request of this session that the next report answers."""
         kind = report.exec_type
         # Without a target, a cancellation is due to something else: a mass cancellation, or the order itself.
-        if self.position < self._last_known or not (kind == NEW or report.orig_cl_ord_id):
+        if self.position < self._last_known or not (kind == ReportType.NEW or report.orig_cl_ord_id):
             return None
         return self.pending.first(kind, name)
 
@@ -197,13 +200,13 @@ class ReportFeed:
         if request is not None:
             self.pending.remove(request)
             message = request.message
-            if message.type == "F":
-                names = f"{message.get(11)}\x0141={name}"
-                self.canceled[message.get(11)] = report.order_id
+            if message.type == CANCEL:
+                names = f"{message.get(Tag.ClOrdID)}\x0141={name}"
+                self.canceled[message.get(Tag.ClOrdID)] = report.order_id
                 if len(self.canceled) > _MOST_CANCELED:
                     self.canceled.popitem(last=False)
-            elif message.type == "D" and message.values[54] in SHORT_SIDES:
-                report.side = int(message.values[54])
+            elif message.type == NEW_ORDER and message.values[Tag.Side] in SHORT_SIDES:
+                report.side = int(message.values[Tag.Side])
         return reports.execution_report(report, names, self.account)
 
     async def _trade_cancel(self, bust: AnyReport) -> str:

@@ -10,10 +10,13 @@ import uuid
 from functools import lru_cache
 from typing import Final, NamedTuple, TypeAlias
 
+from matchengine.exchange.full_reports import ReportStatus, ReportType
 from matchengine.gateways.fix.codec import Message, pack
 from matchengine.gateways.fix.fix_session import BUSINESS_REJECT, business_reject
+from matchengine.gateways.fix.messages import CANCEL
 from matchengine.gateways.fix.order_terms import TIME_IN_FORCE_CODES, reported_terms
 from matchengine.gateways.fix.orders import NO_ORDER
+from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_tracker import client_id, is_open
@@ -27,19 +30,13 @@ _CANCEL_REJECT: Final = "9"
 _MASS_CANCEL_REPORT: Final = "r"
 _NEWS: Final = "B"
 
-#: ExecType (150).
-NEW: Final = "0"
-_RESTATED: Final = "D"
-_TRADE: Final = "F"
-TRADE_CANCEL: Final = "H"
-_STATUS: Final = "I"
-#: The exchange's code for a stop order that becomes active, which FIX 4.4 does not have.
-_TRIGGERED: Final = "L"
-#: ExecType, and OrdStatus (39).  An order that does not exist counts as rejected.
-_REJECTED: Final = "8"
+#: OrdStatus (39) of an order that does not exist.
+_NO_STATUS: Final = ReportStatus.REJECTED
 _LIMIT: Final = pb.ORD_TYPE_LIMIT
-#: ExecRestatementReason (378) of restated and of triggered orders: market option, other.
-_RESTATEMENTS: Final = {_RESTATED: 8, _TRIGGERED: 99}
+#: ExecRestatementReason (378) of restated and of triggered orders: market option, other.  FIX 4.4 has no ExecType
+#: for the latter.
+_RESTATEMENTS: Final[dict[str, int]] = {ReportType.RESTATED: 8, ReportType.TRIGGERED: 99}
+_FILLS: Final = (ReportType.TRADE, ReportType.TRADE_CANCEL)
 #: LastLiquidityInd (851), packed.  FIX 4.4 has no value for an auction, in which both sides pay the fee of makers.
 _LIQUIDITIES: Final[dict[int, str]] = {
     pb.LIQUIDITY_MAKER: "851=1\x01",
@@ -84,13 +81,13 @@ def execution_report(report: AnyReport, names: str, account: str) -> str:
     """
     # Written as one text, because the gateway makes more of these than of everything else together.
     kind, more = report.exec_type, ""
-    if kind in (_TRADE, TRADE_CANCEL):
+    if kind in _FILLS:
         liquidity = _LIQUIDITIES.get(report.liquidity, "")
         more = f"32={report.last_qty}\x0131={report.last_px}\x01527={report.trade_id}\x01{liquidity}"
         if report.fee:
             more += pack(commission(report))
     elif kind in _RESTATEMENTS:
-        kind, more = _RESTATED, f"378={_RESTATEMENTS[kind]}\x01"
+        kind, more = ReportType.RESTATED, f"378={_RESTATEMENTS[kind]}\x01"
     if report.reason:
         more += f"58={report.reason}\x01"
     return (
@@ -148,8 +145,8 @@ def _as_sent(message: Message) -> Body:
 
 def _answer(exec_type: str, order: AnyReport | None, account: str, body: Body) -> OutgoingMessage:
     """An ExecutionReport that is not in the feed."""
-    head: Body = [(17, 0 if exec_type == _STATUS else new_id()), (150, exec_type)]
-    head += [(39, _REJECTED if order is None else order.ord_status), (1, account)]
+    head: Body = [(17, 0 if exec_type == ReportType.ORDER_STATUS else new_id()), (150, exec_type)]
+    head += [(39, _NO_STATUS if order is None else order.ord_status), (1, account)]
     return OutgoingMessage(EXECUTION_REPORT, [*head, *body, (60, _now())])
 
 
@@ -169,18 +166,18 @@ def rejected_order(message: Message, namesake: AnyReport | None, reason: str, ac
     """
     state = _as_sent(message) if namesake is None else _state(namesake)
     why: Body = [(103, _ORDER_REASONS.get(reason.partition(":")[0], _OTHER)), (58, reason)]
-    return _answer(_REJECTED, namesake, account, [(11, message.get(11)), *state, *why])
+    return _answer(ReportType.REJECTED, namesake, account, [(11, message.get(11)), *state, *why])
 
 
 def rejected_change(message: Message, order: AnyReport | None, reason: str, account: str) -> OutgoingMessage:
     """The OrderCancelReject for a cancel or replace request; ``order`` is the one that it meant, as it is now."""
-    code = _CANCEL_REASONS.get(reason, _OTHER)
+    code, name = _CANCEL_REASONS.get(reason, _OTHER), message.get(Tag.OrigClOrdID)
     if reason == UNKNOWN_ORDER and order is not None:
         code = _OTHER if is_open(order) else _TOO_LATE
-        if is_open(order) and client_id(order) != message.get(41):
-            reason = f"OrigClOrdID(41) {message.get(41)} was replaced; the order is open as {client_id(order)}"
-    body: Body = [(37, order.order_id if order else NO_ORDER), (39, order.ord_status if order else _REJECTED)]
-    body += [(11, message.get(11)), (41, message.get(41)), (1, account), (434, 1 if message.type == "F" else 2)]
+        if is_open(order) and client_id(order) != name:
+            reason = f"OrigClOrdID(41) {name} was replaced; the order is open as {client_id(order)}"
+    body: Body = [(37, order.order_id), (39, order.ord_status)] if order else [(37, NO_ORDER), (39, _NO_STATUS)]
+    body += [(11, message.get(11)), (41, name), (1, account), (434, 1 if message.type == CANCEL else 2)]
     return OutgoingMessage(_CANCEL_REJECT, [*body, (102, code), (58, reason), (60, _now())])
 
 
@@ -191,7 +188,7 @@ def mass_canceled(message: Message, count: int | None, reason: str = "") -> Outg
         (37, new_id()),
         (11, message.get(11)),
         (530, message.get(530)),
-        (531, "0" if reason else message.get(530)),
+        (531, "0" if reason else message.get(Tag.MassCancelRequestType)),
         *(rejection if reason else [] if count is None else [(533, count)]),
         *((tag, message.get(tag)) for tag in (55, 54) if message.get(tag)),
         (60, _now()),
@@ -205,21 +202,22 @@ def order_status(order: AnyReport, account: str, request: Message | None = None,
     ``stop_px`` is where a trailing stop stands, which moves without a report.
     """
     names: Body = [] if request is None else _names_in(request)
-    if request is None or not request.get(11):
+    if request is None or not request.get(Tag.ClOrdID):
         names.insert(0, (11, client_id(order)))
     moving: Body = [(99, stop_px)] if stop_px and order.trail else []
-    return _answer(_STATUS, order, account, [*names, *_state(order), *moving])
+    return _answer(ReportType.ORDER_STATUS, order, account, [*names, *_state(order), *moving])
 
 
 def unknown_order(request: Message, account: str) -> OutgoingMessage:
     """The answer about an order that the exchange has never accepted."""
     why: Body = [(103, _UNKNOWN_STATUS), (58, "the exchange has accepted no such order")]
-    return _answer(_STATUS, None, account, [*_names_in(request), *_as_sent(request), *why])
+    return _answer(ReportType.ORDER_STATUS, None, account, [*_names_in(request), *_as_sent(request), *why])
 
 
 def no_order(request: Message, account: str) -> OutgoingMessage:
     """The ExecutionReport which says that no order is open.  Without a side in the request, it has "undisclosed"."""
-    return _answer(_STATUS, None, account, [*_NOTHING, (55, request.get(55) or "[N/A]"), (54, request.get(54) or "7")])
+    named: Body = [(55, request.get(55) or "[N/A]"), (54, request.get(54) or "7")]
+    return _answer(ReportType.ORDER_STATUS, None, account, [*_NOTHING, *named])
 
 
 def _names_in(request: Message) -> Body:

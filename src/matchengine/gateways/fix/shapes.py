@@ -13,10 +13,10 @@ from typing import Final
 
 from matchengine.gateways.fix.codec import Message, parse
 from matchengine.gateways.fix.dictionary import Dictionary
+from matchengine.gateways.fix.tags import Tag
 
 #: To learn a shape takes a millisecond, so each connection can only teach so many.
 _MOST_LEARNED: Final = 64
-_POSS_DUP: Final = 43
 
 
 class ShapeReader:
@@ -43,7 +43,7 @@ class ShapeReader:
     def _can_teach(self, message: Message) -> bool:
         """Whether all messages with the same tags are correct if their values are."""
         # A message that is sent again needs another field.
-        if message.type not in self._dictionary or _POSS_DUP in message.values:
+        if message.type not in self._dictionary or Tag.PossDupFlag in message.values:
             return False
         return self._dictionary.is_flat(message) and self._dictionary.check(message) is None
 

@@ -7,9 +7,11 @@ from collections.abc import AsyncGenerator
 from typing import Final
 
 from matchengine.errors import GapError
+from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.orders import SIDES, id_in
-from matchengine.gateways.fix.reports import TRADE_CANCEL, Body, OutgoingMessage, commission, exec_id, flag, refusal
+from matchengine.gateways.fix.reports import Body, OutgoingMessage, commission, exec_id, flag, refusal
+from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time, parse_date, parse_time
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import ReportPage
@@ -45,9 +47,9 @@ class TradeCapture:
         self._account = account
         self._trade_id = id_in(request, 880, "TrdMatchID") or id_in(request, 527, "SecondaryExecID")
         self._query = ReportArguments(
-            symbol=request.get(55),
+            symbol=request.get(Tag.Symbol),
             order_id=id_in(request, 37, "OrderID"),
-            cl_ord_id=request.get(11),
+            cl_ord_id=request.get(Tag.ClOrdID),
             first_trade_id=self._trade_id,
             executions=True,
             limit=_PAGE,
@@ -100,7 +102,7 @@ class TradeCapture:
     def _is_meant(self, fill: pb.Report) -> bool:
         """Whether a fill has what the journal cannot choose by."""
         request = self.request
-        has_side = SIDES.get(request.get(54), fill.side) == fill.side
+        has_side = SIDES.get(request.get(Tag.Side), fill.side) == fill.side
         has_ids = all(request.get(tag) == exec_id(fill) for tag in _EXEC_IDS if request.get(tag))
         return has_side and has_ids and self._trade_id in (0, fill.trade_id)
 
@@ -117,7 +119,7 @@ class TradeCapture:
         """A TradeCaptureReport, with the ids that the ExecutionReport of the fill has."""
         name, when = exec_id(fill), format_time(fill.exchange_time)
         body: Body = [(568, self.request.get(568)), (748, total), (912, flag(is_last)), (571, name)]
-        body += [(150, TRADE_CANCEL if fill.busted else fill.exec_type), (17, name)]
+        body += [(150, ReportType.TRADE_CANCEL if fill.busted else fill.exec_type), (17, name)]
         body += [(527, fill.trade_id), (880, fill.trade_id), (570, "Y")]
         body += [(55, fill.symbol), (32, fill.last_qty), (31, fill.last_px), (75, when[:8]), (60, when)]
         body += [(552, 1), (54, fill.side), (37, fill.order_id), (11, client_id(fill)), (1, self._account)]
@@ -133,20 +135,21 @@ def _period(request: Message) -> tuple[int | None, int | None]:
             return int(found[1]), int(found[1]) + 1
     dates: list[dict[int, str]] = []
     for tag, value in request.fields:
-        if tag == 75 or (tag == 60 and (not dates or 60 in dates[-1])):
+        if tag == Tag.TradeDate or (tag == Tag.TransactTime and (not dates or Tag.TransactTime in dates[-1])):
             dates.append({})
-        if tag in (75, 60):
+        if tag in (Tag.TradeDate, Tag.TransactTime):
             dates[-1][tag] = value
     if len(dates) > 2 or len(dates) != int(request.get(580) or 0):
         raise ValueError("NoDates(580) is 1 or 2, with a TradeDate(75) or a TransactTime(60) in each entry")
     if not dates:
         return None, None
     first, last = dates[0], dates[-1]
-    since = parse_time(first[60]) if 60 in first else parse_date(first[75]) - _DAY_NS
-    if len(dates) == 1 and 60 in first:
+    begin, end = first.get(Tag.TransactTime), last.get(Tag.TransactTime)
+    since = parse_time(begin) if begin else parse_date(first[Tag.TradeDate]) - _DAY_NS
+    if len(dates) == 1 and begin:
         return since, None
     # Reports have whole milliseconds, and the last one is included.
-    until = parse_time(last[60]) + _MS_NS if 60 in last else parse_date(last[75])
+    until = parse_time(end) + _MS_NS if end else parse_date(last[Tag.TradeDate])
     if until <= since:
         raise ValueError("the second entry of NoDates(580) is before the first")
     return since, until

@@ -143,7 +143,7 @@ class FixTrader:
         if session.is_connected and session.last_kept >= session.read:
             # What waits has no answer yet, also if it is being executed or was executed before.
             # Those that come again may wait behind later ones.
-            answered = min([session.unanswered, *(int(message.get(34)) for message in self._of_this_numbering(0))])
+            answered = min([session.unanswered, *(message.number for message in self._of_this_numbering(0))])
             self._asked = _Progress(session.next_out, answered, self._feed.position, session.numbering)
             session.ask_whether_read(now)
             self._on_change()
@@ -166,7 +166,7 @@ class FixTrader:
         session, read = self.session, self._read
         waiting = self._of_this_numbering(self._executing)
         new = next((message for message in waiting if not message.is_known), None)
-        next_in = session.next_in if new is None else int(new.get(34))
+        next_in = session.next_in if new is None else new.number
         return pb.GatewaySession(
             name=self._stored.name,
             epoch=self._stored.epoch,
