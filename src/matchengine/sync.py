@@ -374,6 +374,7 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
         tls: TlsPath = "",
         order_entry: bool = False,
         brief: bool = False,
+        full: bool = False,
         cluster: ClusterIdentity | None = None,
     ) -> None:
         client = exchange.ExchangeClient(
@@ -385,6 +386,7 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
             tls=tls,
             order_entry=order_entry,
             brief=brief,
+            full=full,
             cluster=cluster,
         )
         super().__init__(client)

@@ -84,9 +84,9 @@ from matchengine.tools.replay.flash import HEADER, MAGIC, RECORD, load_flash
 from matchengine.tools.replay.lobster import load_lobster
 from matchengine.tools.replay.order_file import load_orders
 from matchengine.v1 import exchange_pb2
+from matchengine.venue.server.answer_reports import AnswerReports
 from matchengine.venue.server.batches import check_gateway_orders, check_orders
 from matchengine.venue.server.instrument_rules import pack_instrument
-from matchengine.venue.server.translation import add_answer
 from matchengine.venue.typed_commands import pack_commands
 from matchengine.wire import raft_transport_pb2 as pb
 
@@ -426,7 +426,7 @@ def _typed_commands(data: bytes) -> None:
     assert check_gateway_orders(packed) == len(request.commands)
     answer = engine.execute(engine.grants.screened(packed, "gateway", engine.level), 3)
     response = exchange_pb2.SubmitResponse()
-    add_answer(response, answer[layout.ANSWER_HEADER.size :], engine)
+    AnswerReports(engine, None, 0, 0, is_full=False).add_now(response, answer[layout.ANSWER_HEADER.size :])
     assert len(response.reports) >= len(request.commands) or not request.commands
 
 

@@ -470,7 +470,7 @@ class GatewaySessionsResponse(_message.Message):
     def __init__(self, sessions: _Optional[_Iterable[_Union[GatewaySession, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ("session_id", "sequence", "acknowledged", "packed", "commands", "slices", "position", "brief", "takes_bundles", "bundle", "key", "listing")
+    __slots__ = ("session_id", "sequence", "acknowledged", "packed", "commands", "slices", "position", "brief", "takes_bundles", "bundle", "key", "listing", "full")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
@@ -483,6 +483,7 @@ class SubmitRequest(_message.Message):
     BUNDLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     LISTING_FIELD_NUMBER: _ClassVar[int]
+    FULL_FIELD_NUMBER: _ClassVar[int]
     session_id: int
     sequence: int
     acknowledged: int
@@ -495,7 +496,8 @@ class SubmitRequest(_message.Message):
     bundle: _containers.RepeatedScalarFieldContainer[bytes]
     key: IdempotencyKey
     listing: KnownListing
-    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., packed: _Optional[bytes] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., brief: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., key: _Optional[_Union[IdempotencyKey, _Mapping]] = ..., listing: _Optional[_Union[KnownListing, _Mapping]] = ...) -> None: ...
+    full: bool
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., packed: _Optional[bytes] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., brief: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., key: _Optional[_Union[IdempotencyKey, _Mapping]] = ..., listing: _Optional[_Union[KnownListing, _Mapping]] = ..., full: _Optional[bool] = ...) -> None: ...
 
 class KnownListing(_message.Message):
     __slots__ = ("level", "instruments")

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from itertools import compress
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias, cast
 
 import msgspec
 
@@ -53,6 +53,7 @@ class NamedAsset(Protocol):
 #: By their numbers.
 Assets: TypeAlias = Mapping[int, NamedAsset]
 NO_ASSETS: Final[Assets] = MappingProxyType({})
+_FindAsset: TypeAlias = Callable[[int], NamedAsset]
 
 
 class TradeRow(msgspec.Struct, gc=False):
@@ -97,24 +98,24 @@ def add_trades(response: pb.TradesResponse | TradePage, trades: Iterable[TradeRo
 class ReportRow(msgspec.Struct, gc=False):
     """The fields of the message ``Report``, in an object that is many times quicker to make and to read."""
 
-    exec_type: str
-    ord_status: str
-    side: int
-    reason: str
-    symbol: str
-    account: int
-    order_id: int
-    cl_ord_id: int
-    orig_cl_ord_id: int
-    text_id: str
-    orig_text_id: str
-    trade_id: int
-    price: str
-    last_px: str
-    last_qty: str
-    leaves_qty: str
-    cum_qty: str
-    exchange_time: int
+    exec_type: str = ""
+    ord_status: str = ""
+    side: int = 0
+    reason: str = ""
+    symbol: str = ""
+    account: int = 0
+    order_id: int = 0
+    cl_ord_id: int = 0
+    orig_cl_ord_id: int = 0
+    text_id: str = ""
+    orig_text_id: str = ""
+    trade_id: int = 0
+    price: str = ""
+    last_px: str = ""
+    last_qty: str = ""
+    leaves_qty: str = ""
+    cum_qty: str = ""
+    exchange_time: int = 0
     index: int = 0
     command: int = 0
     canceled_orders: int = 0
@@ -146,7 +147,7 @@ class ReportRow(msgspec.Struct, gc=False):
     busted: bool = False
     fee_asset: str = ""
     text: str = ""
-    balances: Sequence[pb.Balance] = ()
+    balances: list[pb.Balance] = []
     change: pb.BalanceChange | None = None
 
     def message(self) -> pb.Report:
@@ -165,14 +166,18 @@ _ROW_FIELDS: Final = ReportRow.__struct_fields__
 AnyReport: TypeAlias = ReportRow | pb.Report
 
 
+def as_row(report: pb.Report) -> ReportRow:
+    """A message, for the functions that write into a row: its fields are set in the same way, except for ``change``."""
+    return cast("ReportRow", report)
+
+
 def brief_rows(packed: pb.PackedReports, instruments: Iterable[Instrument]) -> list[ReportRow]:
     """The reports in the ``parts`` that nodes without a journal send; LookupError if a text or a place is missing."""
-    known, texts, rows = {each.number: each for each in instruments}, dict(packed.texts), []
+    find, texts, rows = {each.number: each for each in instruments}.get, dict(packed.texts), []
     for part in packed.parts:
-        index, time = part.index, part.exchange_time
-        for each in unpack_reports(part.records):
-            report = FullReport(**msgspec.structs.asdict(each), index=index, exchange_time=time)
-            rows.append(row := full_row(report, _instrument_of(report, known)))
+        for report in unpack_reports(part.records):
+            rows.append(row := ReportRow(index=part.index, exchange_time=part.exchange_time))
+            translate(row, report, instrument_in(report, find), NO_ASSETS.__getitem__)
             if row.cl_ord_id >= FIRST_TEXT or row.orig_cl_ord_id >= FIRST_TEXT:
                 row.text_id, row.orig_text_id = texts[row.cl_ord_id], texts[row.orig_cl_ord_id]
     for place, position in packed.positions.items():
@@ -184,8 +189,8 @@ def full_rows(
     records: bytes | memoryview, instruments: Iterable[Instrument], assets: Assets = NO_ASSETS
 ) -> list[ReportRow]:
     """Packed full reports, translated; ValueError for other bytes, LookupError for a missing instrument or asset."""
-    known = {each.number: each for each in instruments}
-    return [full_row(report, _instrument_of(report, known), assets) for report in unpack_full_reports(records)]
+    find = {each.number: each for each in instruments}.get
+    return [full_row(report, instrument_in(report, find), assets) for report in unpack_full_reports(records)]
 
 
 def add_reports(reports: RepeatedCompositeFieldContainer[pb.Report], rows: Iterable[ReportRow]) -> None:
@@ -194,40 +199,61 @@ def add_reports(reports: RepeatedCompositeFieldContainer[pb.Report], rows: Itera
         reports.add(**_set_fields(row))
 
 
-def _instrument_of(report: FullReport, known: Mapping[int, Instrument]) -> Instrument | None:
-    if report.order_id:
-        return known[report.instrument]
-    # A rejection has whatever number its command has named, which an instrument may get later.
-    return None if report.reason == Reason.UNKNOWN_INSTRUMENT else known.get(report.instrument)
+def instrument_in(report: ReportRecord, find: Callable[[int], Instrument | None]) -> Instrument | None:
+    """The instrument of a report, if it has one; LookupError if that of an order is missing."""
+    instrument = find(report.instrument)
+    if not report.order_id:
+        # A rejection has whatever number its command has named, which an instrument may get later.
+        return None if report.reason == Reason.UNKNOWN_INSTRUMENT else instrument
+    if instrument is None:
+        raise LookupError(f"instrument {report.instrument}")
+    return instrument
 
 
 def full_row(report: FullReport, instrument: Instrument | None, assets: Assets = NO_ASSETS) -> ReportRow:
-    """One full report, translated.  Without an instrument, it has no prices and no quantities."""
-    name, orig, text, orig_text = report.cl_ord_id, report.orig_cl_ord_id, report.text_id, report.orig_text_id
-    if orig and (name >= FIRST_TEXT or orig >= FIRST_TEXT):
-        text, orig_text = text or _decimal_id(name), orig_text or _decimal_id(orig)
-    reason = reason_name(report.reason) if report.reason else ""
-    row = ReportRow(
-        chr(report.exec_type), chr(report.ord_status), report.side, reason, instrument.symbol if instrument else "",
-        report.account, report.order_id, name, orig, text, orig_text, report.trade_id, "", "", "", "", "",
-        report.exchange_time, report.index, report.command, 0, report.sequence, "", "", report.entry_time, "", "", "",
-        report.liquidity, report.ord_type, wire_time_in_force(report.time_in_force) if report.ord_type else 0,
-    )  # fmt: skip
-    if report.flags:
-        row.post_only, row.self_trade, row.waiting = report.is_post_only, report.self_trade, bool(report.flags & WAITS)
-    if report.exec_type == _ALL_CANCELED:
-        row.canceled_orders = report.cum_qty
-    elif report.exec_type == _MOVEMENT:
-        row.ord_status = ""
-    elif instrument is not None:
-        _add_amounts(row, report, instrument)
-        if report.attributes is not None:
-            _add_attributes(row, report.attributes, instrument)
-    if report.balance is not None:
-        _add_money(row, report, assets)
-    elif reason and shortfall(report):
-        row.trade_id, row.last_px, row.last_qty = 0, "", ""
+    """One full report of a feed or of the journal, which may be a movement of money."""
+    translate(row := ReportRow(), report, instrument, assets.__getitem__)
+    if (moved := report.movement) is not None and report.balance is not None:
+        row.change = pb.BalanceChange(
+            kind=cast("pb.ChangeKind", moved.kind),
+            amount=format_units(moved.amount, assets[report.balance.asset].decimals),
+            other_account=moved.other_account,
+            source=moved.source,
+            number=moved.number,
+        )
     return row
+
+
+def translate(row: ReportRow, report: ReportRecord, instrument: Instrument | None, asset: _FindAsset) -> None:
+    """Write a report, full or not, into an empty row.  Without an instrument, it has no prices and no quantities."""
+    kind = report.exec_type
+    row.exec_type, row.ord_status = chr(kind), "" if kind == _MOVEMENT else chr(report.ord_status)
+    row.side, row.account, row.order_id, row.cl_ord_id = report.side, report.account, report.order_id, report.cl_ord_id
+    # Writing a 0 into a message takes as long as any other number, and a large answer has millions of them.
+    if report.command:
+        row.command = report.command
+    if report.orig_cl_ord_id:
+        row.orig_cl_ord_id = report.orig_cl_ord_id
+    if report.trade_id:
+        row.trade_id = report.trade_id
+    if instrument is not None:
+        row.symbol = instrument.symbol
+    if kind == _ALL_CANCELED:
+        row.canceled_orders, instrument = report.cum_qty, None
+    elif kind == _MOVEMENT:
+        instrument = None
+    if instrument is not None:
+        _add_amounts(row, report, instrument)
+    if report.reason:
+        row.reason = reason_name(report.reason)
+        if shortfall(report):
+            row.trade_id, row.last_px, row.last_qty = 0, "", ""
+    if isinstance(report, FullReport):
+        _add_state(row, report)
+        _add_balances(row, report, asset)
+        if instrument is not None:
+            _add_order(row, report, instrument)
+            add_fee(row, report, instrument, asset)
 
 
 def wire_time_in_force(time_in_force: int) -> int:
@@ -239,42 +265,58 @@ def _decimal_id(number: int) -> str:
     return str(number) if 0 < number < FIRST_TEXT else ""
 
 
-def _add_amounts(row: ReportRow, report: FullReport, instrument: Instrument) -> None:
+def _add_amounts(row: ReportRow, report: ReportRecord, instrument: Instrument) -> None:
     tick, price_decimals = instrument.tick_size, instrument.price_decimals
     lot, quantity_decimals = instrument.lot_size, instrument.quantity_decimals
     row.leaves_qty = format_units(report.leaves_qty * lot, quantity_decimals)
     row.cum_qty = format_units(report.cum_qty * lot, quantity_decimals)
-    if report.order_qty:
-        row.order_qty = format_units(report.order_qty * lot, quantity_decimals)
     if report.price:
         row.price = format_units(report.price * tick, price_decimals)
     if report.last_qty:
         row.last_px = format_units(report.last_px * tick, price_decimals)
         row.last_qty = format_units(report.last_qty * lot, quantity_decimals)
+
+
+def _add_state(row: ReportRow, report: FullReport) -> None:
+    row.index, row.exchange_time = report.index, report.exchange_time
+    row.sequence, row.entry_time, row.text_id = report.sequence, report.entry_time, report.text_id
+    name, orig = report.cl_ord_id, report.orig_cl_ord_id
+    if orig and (name >= FIRST_TEXT or orig >= FIRST_TEXT):
+        row.text_id, row.orig_text_id = report.text_id or _decimal_id(name), report.orig_text_id or _decimal_id(orig)
+    if report.ord_type:
+        row.ord_type, row.time_in_force = report.ord_type, wire_time_in_force(report.time_in_force)
+    if report.flags:
+        row.post_only, row.self_trade, row.waiting = report.is_post_only, report.self_trade, bool(report.flags & WAITS)
+
+
+def _add_order(row: ReportRow, report: FullReport, instrument: Instrument) -> None:
+    if report.order_qty:
+        row.order_qty = format_quantity(instrument, report.order_qty)
     if report.cum_notional is not None and report.cum_qty:
         row.cum_notional = format_amount(instrument, report.cum_notional)
         row.avg_px = format_avg_px(instrument, report.cum_notional, report.cum_qty)
-    if report.fee is not None and report.position is not None:
-        fee = -report.exact_fee if report.exec_type == ExecType.TRADE_CANCEL else report.exact_fee
-        row.fee, row.position = format_fee(instrument, fee), format_quantity(instrument, report.position)
+    if report.position is not None:
+        row.position = format_quantity(instrument, report.position)
+    if report.attributes is not None:
+        _add_attributes(row, report.attributes, instrument)
 
 
-def _add_money(row: ReportRow, report: FullReport, assets: Assets) -> None:
-    held, settled, moved = report.balance, report.settlement, report.movement
-    assert held is not None
-    row.balances = balances = [wire_balance(report.account, assets[held.asset], held.free, held.locked)]
-    if settled is not None:
-        balances.append(wire_balance(report.account, assets[settled.received_asset], settled.free, settled.locked))
-        charged = assets[settled.fee_asset]
-        row.fee, row.fee_asset = format_units(settled.fee, charged.decimals), charged.symbol
-    if moved is not None:
-        row.change = pb.BalanceChange(
-            kind=cast("pb.ChangeKind", moved.kind),
-            amount=format_units(moved.amount, assets[held.asset].decimals),
-            other_account=moved.other_account,
-            source=moved.source,
-            number=moved.number,
-        )
+def add_fee(row: ReportRow, fill: FullReport, instrument: Instrument, asset: _FindAsset) -> None:
+    """Write the fee and the liquidity, if the report is a fill or its bust."""
+    if fill.liquidity:
+        row.liquidity = fill.liquidity
+    if fill.settlement is not None:
+        charged = asset(fill.settlement.fee_asset)
+        row.fee, row.fee_asset = format_units(fill.settlement.fee, charged.decimals), charged.symbol
+    elif fill.fee is not None:
+        row.fee = format_fee(instrument, -fill.exact_fee if fill.exec_type == ExecType.TRADE_CANCEL else fill.exact_fee)
+
+
+def _add_balances(row: ReportRow, report: FullReport, asset: _FindAsset) -> None:
+    if (held := report.balance) is not None:
+        row.balances.append(wire_balance(report.account, asset(held.asset), held.free, held.locked))
+    if (settled := report.settlement) is not None:
+        row.balances.append(wire_balance(report.account, asset(settled.received_asset), settled.free, settled.locked))
 
 
 def wire_balance(account: int, asset: NamedAsset, free: int, locked: int) -> pb.Balance:
@@ -311,55 +353,6 @@ def _add_attributes(row: ReportRow, attributes: Attributes, instrument: Instrume
     row.expire_time, row.partner = attributes.expire_time, attributes.oco_leg
 
 
-class ReportNames(NamedTuple):
-    """What the numbers in reports stand for: ``instrument(number)``, and ``text(account, client id)``.
-
-    ``paid_with(instrument, side)`` is the asset that an order holds.
-    """
-
-    instrument: Callable[[int], Instrument | None]
-    text: Callable[[int, int], str]
-    paid_with: Callable[[int, int], NamedAsset | None]
-
-
 def reason_name(reason: int) -> str:
     """Name of a reason, ``""`` for none; the number for one that only newer nodes know."""
     return _REASONS.get(reason, str(reason))
-
-
-def fill_in_report(typed: pb.Report, report: ReportRecord, names: ReportNames) -> None:
-    """Translate a report of an answer into an empty message, which is quicker than by way of a row."""
-    typed.exec_type = chr(report.exec_type)
-    typed.ord_status = chr(report.ord_status)
-    typed.side = report.side  # type: ignore[assignment]
-    typed.command = report.command
-    typed.account = report.account
-    typed.order_id = report.order_id
-    typed.cl_ord_id = report.cl_ord_id
-    # Writing a 0 takes as long as any other number, and a large answer has millions of them.
-    if report.orig_cl_ord_id:
-        typed.orig_cl_ord_id = report.orig_cl_ord_id
-    if report.reason:
-        typed.reason = reason_name(report.reason)
-        if lacking := shortfall(report):
-            if asset := names.paid_with(report.instrument, report.side):
-                typed.text = shortfall_text(asset, *lacking)
-            report = msgspec.structs.replace(report, trade_id=0, last_px=0, last_qty=0)
-    if report.trade_id:
-        typed.trade_id = report.trade_id
-    if report.cl_ord_id >= FIRST_TEXT or report.orig_cl_ord_id >= FIRST_TEXT:
-        typed.text_id = names.text(report.account, report.cl_ord_id)
-        typed.orig_text_id = names.text(report.account, report.orig_cl_ord_id)
-    instrument = names.instrument(report.instrument)
-    if report.exec_type == _ALL_CANCELED:
-        typed.canceled_orders = report.cum_qty
-        typed.symbol = "" if instrument is None else instrument.symbol
-    elif instrument is not None:
-        typed.symbol = instrument.symbol
-        typed.leaves_qty = format_quantity(instrument, report.leaves_qty)
-        typed.cum_qty = format_quantity(instrument, report.cum_qty)
-        if report.price:
-            typed.price = format_price(instrument, report.price)
-        if report.last_qty:
-            typed.last_px = format_price(instrument, report.last_px)
-            typed.last_qty = format_quantity(instrument, report.last_qty)

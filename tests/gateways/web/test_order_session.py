@@ -31,9 +31,10 @@ class Client:
         await self.has_leader.wait()
         return self
 
-    async def apply(self, _commands):
+    async def execute(self, _batch, deadline_s):
         Client.sent += 1
-        await asyncio.Event().wait()
+        async with asyncio.timeout_at(deadline_s):
+            await asyncio.Event().wait()
 
 
 async def test_no_order_is_sent_after_its_caller_has_given_up(monkeypatch):

@@ -32,9 +32,10 @@ from matchengine.tools.chaos.operator import REOPENING, any_setting, as_keyword
 from matchengine.tools.chaos.traders import ChaosMarket, Trader, TradingProgress
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.accounts import pack_limits
+from matchengine.venue.server.answer_reports import AnswerReports
 from matchengine.venue.server.instrument_rules import pack_rules
 from matchengine.venue.server.market_data import add_levels
-from matchengine.venue.server.translation import add_answer, wire_order
+from matchengine.venue.server.translation import wire_order
 from matchengine.venue.typed_commands import pack_commands
 from tiers import ci
 
@@ -69,7 +70,7 @@ class Exchange:
 
     def _rows(self, answer):
         response = pb.SubmitResponse(index=1)
-        add_answer(response, b"".join(answer)[ANSWER_HEADER.size :], self.engine)
+        AnswerReports(self.engine, None, 0, 0, is_full=False).add_now(response, b"".join(answer)[ANSWER_HEADER.size :])
         return answer_of(response).reported
 
     def call(self, call):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from contextlib import asynccontextmanager
+from math import inf
 
 import grpc
 import pytest
@@ -52,7 +53,7 @@ def venue(serving, exchange_node):
         exchange_node.machine.levels = levels or exchange_node.machine.newest_levels
         async with serving(exchange_node, exchange_services) as channel:
             here = [exchange_node.served_at]
-            async with ExchangeClient(here) as operator, GatewayClient(here) as gateway:
+            async with ExchangeClient(here, full=True) as operator, GatewayClient(here) as gateway:
                 await operator.add_instrument("ACME", "0.05", "1")
                 await gateway.send([order("first", "0")])
                 yield operator, gateway, OrderEntryStub(channel)
@@ -117,11 +118,12 @@ async def test_an_outdated_batch_leaves_its_key_free(venue):
     key = pb.IdempotencyKey(name=bytes(16), made_time=time.time_ns())
     async with venue() as (operator, gateway, _):
         await operator.change_instrument("ACME", "0.01")
-        first = await gateway.apply(KeyedBatch([order("a", "1.01")], key))
+        first = await gateway.execute(KeyedBatch([order("a", "1.01")], key), inf)
         assert told(first.reports) == [("a", "1.01")]
         await operator.add_instrument("NEW", "1", "1")
         for commands in ([order("a", "1.01")], []):
-            assert (await gateway.apply(KeyedBatch(commands, key))).reports == first.reports
+            again = await gateway.execute(KeyedBatch(commands, key), inf)
+            assert (again.index, told(again.reports)) == (first.index, told(first.reports))
 
 
 @pytest.mark.parametrize(("levels", "accounts"), [(Levels(4, 7), [1, 1, 1]), (Levels(5, 8), [1, 0, 2])])
@@ -130,7 +132,7 @@ async def test_a_key_belongs_to_the_account_of_the_first_command(venue, levels, 
     for command, account in zip(commands, (1, 0, 2), strict=True):
         command.account, command.new_order.display_quantity = account, "1"  # its attributes precede it in the batch
     async with venue(levels) as (operator, gateway, _):
-        firsts = [(await gateway.apply(KeyedBatch([command], key))).reports for command in commands]
+        firsts = [(await gateway.execute(KeyedBatch([command], key), inf)).reports for command in commands]
         assert [reports[0].account for reports in firsts] == accounts
         assert [(await operator.apply(KeyedBatch([command], key))).reports for command in commands] == firsts
 

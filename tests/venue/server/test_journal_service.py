@@ -29,9 +29,8 @@ from matchengine.venue.journal.block_files import JournalDirectory
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.server import drop_copy, journal_pages, subscribers
-from matchengine.venue.server.fills import Fills
+from matchengine.venue.server.answer_reports import AnswerReports
 from matchengine.venue.server.instrument_rules import pack_instrument
-from matchengine.venue.server.translation import add_answer
 from matchengine.venue.server.work_share import WorkShare
 
 SECOND = 10**9
@@ -275,7 +274,8 @@ def on_disk(path):
     return exchange
 
 
-async def test_a_late_repetition_of_an_order_gets_its_liquidity_from_the_disk(make_node, tmp_path):
+@pytest.mark.parametrize("is_full", [False, True])
+async def test_a_late_repetition_of_an_order_gets_its_liquidity_from_the_disk(make_node, tmp_path, is_full):
     before = on_disk(tmp_path)
     before.keeper.resume(0)()
     exchange = Market([make_node(before)])
@@ -287,11 +287,11 @@ async def test_a_late_repetition_of_an_order_gets_its_liquidity_from_the_disk(ma
     after.restore(before.snapshot())
     after.keeper.resume(exchange.index)()
     response = exchange_pb2.SubmitResponse()
-    add_answer(response, records, after.engine)
     # Its place also counts commands of the entry that were not executed.
-    await Fills(after, exchange.index, 3).complete(response.reports, records)
+    await AnswerReports(after.engine, after.journal, exchange.index, 3, is_full=is_full).add(response, records)
     found = [each.liquidity for each in response.reports if each.exec_type == "F"]
     assert found == [exchange_pb2.LIQUIDITY_TAKER, exchange_pb2.LIQUIDITY_MAKER]
+    assert {bool(each.order_qty) for each in response.reports} == {is_full}
 
 
 async def test_every_feed_resumes_from_the_disk_after_a_restart(make_node, serving, tmp_path, monkeypatch):

@@ -27,7 +27,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.v1.machine_pb2_grpc import MachineStub, SessionsStub
-from matchengine.venue.server import order_entry, translation
+from matchengine.venue.server import answer_reports, order_entry, translation
 from matchengine.venue.server import translation as brief_answers
 
 TOO_LARGE = BATCH_HEADER.size + (MAX_COMMANDS + 1) * COMMAND.size
@@ -200,7 +200,7 @@ async def test_the_life_of_an_order(trading):
 
 @pytest.mark.parametrize("in_slices", [False, True])
 async def test_the_loop_gets_its_turns_while_a_sweep_is_put_into_words(trading, monkeypatch, in_slices):
-    turn, in_turn, translate = 0, Counter(), translation.fill_in_report
+    turn, in_turn, translate = 0, Counter(), answer_reports.translate
 
     async def count_turns():
         nonlocal turn
@@ -212,7 +212,7 @@ async def test_the_loop_gets_its_turns_while_a_sweep_is_put_into_words(trading, 
         in_turn[turn] += 1
         return translate(*arguments)
 
-    monkeypatch.setattr(translation, "fill_in_report", report)
+    monkeypatch.setattr(answer_reports, "translate", report)
     async with trading() as trader:
         makers = [packed_new(n, Side.SELL, 1, 10_000) for n in range(1, 1001)]
         await trader.stub.Submit(trader.request(packed=packed_batch(*makers)))

@@ -20,7 +20,7 @@ from matchengine.service import exchange_services, machine_services
 from matchengine.v1 import exchange_pb2, machine_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.v1.machine_pb2_grpc import MachineStub, SessionsStub
-from matchengine.venue.server import translation
+from matchengine.venue.server import answer_reports
 from matchengine.venue.server.order_entry import REPORTS_PER_SLICE
 
 #: Some whole slices and a half.
@@ -283,7 +283,7 @@ async def test_a_sweep_too_large_for_a_unary_call_says_how_to_get_it(
     async with serving(exchange_node, exchange_services) as channel:
         session, stub = await prepared(channel)
         monkeypatch.setattr(request_stream, "MAX_UNARY_BYTES", COUNT * 30)
-        monkeypatch.delattr(translation, "fill_in_report")  # it is not even translated
+        monkeypatch.delattr(answer_reports, "translate")  # it is not even translated
         text, _ = await failing(stub.Submit(sweep(session, typed=typed)), grpc.StatusCode.OUT_OF_RANGE)
         assert text.startswith("sequence: 3 took effect")
 

@@ -13,7 +13,7 @@ from matchengine.gateways.web.limits import IntervalCounts
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import SESSION_STATUS_FORGOTTEN
-from matchengine.venue.client.exchange import ExchangeClient, KeyedBatch
+from matchengine.venue.client.exchange import KeyedBatch
 from matchengine.venue.client.gateway_client import GatewayClient
 
 logger = logging.getLogger(__name__)
@@ -47,7 +47,7 @@ class OrderSession:
         self._addresses = addresses
         self._tls = tls
         self._cluster = cluster
-        self._client: ExchangeClient | None = None
+        self._client: GatewayClient | None = None
         self._opening = asyncio.Lock()
         #: The new orders and changes of each account in this second.
         self.counts = IntervalCounts(1)
@@ -56,6 +56,11 @@ class OrderSession:
     def leader(self) -> str:
         """The address of the leader that was found last, or ``""``."""
         return "" if self._client is None else self._client.session.leader
+
+    @property
+    def level(self) -> int:
+        """See :attr:`GatewayClient.level`."""
+        return 0 if self._client is None else self._client.level
 
     async def send(self, batch: KeyedBatch, deadline_s: float) -> pb.SubmitResponse:
         """The answer to the first batch with this key, in TIMEOUT_S and before the event loop's ``deadline_s``.
@@ -69,26 +74,24 @@ class OrderSession:
             raise _not_sent()
         deadline_s = min(deadline_s, now_s + TIMEOUT_S)
         try:
-            async with asyncio.timeout_at(deadline_s):
-                client = await self._open()
+            client = await self._open(deadline_s)
         except (TimeoutError, NoLeaderError) as error:
             raise _not_sent() from error
         if not (batch.commands or has_keys(self._cluster)):
             return pb.SubmitResponse()  # older nodes would end the session for a batch without commands
         self.counts.present().update(each.account for each in batch.commands if each.WhichOneof("command") in _COUNTED)
         try:
-            async with asyncio.timeout_at(deadline_s):
-                answer = await self._apply(client, batch)
+            answer = await self._execute(client, batch, deadline_s)
         except (TimeoutError, UnknownOutcomeError) as error:
             raise _unknown("the cluster has not answered in time") from error
         if answer.status == SESSION_STATUS_FORGOTTEN:
             raise _unknown("the request is not executed now, and the cluster does not have an earlier answer any more")
         return answer
 
-    async def _apply(self, client: ExchangeClient, batch: KeyedBatch) -> pb.SubmitResponse:
+    async def _execute(self, client: GatewayClient, batch: KeyedBatch, deadline_s: float) -> pb.SubmitResponse:
         may_repeat = has_keys(self._cluster)
         try:
-            return await client.apply(batch)
+            return await client.execute(batch, deadline_s)
         except (RefusedError, UnknownOutcomeError):
             raise
         except MatchEngineError as error:
@@ -96,13 +99,15 @@ class OrderSession:
         if may_repeat:
             # The commands may have been executed before the session ended.  Then the key has their answer.
             try:
-                return await (await self._open()).apply(batch)
+                return await (await self._open(deadline_s)).execute(batch, deadline_s)
             except MatchEngineError as error:
                 ended = error
         raise _unknown(str(ended)) from ended
 
-    async def _open(self) -> ExchangeClient:
-        async with self._opening:
+    async def _open(self, deadline_s: float) -> GatewayClient:
+        if self._client is not None and not self._client.session.driver.is_over:
+            return self._client
+        async with asyncio.timeout_at(deadline_s), self._opening:
             if self._client is not None and self._client.session.driver.is_over:
                 logger.warning("the session for orders has ended, and another one is opened")
                 await self.close()

@@ -38,6 +38,7 @@ from matchengine.venue.client.arguments import (
     set_client_id,
     whole_number,
 )
+from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
 from matchengine.venue.client.gathering import MOST_COMMANDS, Gathering
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
 from matchengine.venue.client.reader import ExchangeReader as ExchangeReader  # noqa: PLC0414 - programs import it here
@@ -96,10 +97,11 @@ _FEE_MODES: Final = {"quote": pb.FEE_MODE_QUOTE, "received": pb.FEE_MODE_RECEIVE
 
 
 class OrderWire:
-    """Batches over ``OrderEntry.Stream``; the answer has the batch's form, and is ``brief`` or whole."""
+    """Batches over ``OrderEntry.Stream``; the answer has the batch's form, and may be ``brief`` and ``full``."""
 
-    def __init__(self, *, brief: bool = False) -> None:
+    def __init__(self, *, brief: bool = False, full: bool = False) -> None:
         self._brief = brief
+        self._full = full
 
     def open(self, channel: grpc.aio.Channel) -> Any:
         """See :class:`matchengine.replication.client.session.Wire`."""
@@ -124,6 +126,7 @@ class OrderWire:
             slices=True,
             position=position,
             brief=self._brief,
+            full=self._full,
             key=key,
             listing=listing,
         )
@@ -193,6 +196,10 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
 
     With ``brief``, commands with decimal strings are answered only by rejections and the ends of mass cancellations.
     That is for those who follow the reports of their accounts anyway, and saves them and the leader much of the work.
+
+    With ``full``, they are answered by full reports, as :meth:`ExchangeReader.reports` has them: with the order's
+    quantity, attributes and average price, and the account's balances.  Only :meth:`submit` and :meth:`slices` return
+    the reports of older nodes as they come; the other methods complete them.
     """
 
     def __init__(
@@ -206,11 +213,12 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         tls: TlsPath = "",
         order_entry: bool = False,
         brief: bool = False,
+        full: bool = False,
         cluster: ClusterIdentity | None = None,
     ) -> None:
         new_stream = OrderEntryStream if order_entry else None
         super().__init__(
-            OrderWire(brief=brief),
+            OrderWire(brief=brief, full=full),
             addresses,
             name=name,
             timeout_s=timeout_s,
@@ -222,7 +230,33 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         self.account = account
         self._is_packed_only = order_entry
         self._has_checked_level = False
-        self._gathering = Gathering(self.session)
+        self._gathering = Gathering(self.session, is_full=full)
+        #: With ``full``: reads what an answer lacks.  It connects only then.
+        self._journal_reader = (
+            ExchangeReader(addresses, tls=tls, cluster=self.channels.cluster, prefer_nonvoters=False) if full else None
+        )
+
+    async def close(self) -> None:
+        """End the session and the connections."""
+        await super().close()
+        if self._journal_reader is not None:
+            await self._journal_reader.close()
+
+    async def apply(self, command: Batch) -> pb.SubmitResponse:
+        """One batch, and its answer; see :meth:`SessionClient.apply`."""
+        response = await super().apply(command)
+        if self._journal_reader is not None and not isinstance(command, bytes | GatewayBatch):
+            add_log_position(response)
+            commands = command.commands if isinstance(command, KeyedBatch) else command
+            await self._complete(response.reports, commands)
+        return response
+
+    async def _complete(
+        self, reports: Sequence[pb.Report], commands: Sequence[pb.Command], deadline_s: float = 0
+    ) -> None:
+        if self._journal_reader is not None and any(map(is_short, reports)):
+            timeout_s = deadline_s - asyncio.get_running_loop().time() if deadline_s else self.timeout_s
+            await complete(reports, commands, self._journal_reader, self.session.leader, timeout_s)
 
     def check(self, command: Batch) -> None:
         """RefusedError for a batch that is too large or empty, TypeError for anything that is not a batch."""
@@ -257,6 +291,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
                 reports += await self._gathering.add(commands[start : start + most], start, self.timeout_s)
         except TimeoutError:
             raise self._no_answer() from None
+        await self._complete(reports, commands)
         return reports
 
     async def new_order(

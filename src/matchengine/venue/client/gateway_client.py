@@ -8,37 +8,52 @@ later call may overtake it: who needs an order between two calls waits for the f
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, Final
 
 from matchengine.exchange.instruments import Instrument
 from matchengine.replication.client.session import ClientSession
 from matchengine.replication.sessions.keyed import second_name
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange import Batch, ExchangeClient, GatewayBatch, KeyedBatch
+from matchengine.venue.client.complete_reports import add_log_position
+from matchengine.venue.client.exchange import ExchangeClient, GatewayBatch, KeyedBatch
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.gathering import Gathering
 from matchengine.venue.typed_commands import pack_commands
 
+#: How long after the deadline of a keyed batch its answer still waits for the journal.
+_LATE_S: Final = 1.0
+
 
 class GatewayClient(ExchangeClient):
-    """An ExchangeClient that packs what :meth:`send` gets, and the KeyedBatch that :meth:`apply` gets."""
+    """An ExchangeClient that gets full reports, and packs the commands of :meth:`send` and :meth:`execute`."""
 
     def __init__(self, addresses: str | Sequence[str], **options: Any) -> None:
-        super().__init__(addresses, **options)
+        super().__init__(addresses, full=True, **options)
         self._listing = _Listing()
         self._gathering = _PackingGathering(self.session, self._listing)
 
-    async def apply(self, command: Batch) -> pb.SubmitResponse:
-        """See :meth:`ExchangeClient.apply`."""
-        if not isinstance(command, KeyedBatch):
-            return await super().apply(command)
-        self.check(command)
-        while True:
-            response = await super().apply(self._listing.pack(command.commands, command.key))
-            self._listing.learn(response)
-            if not response.outdated:
-                return response
+    @property
+    def level(self) -> int:
+        """The machine level in the leader's last response; 0 before the first one, and below level 7."""
+        return self._listing.level
+
+    async def execute(self, batch: KeyedBatch, deadline_s: float) -> pb.SubmitResponse:
+        """The first answer to the batch's key.
+
+        TimeoutError if it has not come by the event loop's ``deadline_s``: the batch may still take effect, once.
+        """
+        self.check(batch)
+        async with asyncio.timeout_at(deadline_s):
+            while True:
+                response = await (await self.session.submit(self._listing.pack(batch.commands, batch.key)))
+                self._listing.learn(response)
+                if not response.outdated:
+                    break
+        add_log_position(response)
+        await self._complete(response.reports, batch.commands, deadline_s + _LATE_S)
+        return response
 
 
 def second_key(key: pb.IdempotencyKey, account: int) -> pb.IdempotencyKey:
@@ -50,19 +65,19 @@ class _Listing:
     """What the leader has told of the instruments and the level."""
 
     def __init__(self) -> None:
-        self._level = 0
+        self.level = 0
         self._count = 0
         self._by_symbol: dict[str, Instrument] = {}
 
     def pack(self, commands: Sequence[pb.Command], key: pb.IdempotencyKey | None = None) -> GatewayBatch:
-        known = pb.KnownListing(level=self._level, instruments=self._count)
-        if not self._level:
+        known = pb.KnownListing(level=self.level, instruments=self._count)
+        if not self.level:
             return GatewayBatch(commands, key, known)
-        packed = pack_commands(commands, self._by_symbol.get, self._level, has_key=key is not None)
+        packed = pack_commands(commands, self._by_symbol.get, self.level, has_key=key is not None)
         return GatewayBatch(packed, key, known)
 
     def learn(self, response: pb.SubmitResponse) -> None:
-        self._level = max(self._level, response.listing.level)
+        self.level = max(self.level, response.listing.level)
         for each in response.listing.instruments:
             # The response to another batch may have told of it, and of the one that has its symbol now.
             if each.instrument == self._count + 1:
@@ -72,7 +87,7 @@ class _Listing:
 
 class _PackingGathering(Gathering):
     def __init__(self, session: ClientSession[Any, pb.SubmitResponse], listing: _Listing) -> None:
-        super().__init__(session)
+        super().__init__(session, is_full=True)
         self._listing = listing
 
     async def _submit(self, commands: Any, take: Callable[[pb.SubmitResponse], None]) -> pb.SubmitResponse:

@@ -20,6 +20,7 @@ from matchengine.exchange.codec import COMMAND_BYTES
 from matchengine.exchange.layout import MAX_BATCH_BYTES
 from matchengine.replication.client.session import ClientSession
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.complete_reports import add_log_position
 
 #: Some commands take two records and a text.  The numbers of a gateway's session take less, and so do a trader and
 #: conditions.
@@ -74,8 +75,9 @@ class _Caller:
 class _Batch:
     """The commands of ``callers``, of which there is at least one; those that have their reports are removed."""
 
-    def __init__(self, callers: deque[_Caller]) -> None:
+    def __init__(self, callers: deque[_Caller], *, is_full: bool) -> None:
         self.callers = callers
+        self._is_full = is_full
         self.commands = [command for caller in callers for command in caller.commands]
         #: The position of the first caller's first command.
         self._start = 0
@@ -87,6 +89,8 @@ class _Batch:
         if response.outdated:
             self.is_outdated = True
             return
+        if self._is_full:
+            add_log_position(response)
         callers, start, reports = self.callers, self._start, response.reports
         caller = callers[0]
         end = start + len(caller.commands)
@@ -118,10 +122,11 @@ class _Batch:
 
 
 class Gathering:
-    """Sends the commands of concurrent callers through ``session``."""
+    """Sends the commands of concurrent callers through ``session``; ``is_full`` if that asks for full reports."""
 
-    def __init__(self, session: ClientSession[Any, pb.SubmitResponse]) -> None:
+    def __init__(self, session: ClientSession[Any, pb.SubmitResponse], *, is_full: bool = False) -> None:
         self._session = session
+        self._is_full = is_full
         self._waiting: deque[_Caller] = deque()
         #: How much of a batch those need.
         self._needed = 0
@@ -160,7 +165,7 @@ class Gathering:
     def _send(self) -> None:
         self._is_sending_soon = False
         while self._may_send() and (callers := self._next_callers()):
-            batch = _Batch(callers)
+            batch = _Batch(callers, is_full=self._is_full)
             self._in_flight[batch] = asyncio.get_running_loop().create_task(self._execute(batch))
         if self._timer is not None and not self._in_flight:
             self._timer.cancel()

@@ -2,28 +2,17 @@
 
 from __future__ import annotations
 
-from decimal import Decimal, localcontext
 from typing import Final
 
 from matchengine.exchange.full_reports import ReportType
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.complete_reports import ATTRIBUTES, STATE, inherit
+from matchengine.venue.client.complete_reports import report_of as report_of  # noqa: PLC0414
 from matchengine.venue.typed_records import AnyReport
 
 #: A rejected request, the end of a mass cancellation, a bust and a movement of money change no order.
 _NO_CHANGE: Final = frozenset(
     {ReportType.CANCEL_REJECTED, ReportType.ALL_CANCELED, ReportType.TRADE_CANCEL, ReportType.MOVEMENT}
-)
-#: Digits of the sum of two quantities; Decimal would round to 28.
-_DIGITS: Final = 100
-
-#: The fields that an ``OrderResponse`` and a ``Report`` share.
-_STATE: Final = (
-    *("order_id", "account", "cl_ord_id", "text_id", "symbol", "side"),
-    *("price", "leaves_qty", "cum_qty", "ord_status", "reason", "index"),
-)
-_ATTRIBUTES: Final = (
-    *("time_in_force", "expire_time", "display_quantity", "peg", "peg_offset"),
-    *("stop_price", "trail", "take_profit", "activation_price"),
 )
 
 
@@ -40,21 +29,6 @@ def changes_order(report: AnyReport) -> bool:
 def is_open(report: AnyReport) -> bool:
     """Whether the order can still trade after this report."""
     return bool(report.leaves_qty.strip("0."))
-
-
-def report_of(order: pb.OrderResponse) -> pb.Report:
-    """The last report about an order.
-
-    If the node has sent none, it is made of what the book knows, without ``exec_type``, times and average price.
-    """
-    if order.HasField("last_report"):
-        return order.last_report
-    report = pb.Report(**{field: getattr(order, field) for field in (*_STATE, *_ATTRIBUTES, "self_trade")})
-    report.waiting = bool(order.stop_price or order.trail)
-    if order.found and order.leaves_qty:
-        with localcontext(prec=_DIGITS):
-            report.order_qty = f"{Decimal(order.leaves_qty) + Decimal(order.cum_qty or 0):f}"
-    return report
 
 
 class OrderTracker:
@@ -92,11 +66,9 @@ class OrderTracker:
         """:meth:`update`, and the order as :meth:`matchengine.ExchangeReader.order` would return it then."""
         is_full = bool(report.order_qty)
         if not is_full and (before := self.open.get(report.order_id)) is not None:
-            # The reports of nodes without a journal have no attributes.
-            report.MergeFrom(pb.Report(**{field: getattr(before, field) for field in _ATTRIBUTES}))
-            report.waiting = before.waiting and report.exec_type != ReportType.TRIGGERED
+            inherit(report, before)
         self.update(report)
-        fields = {field: getattr(report, field) for field in (*_STATE, *_ATTRIBUTES)}
+        fields = {field: getattr(report, field) for field in (*STATE, *ATTRIBUTES)}
         order = pb.OrderResponse(found=is_open(report), last_report=report if is_full else None, **fields)
         if not report.waiting:
             order.stop_price = order.trail = order.activation_price = ""

@@ -45,14 +45,14 @@ from matchengine.replication.server.sessions import sessions_of, wire_status
 from matchengine.replication.server.stream_handler import answer_stream
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer, decode_answer
 from matchengine.replication.sessions.keyed import KEY_BYTES, IdempotencyKey
-from matchengine.util.answers import Answer, behind, head, pieces, size_of, whole
+from matchengine.util.answers import behind, head, size_of, whole
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
 from matchengine.venue.server import funding
 from matchengine.venue.server.accounts import pack_limits, pack_many_limits, pack_request
+from matchengine.venue.server.answer_reports import AnswerReports
 from matchengine.venue.server.batches import OrderRate, check_gateway_orders, check_orders, check_size
-from matchengine.venue.server.fills import Fills
 from matchengine.venue.server.gateway_sessions import answered_sessions, needed_level, require_gateway
 from matchengine.venue.server.gateway_sessions import pack_request as pack_changes
 from matchengine.venue.server.instrument_rules import (
@@ -67,7 +67,7 @@ from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.market_data import find_definition, find_instrument
 from matchengine.venue.server.node_exchange import end_orders, engine_of, level_of, recorded_exchange_of
 from matchengine.venue.server.order_entry_port import OrderEntryPort
-from matchengine.venue.server.translation import REPORTS_AT_ONCE, add_answer, brief, require_reports
+from matchengine.venue.server.translation import brief, require_reports
 from matchengine.venue.server.typed_values import refusal
 from matchengine.venue.typed_commands import PACKING_GATEWAYS, pack_commands
 from matchengine.venue.typed_records import reason_name
@@ -182,12 +182,12 @@ class _Batches:
         require_reports(request.sequence, reply.payload)
         if request.brief:
             reply = msgspec.structs.replace(reply, payload=await brief(reply.payload))
-        fills = self._fills(reply)
+        reports = self._reports(request, reply)
         for data, position, more in slices(
             request, reply, header=ANSWER_HEADER_BYTES, unit=REPORT_BYTES, size=REPORTS_PER_SLICE
         ):
             response = self._typed_response(request, reply, position=position, more=more)
-            await self._add_reports(response, data, fills)
+            await reports.add(response, data)
             yield response
 
     async def whole(self, request: pb.SubmitRequest, outcome: Outcome, limit: int) -> pb.SubmitResponse:
@@ -202,21 +202,15 @@ class _Batches:
         else:
             require_reports(request.sequence, reply.payload)
             response = self._typed_response(request, reply)
-            await self._add_reports(response, behind(reply.payload, ANSWER_HEADER_BYTES), self._fills(reply))
+            await self._reports(request, reply).add(response, behind(reply.payload, ANSWER_HEADER_BYTES))
         require_fits(request.sequence, response.ByteSize(), limit)
         return response
 
-    def _fills(self, reply: SessionAnswer) -> Fills | None:
+    def _reports(self, request: pb.SubmitRequest, reply: SessionAnswer) -> AnswerReports:
         exchange = recorded_exchange_of(self._node)
-        return None if exchange is None else Fills(exchange, reply.value, reply.place)
-
-    async def _add_reports(self, response: pb.SubmitResponse, reports: Answer, fills: Fills | None) -> None:
-        for data in pieces(reports, REPORTS_AT_ONCE * REPORT_BYTES):
-            if response.reports:
-                await asyncio.sleep(0)  # a sweep through a large book must not cost the leader its heartbeats
-            add_answer(response, data, engine_of(self._node))
-            if fills is not None:
-                await fills.complete(response.reports, data)
+        journal = None if exchange is None else exchange.journal
+        is_full = request.full and not request.brief
+        return AnswerReports(engine_of(self._node), journal, reply.value, reply.place, is_full=is_full)
 
 
 def _wants_packed(request: pb.SubmitRequest) -> bool:

@@ -1,10 +1,9 @@
-"""Translates answers and open orders, which are in ticks and lots, to messages with decimal strings."""
+"""Checks and shortens answers, and translates open orders, which are in ticks and lots, to decimal strings."""
 
 from __future__ import annotations
 
 import asyncio
 import re
-from functools import partial
 from typing import TYPE_CHECKING, Final, cast
 
 from matchengine.exchange.client_ids import FIRST_TEXT
@@ -13,7 +12,6 @@ from matchengine.exchange.codec import (
     REPORT_BYTES,
     answer_header,
     exec_types,
-    unpack_reports,
 )
 from matchengine.exchange.decimals import (
     format_offset,
@@ -24,33 +22,19 @@ from matchengine.exchange.decimals import (
 from matchengine.exchange.layout import (
     KIND_ORDERS,
 )
-from matchengine.exchange.types import FLOATING, ExecType, OrdStatus, Side
+from matchengine.exchange.types import FLOATING, ExecType, OrdStatus
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.util.answers import Answer, head, pieces
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.typed_records import ReportNames, fill_in_report, wire_time_in_force
+from matchengine.venue.typed_records import wire_time_in_force
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
-    from matchengine.exchange.queries import Asset, OpenOrder
+    from matchengine.exchange.queries import OpenOrder
 
 
 #: Translating this many takes half a millisecond.  Between two such portions a node does other work.
 REPORTS_AT_ONCE: Final = 128
-
-
-def add_answer(response: pb.SubmitResponse, reports: bytes, engine: MatchingEngine) -> None:
-    """Add packed reports, whole ones, to a response."""
-    names = ReportNames(engine.instrument, engine.text_id, partial(_paid_with, engine))
-    # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
-    add = response.reports.add
-    for report in unpack_reports(reports):
-        fill_in_report(add(), report, names)
-
-
-def _paid_with(engine: MatchingEngine, instrument: int, side: int) -> Asset | None:
-    assets = engine.instrument_assets(instrument)
-    return None if assets is None else engine.asset(assets.quote if side == Side.BUY else assets.base)
 
 
 def require_reports(sequence: int, answer: Answer) -> None:

@@ -1,0 +1,104 @@
+"""The reports of a typed answer.  Sessions keep only the first 88 bytes of each, and the journal has the full ones."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import TYPE_CHECKING
+
+from matchengine.exchange.client_ids import FIRST_TEXT
+from matchengine.exchange.codec import REPORT_BYTES, ReportRecord, exec_types, shortfall, unpack_report
+from matchengine.exchange.full_reports import MIN_FULL_BYTES, FullReport, unpack_full_report
+from matchengine.exchange.types import ExecType, Side
+from matchengine.replication.admission.caller import CALLER
+from matchengine.util.answers import Answer, pieces
+from matchengine.venue.journal import cursors
+from matchengine.venue.server.translation import REPORTS_AT_ONCE
+from matchengine.venue.typed_records import add_fee, as_row, instrument_in, shortfall_text, translate
+
+if TYPE_CHECKING:
+    from matchengine.exchange.matching_engine import MatchingEngine
+    from matchengine.exchange.queries import Asset
+    from matchengine.v1 import exchange_pb2 as pb
+    from matchengine.venue.journal.journal import Journal
+    from matchengine.venue.journal.records import ExecutedBatch
+
+
+class AnswerReports:
+    """Translates the answer to the batch at a ``place`` of the log entry ``index``, from its first report to its last.
+
+    With ``is_full`` they are full reports, as far as the journal has them and the caller may read their accounts.  Of
+    the others, only the fills get something from the journal: their fee and liquidity.
+    """
+
+    def __init__(
+        self, engine: MatchingEngine, journal: Journal | None, index: int, place: int, *, is_full: bool
+    ) -> None:
+        self._engine = engine
+        #: None when the batch has been looked up.
+        self._journal = journal
+        self._index = index
+        self._place = place
+        self._is_full = is_full
+        #: The full reports that have not been passed: the rest of one chunk from ``_at`` on, and the later chunks.
+        self._chunk: bytes | None = b""
+        self._at = 0
+        self._chunks: Iterator[bytes] = iter(())
+
+    async def add(self, response: pb.SubmitResponse, records: Answer) -> None:
+        """Add the next packed reports to a response."""
+        for data in pieces(records, REPORTS_AT_ONCE * REPORT_BYTES):
+            if response.reports:
+                await asyncio.sleep(0)  # a sweep through a large book must not cost the leader its heartbeats
+            if self._journal is not None and (self._is_full or ExecType.TRADE in exec_types(data)):
+                batches, self._journal = await self._batches(self._journal), None
+                # The journal lacks the commands of the entry that were not executed, so it may be an earlier batch.
+                self._chunks = (chunk for it in reversed(batches) if it.index == self._index for chunk in it.reports)
+            self.add_now(response, data)
+
+    def add_now(self, response: pb.SubmitResponse, records: bytes) -> None:
+        """The same without a pause, and without looking the batch up."""
+        engine, caller, trade = self._engine, CALLER.get(), ExecType.TRADE
+        for at in range(0, len(records), REPORT_BYTES):
+            # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
+            typed = as_row(response.reports.add())
+            full = self._find(records[at : at + REPORT_BYTES]) if self._is_full or records[at] == trade else None
+            # Below machine level 7 an answer has the reports of counterparties, whose balances are not the caller's.
+            is_shown = full is not None and self._is_full and engine.grants.allow(caller, full.account)
+            report = full if is_shown and full else unpack_report(records, at)
+            instrument = instrument_in(report, engine.instrument)
+            translate(typed, report, instrument, self._asset)
+            if not is_shown and (report.cl_ord_id >= FIRST_TEXT or report.orig_cl_ord_id >= FIRST_TEXT):
+                typed.text_id = engine.text_id(report.account, report.cl_ord_id)
+                typed.orig_text_id = engine.text_id(report.account, report.orig_cl_ord_id)
+            if not is_shown and full is not None and instrument is not None:
+                add_fee(typed, full, instrument, self._asset)
+            if report.reason and (lacking := shortfall(report)) and (asset := self._paid_with(report)):
+                typed.text = shortfall_text(asset, *lacking)
+
+    async def _batches(self, journal: Journal) -> Sequence[ExecutedBatch]:
+        """Those from the beginning of the entry up to the place of this batch."""
+        index = self._index
+        for table in reversed(journal.view.tables):
+            if table.summary.after < index:
+                return [*islice(table.batches(index - 1), self._place + 1)]
+        # The request is a late repetition.
+        found = await asyncio.to_thread(journal.read, cursors.batches_after, index - 1, index, 0)
+        return found.batches[: self._place + 1] if found else ()
+
+    def _find(self, record: bytes) -> FullReport | None:
+        """The next full report that begins with this record."""
+        while self._chunk is not None:
+            if (at := self._chunk.find(record, self._at)) >= 0:
+                self._at = at + MIN_FULL_BYTES
+                return unpack_full_report(self._chunk, at)
+            self._chunk, self._at = next(self._chunks, None), 0
+        return None
+
+    def _asset(self, number: int) -> Asset:
+        return self._engine.assets[number - 1]
+
+    def _paid_with(self, order: ReportRecord) -> Asset | None:
+        assets = self._engine.instrument_assets(order.instrument)
+        return None if assets is None else self._asset(assets.quote if order.side == Side.BUY else assets.base)

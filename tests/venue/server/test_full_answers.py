@@ -1,0 +1,153 @@
+"""Full reports in answers: from the leader's journal, or else from the client's adapter."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from contextlib import asynccontextmanager
+from math import inf
+
+import pytest
+
+from matchengine import fundings
+from matchengine.exchange.full_reports import ReportType
+from matchengine.replication.contracts.levels import Levels
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
+from matchengine.venue.client.exchange import BUY, IOC, SELL, ExchangeClient, ExchangeReader, KeyedBatch, OrderWire
+from matchengine.venue.client.gateway_client import GatewayClient
+from matchengine.venue.server import answer_reports, exchange_services
+
+BUYER, SELLER = 1, 2
+#: What the client cannot know of an order that it has entered, without a read.
+ONLY_IN_THE_JOURNAL = ("sequence", "avg_px", "position", "balances")
+
+
+@pytest.fixture
+def venue(serving, make_node):
+    """``async with venue() as (buyer, reader, channel)``: another account sells 4 ACME at 9.90."""
+
+    @asynccontextmanager
+    async def start(buyers_class=GatewayClient, node=None, **options):
+        node = node or make_node()
+        async with serving(node, exchange_services) as channel:
+            here = [node.served_at]
+            async with (
+                buyers_class(here, account=BUYER, **options) as buyer,
+                ExchangeClient(here, account=SELLER) as seller,
+                ExchangeReader(here, account=BUYER) as reader,
+            ):
+                await seller.add_instrument("ACME", "0.01", "1")
+                if node.machine.levels.machine >= 7:
+                    await seller.add_asset("USD", 2)
+                    await seller.add_asset("ACME", 0)
+                    await seller.set_assets("ACME", "ACME", "USD", fee_account=9, max_fee=500)
+                    await seller.fund([fundings.deposit(BUYER, "USD", "2000"), fundings.deposit(SELLER, "ACME", "9")])
+                await seller.set_rules("ACME", taker_fee=500, positions=True)
+                await seller.new_order("ACME", SELL, "4", "9.90", cl_ord_id=1)
+                yield buyer, reader, channel
+
+    return start
+
+
+@pytest.fixture
+def older_nodes(monkeypatch):
+    """Nodes do not get the field ``full``, which the earlier releases ignore."""
+    make = OrderWire.request
+
+    def request(*arguments):
+        made = make(*arguments)
+        made.full = False
+        return made
+
+    monkeypatch.setattr(OrderWire, "request", request)
+
+
+def buy(name, quantity="10"):
+    terms = {"side": BUY, "ord_type": pb.ORD_TYPE_LIMIT, "time_in_force": pb.TIME_IN_FORCE_GTC, "price": "10.00"}
+    return pb.Command(account=BUYER, new_order=pb.NewOrder(text_id=name, symbol="ACME", quantity=quantity, **terms))
+
+
+def new_key():
+    return pb.IdempotencyKey(name=bytes(16), made_time=time.time_ns())
+
+
+def own(reports, without=()):
+    kept = [report for report in reports if report.account == BUYER and report.order_id]
+    for report in kept:
+        for field in without:
+            report.ClearField(field)
+    return kept
+
+
+async def test_an_answer_has_the_reports_of_the_journal_if_the_client_asks(venue):
+    async with venue(ExchangeClient, full=True) as (buyer, reader, _):
+        reports = await buyer.new_order("ACME", BUY, "10", "10.00", cl_ord_id="a", display_quantity="5")
+        reports += await buyer.replace("ACME", "a", "9", new_cl_ord_id=7)
+        reports += await buyer.cancel(7)
+        assert own(reports) == own((await reader.past_reports()).reports)
+        last = reports[-1]
+        assert (last.exec_type, last.order_qty, last.avg_px, last.display_quantity) == ("4", "9", "9.90", "5")
+        (rejected,) = await buyer.new_order("ACME", BUY, "1000", "10.00", cl_ord_id="b")
+        assert (rejected.text_id, rejected.text) == ("b", "needs 10005.00 USD, and 1960.38 USD is available")
+
+
+async def test_a_client_that_does_not_ask_gets_only_fees(venue):
+    async with venue(ExchangeClient) as (buyer, _, _):
+        _, fill = own(await buyer.send([buy("a")]))
+        assert (fill.fee, fill.order_qty, fill.index, list(fill.balances)) == ("0.02", "", 0, [])
+
+
+async def test_a_retry_and_a_repeated_key_get_the_full_reports_of_that_time(venue):
+    async with venue() as (buyer, _, channel):
+        first = await buyer.execute(KeyedBatch([buy("a")], key := new_key()), inf)
+        assert [(each.sequence, each.cum_notional) for each in first.reports] == [(2, ""), (3, "39.60")]
+        retry = pb.SubmitRequest(session_id=buyer.session.session_id, sequence=1, commands=[buy("a")], full=True)
+        assert (await OrderEntryStub(channel).Submit(retry)).reports == first.reports
+        await buyer.cancel("a")
+        for commands in ([buy("a")], []):
+            assert (await buyer.execute(KeyedBatch(commands, key), inf)).reports == first.reports
+
+
+async def test_a_trader_does_not_get_the_state_of_a_counterparty(venue, make_node, monkeypatch):
+    node = make_node()
+    node.machine.levels = Levels(3, 6)
+    async with venue(node=node) as (buyer, _, _):
+        node.machine.inner.engine.grants._ranges["t"] = [(BUYER, BUYER)]
+        monkeypatch.setattr(answer_reports, "CALLER", type("Caller", (), {"get": lambda: "trader t"}))
+        fills = [each for each in await buyer.send([buy("a")]) if each.exec_type == ReportType.TRADE]
+        assert [(each.account, each.order_qty, each.position) for each in fills] == [
+            (BUYER, "10", "4"),
+            (SELLER, "", ""),
+        ]
+
+
+@pytest.mark.usefixtures("older_nodes")
+async def test_the_client_completes_new_orders_from_their_commands(venue, monkeypatch):
+    async with venue() as (buyer, reader, _):
+        with monkeypatch.context() as patch:
+            patch.delattr(ExchangeReader, "past_reports")
+            reports = await buyer.new_order("ACME", BUY, "10", "10.00", cl_ord_id="a", time_in_force=IOC)
+            reports += await buyer.new_order("ACME", BUY, "2", "12.00", cl_ord_id="stop", stop_price="11.00")
+            reports += await buyer.new_order("ACME", BUY, "2", "9.00", cl_ord_id=5, post_only=True, partner="stop")
+        assert own(reports) == own((await reader.past_reports()).reports, without=ONLY_IN_THE_JOURNAL)
+
+
+@pytest.mark.usefixtures("older_nodes")
+async def test_the_client_completes_other_reports_from_the_journal(venue):
+    async with venue() as (buyer, reader, _):
+        await buyer.execute(KeyedBatch([buy("a"), buy("b")], key := new_key()), inf)
+        reports = list((await buyer.execute(KeyedBatch([], key), inf)).reports)
+        amended, canceled = await asyncio.gather(buyer.replace("ACME", "a", "9"), buyer.cancel_all())
+        assert [each.command for each in canceled] == [0, 0, 0]
+        journal = (await reader.past_reports()).reports
+        assert own([*reports, *amended, *canceled], ["command"]) == own(journal, ["command"])
+
+
+async def test_without_a_journal_the_caller_still_learns_the_outcome(venue, exchange_node, caplog):
+    exchange_node.machine.levels = exchange_node.machine.newest_levels
+    async with venue(node=exchange_node) as (buyer, _, _):
+        await buyer.send([buy("a")])
+        (canceled,) = await buyer.cancel("a")
+    assert (canceled.exec_type, canceled.order_qty, canceled.index > 0) == (ReportType.CANCELED, "", True)
+    assert "an answer lacks what only the journal has" in caplog.text
