@@ -6,10 +6,8 @@ import asyncio
 import logging
 from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager
-from dataclasses import dataclass
 from datetime import date
-from operator import attrgetter
-from typing import Any, Final, Literal, TypeAlias, Unpack
+from typing import Any, Final, Literal, Unpack
 
 import grpc
 
@@ -17,7 +15,7 @@ from matchengine import compat
 from matchengine.errors import FundingError, MatchEngineError, RefusedError, UnknownOutcomeError
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import MAX_BATCH_BYTES, MAX_COMMANDS
-from matchengine.exchange.levels import ATTRIBUTE_FLAGS, KEPT_CHOICES
+from matchengine.exchange.levels import KEPT_CHOICES
 from matchengine.exchange.types import Reason
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.contracts import ATTEMPT_S
@@ -41,31 +39,14 @@ from matchengine.venue.client.arguments import (
 from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
 from matchengine.venue.client.gathering import MOST_COMMANDS, Gathering
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
+from matchengine.venue.client.order_wire import Batch as Batch  # noqa: PLC0414
+from matchengine.venue.client.order_wire import GatewayBatch, OrderWire
+from matchengine.venue.client.order_wire import KeyedBatch as KeyedBatch  # noqa: PLC0414
 from matchengine.venue.client.reader import ExchangeReader as ExchangeReader  # noqa: PLC0414 - programs import it here
 from matchengine.venue.order_attributes import ATTRIBUTES
 
 logger = logging.getLogger(__name__)
 
-
-@dataclass(frozen=True, slots=True)
-class KeyedBatch:
-    """Commands with an idempotency key; see ``SubmitRequest`` in the protocol.  The answer may be ``FORGOTTEN``."""
-
-    commands: Sequence[pb.Command]
-    key: pb.IdempotencyKey
-
-
-@dataclass(frozen=True, slots=True)
-class GatewayBatch:
-    """A batch as :class:`matchengine.venue.client.gateway_client.GatewayClient` sends it, packed by ``listing``."""
-
-    orders: bytes | Sequence[pb.Command]
-    key: pb.IdempotencyKey | None
-    listing: pb.KnownListing
-
-
-#: A packed batch (see docs/layout.md), or commands with decimal strings.
-Batch: TypeAlias = bytes | Sequence[pb.Command] | KeyedBatch | GatewayBatch
 
 #: A command with decimal strings.  The exchange accepts none that is half as large, and a message has room for
 #: MAX_COMMANDS of this size: gRPC refuses a larger message with all its commands, also those of other callers.
@@ -87,100 +68,11 @@ IOC: Final = pb.TIME_IN_FORCE_IOC
 FOK: Final = pb.TIME_IN_FORCE_FOK
 DAY: Final = pb.TIME_IN_FORCE_DAY
 
-#: Nodes from before their level would ignore these.
-_newer_attributes_of: Final = attrgetter(*(name for name, each in ATTRIBUTES.items() if each.level >= ATTRIBUTE_FLAGS))
 _CHOICES_ARE_NOT_KEPT: Final = (
     "the cluster is at machine level %(level)d, where an amendment turns off post-only and self-trade prevention "
     "unless it repeats them; give post_only= and self_trade= to replace(), or run `matchengine cluster upgrade`"
 )
 _FEE_MODES: Final = {"quote": pb.FEE_MODE_QUOTE, "received": pb.FEE_MODE_RECEIVED}
-
-
-class OrderWire:
-    """Batches over ``OrderEntry.Stream``; the answer has the batch's form, and may be ``brief`` and ``full``."""
-
-    def __init__(self, *, brief: bool = False, full: bool = False) -> None:
-        self._brief = brief
-        self._full = full
-
-    def open(self, channel: grpc.aio.Channel) -> Any:
-        """See :class:`matchengine.replication.client.session.Wire`."""
-        return OrderEntryStub(channel).Stream()
-
-    def request(
-        self, session_id: int, sequence: int, acknowledged: int, command: Batch, position: int
-    ) -> pb.SubmitRequest:
-        """See :class:`matchengine.replication.client.session.Wire`."""
-        key = listing = None
-        if isinstance(command, GatewayBatch):
-            key, listing, command = command.key, command.listing, command.orders
-        elif isinstance(command, KeyedBatch):
-            key, command = command.key, command.commands
-        packed, commands = (command, ()) if isinstance(command, bytes) else (b"", map(_safe_for_older_nodes, command))
-        return pb.SubmitRequest(
-            session_id=session_id,
-            sequence=sequence,
-            acknowledged=acknowledged,
-            packed=packed,
-            commands=commands,
-            slices=True,
-            position=position,
-            brief=self._brief,
-            full=self._full,
-            key=key,
-            listing=listing,
-        )
-
-    def size(self, response: pb.SubmitResponse) -> int:
-        """Bytes, or reports."""
-        return len(response.packed) or len(response.reports)
-
-    def rest(self, response: pb.SubmitResponse, known: int) -> pb.SubmitResponse:
-        """See :class:`matchengine.replication.client.session.Wire`."""
-        response.packed = response.packed[known:]
-        del response.reports[:known]
-        return response
-
-    def answer(self, response: pb.SubmitResponse) -> pb.SubmitResponse:
-        """The response itself, which is decoded only when it is read."""
-        return response
-
-    def assembly(self) -> _Responses:
-        """See :class:`matchengine.replication.client.session.Wire`."""
-        return _Responses()
-
-
-def _safe_for_older_nodes(command: pb.Command) -> pb.Command:
-    """A form that such a node rejects, of a command that it would execute without one of its terms."""
-    has_conditions = command.HasField("conditions")
-    if not (has_conditions or any(_newer_attributes_of(command.new_order)) or command.replace.stop_price):
-        return command
-    outer = pb.Command()
-    outer.CopyFrom(command)
-    (outer.conditional if has_conditions else outer.newer).CopyFrom(command)
-    return outer
-
-
-class _Responses:
-    """See :class:`matchengine.replication.client.session.Assembly`."""
-
-    def __init__(self) -> None:
-        self._whole = pb.SubmitResponse()
-        self._packed: list[bytes] = []
-
-    def add(self, response: pb.SubmitResponse) -> None:
-        """The next slice."""
-        if response.packed:
-            self._packed.append(response.packed)
-            response.packed = b""
-        self._whole.MergeFrom(response)
-
-    def whole(self) -> pb.SubmitResponse:
-        """The one response with all bytes or reports."""
-        self._whole.packed = b"".join(self._packed)
-        self._whole.position = 0
-        self._whole.more = False
-        return self._whole
 
 
 class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):

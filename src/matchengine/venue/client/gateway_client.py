@@ -17,9 +17,10 @@ from matchengine.replication.client.session import ClientSession
 from matchengine.replication.sessions.keyed import second_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import add_log_position
-from matchengine.venue.client.exchange import ExchangeClient, GatewayBatch, KeyedBatch
+from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.gathering import Gathering
+from matchengine.venue.client.order_wire import GatewayBatch, KeyedBatch
 from matchengine.venue.typed_commands import pack_commands
 
 #: How long after the deadline of a keyed batch its answer still waits for the journal.
