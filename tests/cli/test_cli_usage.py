@@ -105,12 +105,13 @@ def test_a_gateway_explains_why_it_cannot_listen(capsys):
 
 @pytest.mark.parametrize("command", ["web", "up", "demo --web 127.0.0.1:1"])
 def test_a_missing_package_is_named(monkeypatch, capsys, command):
-    monkeypatch.delitem(sys.modules, "matchengine.gateways.web.server", raising=False)
-    monkeypatch.setitem(sys.modules, "uvicorn", None)
+    for module in ("server", "connection_limits"):
+        monkeypatch.delitem(sys.modules, f"matchengine.gateways.web.{module}", raising=False)
+    monkeypatch.setitem(sys.modules, "aiohttp", None)
     assert main(command.split()) == 3
     said = capsys.readouterr().err
-    assert f"the package uvicorn is missing; this installs the extra web: {sys.executable} -m pip install '" in said
-    assert "'uvicorn>=" in said and "pyarrow" not in said
+    assert f"the package aiohttp is missing; this installs the extra web: {sys.executable} -m pip install '" in said
+    assert "'aiohttp>=" in said and "pyarrow" not in said
 
 
 def test_the_help_asks_for_a_daily_time_as_it_is_written(capsys):

@@ -177,5 +177,5 @@ def routes():
     """Those of the web gateway, and the methods of its WebSocket for requests."""
     if make_application := find("matchengine.web.application:make_application"):
         for route in make_application(mock.Mock()).routes:
-            yield route.path, sorted(getattr(route, "methods", ["WebSocket"]))
+            yield route.path, sorted(getattr(route, "methods", None) or ["WebSocket"])
         yield "/ws-api/v3", [each.name for each in find("matchengine.web.operations:OPERATIONS") if each.name]

@@ -10,7 +10,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 VENV = ROOT / "build" / "lowest"
-TOOLS = ("anyio", "hypothesis", "ipykernel", "nbclient", "pytest", "pytest-timeout", "pytest-xdist")
+TOOLS = ("anyio", "hypothesis", "ipykernel", "nbclient", "pytest", "pytest-timeout", "pytest-xdist", "websockets")
 #: Between them, these use every such package as the program does.
 TESTS = (
     "tests/cli",
@@ -25,6 +25,7 @@ TESTS = (
     "tests/integration/test_node_command.py",
     "tests/monitoring",
     "tests/replication/auth/test_cert_command.py",
+    "tests/gateways/web/test_connection_limits.py",
     "tests/gateways/web/test_server.py",
     "tests/replication/server/test_health_and_reflection.py",
     "tests/gateways/web/test_web_command.py",

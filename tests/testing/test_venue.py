@@ -118,7 +118,7 @@ def test_a_mistake_is_named_with_its_line_and_paths_begin_at_the_current_directo
 
 def state_of_the_process():
     gc.collect()  # gRPC ends its thread with its last object
-    loggers = map(logging.getLogger, ("", "uvicorn", "uvicorn.access", "uvicorn.error", "grpc._cython.cygrpc"))
+    loggers = map(logging.getLogger, ("", "aiohttp", "aiohttp.access", "aiohttp.server", "grpc._cython.cygrpc"))
     return (
         [(each.level, each.propagate, [*each.handlers], [*each.filters]) for each in loggers],
         [signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)],
@@ -156,7 +156,7 @@ def use_some_venues():
 def test_the_simulator_is_imported_without_the_venue():
     program = """
 import sys
-sys.modules["uvicorn"] = None
+sys.modules["aiohttp"] = None
 import matchengine.testing.simulator
 assert not any(name.startswith(("matchengine.gateways", "matchengine.tools")) for name in sys.modules)
 from matchengine.testing import Venue

@@ -3,83 +3,88 @@
 import asyncio
 import json
 import time
+from contextlib import asynccontextmanager, suppress
 from types import SimpleNamespace
 
 import pytest
+from websockets.asyncio.client import connect
+from websockets.client import ClientProtocol
+from websockets.exceptions import ConnectionClosedError, InvalidStatus
+from websockets.protocol import OPEN
 
-from matchengine.gateways.web import connection
+from matchengine.cluster.processes import free_addresses
+from matchengine.gateways.web import application, connection
 from matchengine.gateways.web.api_errors import ApiError
-from matchengine.gateways.web.connection import Backlog, Room, WebConnection, parse_request
+from matchengine.gateways.web.application import Application, Route
+from matchengine.gateways.web.connection import Backlog, WebConnection, parse_request, text_frames
+from matchengine.gateways.web.connection_limits import serving_http
 from matchengine.gateways.web.keys import KeyFile, issue_key
 from matchengine.gateways.web.limits import RequestLimiter, WebLimits
 from matchengine.gateways.web.request_connection import RequestConnection, texts_of
+from matchengine.gateways.web.server import listen
 from matchengine.gateways.web.shared_feed import SharedFeed
 from matchengine.gateways.web.signatures import payloads_of, sign
 
 
-class Socket:
-    """A WebSocket that takes ``room`` messages, and then no more."""
-
-    def __init__(self, room):
-        self.client = ("127.0.0.1", 1)
-        self.sent, self.closed, self.room = [], None, room
-        self.gone, self.is_full = asyncio.Event(), asyncio.Event()
-
-    async def accept(self):
-        pass
-
-    async def send_text(self, text):
-        if len(self.sent) == self.room:
-            self.is_full.set()
-            await asyncio.Event().wait()
-        self.sent.append(text)
-
-    async def receive(self):
-        await self.gone.wait()
-        return {"type": "websocket.disconnect"}
-
-    async def close(self, code, reason):
-        self.closed = (code, reason)
-
-
 def answers_to(client):
     """The messages since the last call, for a client that is not being served."""
-    return [json.loads(client._waiting.popleft()) for _ in range(len(client._waiting))]
+    reader = ClientProtocol(None, state=OPEN, max_size=None)
+    reader.receive_data(b"".join(client._waiting))
+    client._waiting.clear()
+    return [json.loads(frame.data) for frame in reader.events_received()]
 
 
 class Listener(WebConnection):
-    has_left = False
+    def __init__(self, backlog):
+        super().__init__("127.0.0.1", backlog)
+        self.has_left = asyncio.Event()
 
     async def received(self, text):
-        raise AssertionError(text)
+        self.push(text_frames([text.encode()]))
 
     def leave(self):
-        self.has_left = True
+        self.has_left.set()
 
 
-async def test_a_client_that_leaves_much_unread_is_dropped(monkeypatch):
+@asynccontextmanager
+async def serving(*listeners):
+    """The address at which each client gets the next of the listeners."""
+    (address,), waiting = free_addresses(1), iter(listeners)
+
+    async def answer(_request, _client):
+        return next(waiting)
+
+    async with serving_http(listen(address), Application([Route("/", (), answer)]).answer, 0), asyncio.timeout(60):
+        yield f"ws://{address}/"
+
+
+async def until_closed(listener):
+    """The messages that a client of the listener gets, and the code and the reason of its closing frame."""
+    texts = []
+    async with serving(listener) as url, connect(url) as client:
+        with suppress(ConnectionClosedError):
+            while True:
+                texts.append(await client.recv())
+    return texts, client.close_code, client.close_reason
+
+
+def test_a_client_that_leaves_much_unread_is_dropped(monkeypatch):
     monkeypatch.setattr(connection, "_MOST_BYTES", 15)
-
-    socket, backlog = Socket(room=2), Backlog()
-    listener = Listener(socket, backlog)
-    serving = asyncio.create_task(listener.serve())
-    listener.push(["12345"] * 3)
-    await socket.is_full.wait()
-    listener.push(["12345"] * 3)
-    assert len(listener._waiting) == 3, "what was sent does not count"
-    listener.push(["1"])
-    await asyncio.wait_for(serving, 10)
-    assert (len(socket.sent), listener.has_left, backlog._total) == (2, True, 0)
+    listener = Listener(backlog := Backlog())
+    listener.push(bytes(15))
+    assert backlog._total == 15
+    listener.push(bytes(1))
+    assert (len(listener._waiting), backlog._total) == (0, 0)
 
 
 def test_if_too_much_waits_for_all_clients_the_slowest_is_dropped(monkeypatch):
     monkeypatch.setattr(connection, "_MOST_FOR_ALL", 20)
     backlog = Backlog()
-    slow, slower = listeners = [Listener(Socket(room=0), backlog) for _ in range(2)]
+    slow, slower = listeners = [Listener(backlog) for _ in range(2)]
 
     def dropped_after(*pushes):
         for listener, size in pushes:
-            listener.push(["x" * size])
+            listener.push(bytes(size))
         return [listener for listener in listeners if not listener._waiting]
 
     assert dropped_after((slow, 5), (slower, 14)) == []
@@ -88,47 +93,65 @@ def test_if_too_much_waits_for_all_clients_the_slowest_is_dropped(monkeypatch):
     assert dropped_after((slow, 1)) == [slow, slower]
 
 
+async def test_messages_of_any_size_keep_their_order_and_what_was_sent_does_not_count(monkeypatch):
+    monkeypatch.setattr(connection, "_MOST_BYTES", 300_000)
+    listener, texts = Listener(Backlog()), ["x" * size for size in (0, 125, 126, 2**16 - 1, 1, 2**16, 2)]
+    async with serving(listener) as url, connect(url) as client:
+        for _ in range(5):
+            for text in texts:
+                listener.push(text_frames([text.encode()]))
+            assert [await client.recv() for _ in texts] == texts
+
+
+async def test_nothing_is_queued_for_a_client_that_keeps_up():
+    listener = Listener(Backlog())
+    async with serving(listener) as url, connect(url) as client:
+        await (await client.ping())
+        listener.push(text_frames([b"1", b"2"]))
+        assert not listener._waiting
+        assert [await client.recv() for _ in range(2)] == ["1", "2"]
+
+
 async def test_a_connection_closes_behind_what_waits():
-    socket, texts = Socket(room=999), [*map(str, range(100))]
-    listener = Listener(socket, Backlog())
-    listener.push(texts)
+    listener, texts = Listener(Backlog()), [str(number) * 1000 for number in range(100)]
+    for text in texts:
+        listener.push(text_frames([text.encode()]))
     listener.close("a gap")
-    listener.push(["late"])
-    await asyncio.wait_for(listener.serve(), 10)
-    assert (socket.sent, socket.closed) == (texts, (1013, "a gap"))
+    listener.push(text_frames([b"late"]))
+    assert await until_closed(listener) == (texts, 1013, "a gap")
 
 
-async def test_a_long_queue_does_not_hold_up_other_clients():
-    backlog, long, short = Backlog(), Socket(room=9999), Socket(room=0)
-    listeners = [Listener(socket, backlog) for socket in (long, short)]
-    serving = [asyncio.create_task(listener.serve()) for listener in listeners]
-    for listener in listeners:
-        listener.push(["x"] * 1000)
-    await short.is_full.wait()
-    assert 0 < len(long.sent) < 1000
-    for task in serving:
-        task.cancel()
+@pytest.mark.parametrize(("message", "code"), [(b"binary", 1006), ("x" * (2**16 + 1), 1009)], ids=["binary", "long"])
+async def test_only_texts_of_at_most_64_kib_are_read(message, code):
+    async with serving(Listener(Backlog())) as url, connect(url) as client:
+        await client.send("x" * 2**16)
+        assert len(await client.recv()) == 2**16
+        await client.send(message)
+        await client.wait_closed()
+        assert client.close_code == code
 
 
-async def test_a_client_that_has_gone_is_forgotten():
-    socket = Socket(room=2)
-    listener = Listener(socket, Backlog())
-    socket.gone.set()
-    await asyncio.wait_for(listener.serve(), 10)
-    assert (socket.closed, listener.has_left) == (None, True)
+async def test_a_client_that_answers_no_ping_is_forgotten(monkeypatch):
+    monkeypatch.setattr(connection, "_SILENCE_S", 0.05)
+    listener = Listener(Backlog())
+    async with serving(listener) as url:
+        client = await connect(url)
+        client.transport.pause_reading()
+        await listener.has_left.wait()
+        client.transport.abort()
 
 
-async def test_there_is_room_for_so_many_connections():
-    room, sockets = Room(2), [Socket(room=1) for _ in range(4)]
-    serving = [asyncio.create_task(room.serve(Listener(socket, Backlog()))) for socket in sockets[:3]]
-    await asyncio.wait_for(serving[2], 10)
-    assert [socket.closed for socket in sockets[:3]] == [None, None, (1013, "too many connections")]
-    sockets[0].gone.set()
-    await asyncio.wait_for(serving[0], 10)
-    sockets[3].gone.set()
-    await asyncio.wait_for(room.serve(Listener(sockets[3], Backlog())), 10)
-    assert sockets[3].closed is None
-    serving[1].cancel()
+async def test_there_is_room_for_so_many_connections_and_a_client_that_has_gone_is_forgotten(monkeypatch):
+    monkeypatch.setattr(application, "MOST_SOCKETS", 1)
+    listeners = [Listener(Backlog()) for _ in range(3)]
+    async with serving(*listeners) as url:
+        async with connect(url):
+            with pytest.raises(InvalidStatus, match="503"):
+                await connect(url)
+        await listeners[0].has_left.wait()
+        async with connect(url) as client:
+            await client.send("echo")
+            assert await client.recv() == "echo"
 
 
 class AccountEvents(SharedFeed):
@@ -155,7 +178,7 @@ async def subscribing(directory, feed):
     gateway = SimpleNamespace(
         settings=settings, feed_of=lambda _call: feed, backlog=Backlog(), limiter=RequestLimiter(WebLimits())
     )
-    client = RequestConnection(Socket(room=9), gateway)
+    client = RequestConnection("127.0.0.1", gateway)
     request = json.dumps({"method": "userDataStream.subscribe.signature", "params": values})
     await client.received(request)
     await asyncio.sleep(0)

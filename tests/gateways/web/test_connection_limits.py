@@ -31,13 +31,11 @@ pytestmark = pytest.mark.parametrize("runner", [asyncio.run, run], ids=["asyncio
 @pytest.fixture(params=["http", "https"])
 def gateway(request, tmp_path, monkeypatch, caplog):
     """Serves with some limits during a block, which gets a function that connects."""
-    trust = None
+    certificate = trust = None
     if request.param == "https":
         directory = found_authority(tmp_path, 1).issue(Identity(AccessRole.NODE, "a"), (), 1)
         certificate, trust = server.certificate_in(str(directory)), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         trust.check_hostname, trust.verify_mode = False, ssl.CERT_NONE
-        make_server = server._server
-        monkeypatch.setattr(server, "_server", lambda gateway, _none: make_server(gateway, certificate))
 
     @asynccontextmanager
     async def serving(**limits):
@@ -52,7 +50,7 @@ def gateway(request, tmp_path, monkeypatch, caplog):
 
         settings = Settings(["a:1"], KeyFile(tmp_path / "keys"), limits=WebLimits(**limits))
         # Sooner than the system and the gateway's own pings would end a connection.
-        async with server.serving(settings, listening), asyncio.timeout(25):
+        async with server.serving(settings, listening, certificate), asyncio.timeout(25):
             with ExitStack() as clients:
                 yield connect
 
@@ -99,6 +97,22 @@ def test_a_connection_beyond_all_places_gets_an_error_with_a_code(gateway, runne
             await (await connect(PING))[0].readuntil(b"{}")
             answer = await (await connect(PING))[0].read()
             assert (answer[:12], b'{"code":-1008' in answer) == (b"HTTP/1.1 503", True)
+
+    runner(use())
+
+
+def test_a_head_does_not_grow_until_its_timeout(gateway, runner, monkeypatch):
+    monkeypatch.setattr(connection_limits, "_HEAD_TIMEOUT_S", 600)
+
+    async def use():
+        async with gateway() as connect:
+            reader, writer = await connect(b"GET /api/v3/ping HTTP/1.1\r\n")
+            with suppress(ConnectionError):
+                for _ in range(100):
+                    writer.write(b"Filling: " + b"x" * 10_000 + b"\r\n")
+                    await writer.drain()
+                    await asyncio.sleep(0)
+            assert await is_closed(reader)
 
     runner(use())
 

@@ -1,13 +1,14 @@
 """Subscriptions to market streams."""
 
-import asyncio
 import json
 from pathlib import Path
 from types import SimpleNamespace
 
-from test_connection import Socket, answers_to
+from test_connection import answers_to, until_closed
 
 from matchengine.errors import NoLeaderError
+from matchengine.gateways.web import shared_feed
+from matchengine.gateways.web.connection import text_frames
 from matchengine.gateways.web.gateway import Settings, WebGateway
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.market_streams import MarketStreams
@@ -50,7 +51,7 @@ def gateway_of(*symbols):
 
 
 def streams_of(gateway, *names, is_combined=False):
-    return MarketStreams(Socket(room=99), gateway, names, is_combined=is_combined)
+    return MarketStreams("127.0.0.1", gateway, names, is_combined=is_combined)
 
 
 async def ask(client, method, *names):
@@ -77,22 +78,24 @@ async def test_the_streams_of_an_address_miss_nothing_after_the_handshake():
     gateway = gateway_of("ACME")
     client = streams_of(gateway, "acme@trade", "acme@depth")
 
-    async def accept():
+    prepare = client._socket.prepare
+
+    async def accept(request):
+        client._socket.prepare = prepare
         gateway.trades.get("ACME").publish("trade", dict, t=1)
         gateway.books.get("ACME").publish("depth", dict, u=1)
         client.close("enough")
+        return await prepare(request)
 
-    client._socket.accept = accept
-    await asyncio.wait_for(client.serve(), 10)
-    assert client._socket.sent == ['{"t":1}', '{"u":1}']
+    client._socket.prepare = accept
+    assert await until_closed(client) == (['{"t":1}', '{"u":1}'], 1013, "enough")
 
 
 async def test_a_client_whose_streams_cannot_begin_has_to_connect_again(monkeypatch):
     monkeypatch.setattr(Feed, "has_leader", False)
 
     client = streams_of(gateway_of("ACME"), "acme@trade")
-    await asyncio.wait_for(client.serve(), 10)
-    assert client._socket.closed == (1013, "the cluster does not answer")
+    assert await until_closed(client) == ([], 1013, "the cluster does not answer")
 
 
 async def test_symbols_may_differ_in_the_case_only():
@@ -101,7 +104,9 @@ async def test_symbols_may_differ_in_the_case_only():
     assert found == ["acme", "ACME", "BTCUSD"]
 
 
-async def test_an_event_is_encoded_once_for_all_clients():
+async def test_an_event_is_encoded_once_for_all_clients(monkeypatch):
+    framed = []
+    monkeypatch.setattr(shared_feed, "text_frames", lambda texts: framed.append(texts) or text_frames(texts))
     gateway = gateway_of("ACME")
     clients = [streams_of(gateway, is_combined=is_combined) for is_combined in (True, True, False)]
     for client in clients:
@@ -109,6 +114,6 @@ async def test_an_event_is_encoded_once_for_all_clients():
         answers_to(client)
     gateway.trades["ACME"].publish_all("trade", [1, 2])
     gateway.trades["ACME"].publish("trade", int, 3)
-    assert clients[0]._waiting[0] is clients[1]._waiting[0]
+    assert len(framed) == 4, "once for each publication and each form"
     assert answers_to(clients[0]) == [{"stream": "acme@trade", "data": number} for number in (1, 2, 3)]
     assert answers_to(clients[2]) == [1, 2, 3]

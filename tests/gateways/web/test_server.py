@@ -33,7 +33,7 @@ def test_the_system_ends_connections_that_take_nothing(monkeypatch):
 @pytest.mark.parametrize("runner", [asyncio.run, run], ids=["asyncio", "the loop of commands"])
 @pytest.mark.parametrize("scheme", ["ws", "wss"])
 def test_a_client_that_was_behind_gets_all_that_has_waited(tmp_path, monkeypatch, runner, scheme):
-    certificate, trust, make_server = None, None, server._server
+    certificate = trust = None
     if scheme == "wss":
         directory = found_authority(tmp_path, 1).issue(Identity(AccessRole.NODE, "a"), (), 1)
         certificate, trust = server.certificate_in(str(directory)), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -46,14 +46,13 @@ def test_a_client_that_was_behind_gets_all_that_has_waited(tmp_path, monkeypatch
     async def use():
         (address,) = free_addresses(1)
         async with (
-            serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listen(address)),
+            serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listen(address), certificate),
             connect(f"{scheme}://{address}/ws-api/v3", ssl=trust) as client,
             asyncio.timeout(60),
         ):
             await client.send("")
             assert [json.loads(await client.recv())["number"] for _ in range(100)] == list(range(100))
 
-    monkeypatch.setattr(server, "_server", lambda gateway, _none: make_server(gateway, certificate))
     monkeypatch.setattr(RequestConnection, "received", flood)
     runner(use())
 
@@ -76,6 +75,51 @@ async def test_a_client_that_hangs_is_dropped_and_nothing_waits_for_it(tmp_path,
         await asyncio.wait_for(left.wait(), 15)  # sooner than a ping or the system would end it
         assert (len(answers) < 300, gateway.backlog._total) == (True, 0)
         client.transport.abort()
+
+
+async def test_a_gateway_that_stops_tells_its_websockets(tmp_path):
+    (address,) = free_addresses(1)
+    async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listen(address)):
+        client = await connect(f"ws://{address}/ws")
+    await client.wait_closed()
+    assert client.close_code == 1012
+
+
+def request(line, *headers, body=b""):
+    return b"\r\n".join((line + b" HTTP/1.1", b"Host: here", b"Connection: close", *headers, b"", body))
+
+
+ORDER = b"POST /api/v3/order?signature=secret"
+REQUESTS = {
+    "HEAD": (request(b"HEAD /api/v3/ping"), b"200", b"Content-Length: 2\r\n"),
+    "no such path": (request(b"GET /page/../%ff"), b"404", b'"code":-1020'),
+    "a WebSocket's path": (request(b"GET /ws"), b"404", b'"code":-1020'),
+    "another method": (request(b"PATCH /api/v3/order"), b"405", b"Allow: DELETE, GET, HEAD, POST\r\n"),
+    "an offer of HTTP/2": (
+        request(b"GET /api/v3/ping", b"Connection: Upgrade", b"Upgrade: h2c", b"Content-Length: 7", body=b"a=1&a=2"),
+        b"400",
+        b"Duplicate values",
+    ),
+    "Expect": (request(ORDER, b"Expect: 100-continue", b"Content-Length: 1", body=b"a"), b"100", b'"code":-2014'),
+    "a long header": (request(ORDER, b"Cookie: " + b"x" * 16_000), b"401", b'"code":-2014'),
+    "a long body": (request(ORDER, b"Content-Length: 65537", body=b"x" * 65_537), b"413", b'"code":-1101'),
+    "a long line": (request(ORDER + b"x" * 17_000), b"400", b""),
+    "a space": (request(ORDER + b" x"), b"400", b""),
+    "no UTF-8 in the query": (request(ORDER + b"&timestamp=1&a=\xff", b"X-MBX-APIKEY: \xff"), b"4", b""),
+    "a broken chunk": (request(ORDER, b"Transfer-Encoding: chunked", body=b"x\r\n"), b"400", b""),
+}
+
+
+@pytest.mark.parametrize(("sent", "status", "part"), REQUESTS.values(), ids=REQUESTS)
+async def test_unusual_requests_get_a_response_and_no_line_in_the_log(tmp_path, caplog, sent, status, part):
+    listening = listen(free_addresses(1)[0])
+    async with serving(Settings(["a:1"], KeyFile(tmp_path / "keys")), listening), asyncio.timeout(60):
+        reader, writer = await asyncio.open_connection(*listening.getsockname())
+        writer.write(sent)
+        response = await reader.read()
+        writer.close()
+    assert response[9:].startswith(status) and part in response, response
+    assert not caplog.text
 
 
 async def test_a_client_has_to_finish_the_body_of_its_request(tmp_path, monkeypatch):

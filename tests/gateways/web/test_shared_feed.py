@@ -92,7 +92,7 @@ async def test_an_event_is_made_once_and_only_for_subscribers():
     feed.publish("x", event, 4)
     feed.unsubscribe("x", subscribers[1])
     assert (made, feed.streams) == ([2, 4], [])
-    assert sorted(told) == [("a", '{"n":2}'), ("b", '{"n":2}'), ("b", '{"n":4}')]
+    assert sorted(told) == [("a", b'{"n":2}'), ("b", b'{"n":2}'), ("b", b'{"n":4}')]
 
 
 async def test_there_is_room_for_so_many_feeds():

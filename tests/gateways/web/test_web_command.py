@@ -107,7 +107,7 @@ async def test_a_request_that_waits_while_the_gateway_stops_gets_an_unknown_outc
         stream = asyncio.ensure_future(connect(f"ws://{client.address}/ws/acme@trade"))
         for _ in range(2):
             await is_waiting.acquire()
-    with pytest.raises(InvalidStatus, match="500"):
+    with pytest.raises(InvalidStatus, match="503"):
         await stream
     assert (await asking)["code"] == -1007
     assert not [record for record in caplog.records if record.exc_info]

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 from kept_trades import START_MS, KeptTrades
-from test_connection import answers_to, finish, subscribing
+from test_connection import answers_to, finish, subscribing, until_closed
 from test_market_feeds import feed_of, turns
 from test_market_streams import ask, gateway_of, streams_of
 from websockets.asyncio.client import connect
@@ -86,5 +86,4 @@ async def test_a_user_data_stream_is_closed_at_a_gap_after_the_answers_in_flight
     await turns()
     told = [each.get("id") or each["event"]["e"] for each in answers_to(client)]
     assert told == ["executionReport", "eventStreamTerminated", *["before"] * in_flight]
-    await client.serve()
-    assert client._socket.closed == (1013, f"feed of account 7: {NOT_KEPT}")
+    assert await until_closed(client) == ([], 1013, f"feed of account 7: {NOT_KEPT}")

@@ -3,34 +3,26 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
+from functools import partial
 from http import HTTPStatus
 from importlib.resources import files
 from importlib.resources.abc import Traversable
-from math import ceil
 from pathlib import PurePosixPath
-from typing import Any, Final, cast
+from typing import Any, Final, NamedTuple
 from urllib.parse import urljoin
 
-import msgspec
-from starlette.applications import Starlette
-from starlette.exceptions import HTTPException
-from starlette.requests import ClientDisconnect, Request
-from starlette.responses import Response
-from starlette.routing import BaseRoute, Match, Route, WebSocketRoute
-from starlette.websockets import WebSocket
+from aiohttp import web
 
-from matchengine.gateways.web.api_errors import TIMEOUT, ApiError, unsupported
-from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.api_errors import ApiError, unsupported
 from matchengine.gateways.web.cluster_watch import ClusterStream
-from matchengine.gateways.web.connection import Room, WebConnection
+from matchengine.gateways.web.connection import RESTART, WebConnection
+from matchengine.gateways.web.connection_limits import HttpConnection
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.limits import client_at
 from matchengine.gateways.web.market_streams import MarketStreams
 from matchengine.gateways.web.operations import OPERATIONS, ApiOperation, public_call, require_milliseconds, signed_call
 from matchengine.gateways.web.operator_methods import OPERATOR_OPERATIONS
-from matchengine.gateways.web.outcome import outcome_of
+from matchengine.gateways.web.outcome import BUSY, json_response, outcome_of
 from matchengine.gateways.web.page_methods import PAGE_OPERATIONS
 from matchengine.gateways.web.parameters import Parameters, parse_form
 from matchengine.gateways.web.request_connection import RequestConnection
@@ -44,107 +36,139 @@ _BODY_TIMEOUT_S: Final = 10.0
 MOST_SOCKETS: Final = 800
 #: Of the wallet, of margin trading, and of markets that are to be delisted.
 _LISTS: Final = ("capital/config/getall", "margin/allPairs", "margin/isolated/allPairs", "spot/delist-schedule")
+_GET: Final = ("GET", "HEAD")
 
 
-def _json(body: Any, status: int = 200) -> Response:
-    response = Response(msgspec.json.encode(body), status, media_type="application/json")
-    if status == HTTPStatus.TOO_MANY_REQUESTS:
-        response.headers["Retry-After"] = str(ceil((body["data"]["retryAfter"] - body["data"]["serverTime"]) / 1000))
-    elif status in (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.REQUEST_ENTITY_TOO_LARGE):
-        response.headers["Connection"] = "close"  # the rest of the body is not read
+class Route(NamedTuple):
+    """A ``path`` that ends in ``{name:path}`` takes any rest.  The route of a WebSocket has no ``methods``.
+
+    ``answer`` gets the request and its client, and returns a response, or a WebSocket that is yet to be served.
+    """
+
+    path: str
+    methods: tuple[str, ...]
+    answer: Callable[[web.BaseRequest, str], Awaitable[web.Response | WebConnection]]
+
+
+class Application:
+    """Answers each request by the first of the ``routes`` that fits; a whole path is preferred."""
+
+    def __init__(self, routes: list[Route]) -> None:
+        self.routes = routes
+        self._whole = {(method, each.path): each for each in routes for method in each.methods or [""]}
+        self._sockets: set[WebConnection] = set()
+
+    async def answer(self, request: web.BaseRequest, connection: HttpConnection) -> web.StreamResponse:
+        """The response to a request.  That of a WebSocket is returned when it has ended."""
+        method = "" if request.headers.get("Upgrade", "").lower() == "websocket" else request.method
+        route = self._whole.get((method, request.path))
+        if route is None:
+            routes = [each for each in self.routes if _fits(each.path, request.path)]
+            route = next((each for each in routes if method in (each.methods or [""])), None)
+            if route is None:
+                return _no_such_route(request, sorted(allowed for each in routes for allowed in each.methods))
+        try:
+            answer = await route.answer(request, connection.client)
+        except ApiError as error:
+            return json_response(error.body(), error.status)
+        if isinstance(answer, web.Response):
+            return answer
+        if len(self._sockets) >= MOST_SOCKETS:
+            return json_response(BUSY.body(), BUSY.status, must_close=True)
+        self._sockets.add(answer)
+        try:
+            return await answer.serve(request, connection.transport)
+        finally:
+            self._sockets.remove(answer)
+
+    def close_sockets(self) -> None:
+        """Tell all WebSockets that the gateway stops."""
+        for each in self._sockets:
+            each.close("the gateway stops", RESTART)
+
+
+def _fits(pattern: str, path: str) -> bool:
+    beginning, has_rest, _ = pattern.partition("{")
+    return path.startswith(beginning) if has_rest else path == pattern
+
+
+def _no_such_route(request: web.BaseRequest, allowed: list[str]) -> web.Response:
+    """The response for a path that does not exist, or only with the ``allowed`` methods."""
+    response = json_response(unsupported(f"there is no {request.method} {request.path[:100]}").body(), 404)
+    if allowed:
+        response.set_status(HTTPStatus.METHOD_NOT_ALLOWED)
+        response.headers["Allow"] = ", ".join(allowed)
     return response
 
 
-async def _body_of(request: Request) -> str:
-    body = bytearray()
+async def _body_of(request: web.BaseRequest) -> str:
+    content = request.content
     try:
-        async with asyncio.timeout(_BODY_TIMEOUT_S):
-            async for part in request.stream():
-                body += part
-                if len(body) > MAX_BODY_BYTES:
-                    detail = f"the body has more than {MAX_BODY_BYTES} bytes"
-                    raise ApiError(-1101, "Too many parameters sent for this endpoint.", 413, detail=detail)
-    except (TimeoutError, ClientDisconnect):
+        # Usually all of it is there, and no timer is needed.
+        body = content.read_nowait()
+        if not content.at_eof():
+            async with asyncio.timeout(_BODY_TIMEOUT_S):
+                while len(body) <= MAX_BODY_BYTES and not content.at_eof():
+                    body += await content.readany()
+    except (OSError, web.RequestPayloadError):
         raise ApiError(-1000, f"The body of the request has not come within {_BODY_TIMEOUT_S:g} s.", 408) from None
+    if len(body) > MAX_BODY_BYTES:
+        detail = f"the body has more than {MAX_BODY_BYTES} bytes"
+        raise ApiError(-1101, "Too many parameters sent for this endpoint.", 413, detail=detail)
     return body.decode("utf-8", "replace")
 
 
-async def _call_in(request: Request, gateway: WebGateway, operation: ApiOperation) -> Call:
-    query, body = request.url.query, await _body_of(request)
-    values = parse_form(query, body)
-    require_milliseconds("X-MBX-TIME-UNIT", request.headers.get("x-mbx-time-unit", ""))
-    if not operation.is_signed:
-        return public_call(client_at(request.client), values)
-    key = request.headers.get("x-mbx-apikey", "")
-    return signed_call(gateway.settings.keys, key, [unsigned(query) + unsigned(body)], values)
+async def _operate(gateway: WebGateway, operation: ApiOperation, request: web.BaseRequest, client: str) -> web.Response:
+    call = public_call(client, {})
 
+    async def handle() -> Any:
+        nonlocal call
+        # The signature is that of the query as it was sent.
+        query, body = request.rel_url.raw_query_string, await _body_of(request)
+        values = parse_form(query, body)
+        require_milliseconds("X-MBX-TIME-UNIT", request.headers.get("x-mbx-time-unit", ""))
+        if operation.is_signed:
+            key = request.headers.get("x-mbx-apikey", "")
+            call = signed_call(gateway.settings.keys, key, [unsigned(query) + unsigned(body)], values)
+        else:
+            call = public_call(client, values)
+        return await operation.answer(gateway, call)
 
-def _endpoint(gateway: WebGateway, operation: ApiOperation) -> Callable[[Request], Any]:
-    async def answer(request: Request) -> Response:
-        call = public_call(client_at(request.client), {})
-
-        async def handle() -> Any:
-            nonlocal call
-            call = await _call_in(request, gateway, operation)
-            return await operation.answer(gateway, call)
-
-        try:
-            status, body = await outcome_of(handle())
-        except asyncio.CancelledError:
-            # The server stops, and has waited long enough.  By itself it would answer without a code.
-            stopped = ApiError(*TIMEOUT, detail="the gateway has stopped before the cluster has answered")
-            status, body = stopped.status, stopped.body()
-        response = body if isinstance(body, Response) else _json(body, status)
-        weight = str(gateway.limiter.used_weight(call.client))
-        response.headers.update({"X-MBX-USED-WEIGHT": weight, "X-MBX-USED-WEIGHT-1M": weight})
-        if call.key is not None and not call.key.operator and operation.method != "GET":
-            response.headers["X-MBX-ORDER-COUNT-1S"] = str(gateway.orders.counts.present()[call.account])
-        return response
-
-    return answer
-
-
-async def _no_such_route(request: Request, error: Exception) -> Response:
-    """The answer for a path that there is not, or not with this method."""
-    status, path = cast("HTTPException", error).status_code, request.url.path
-    response = _json(unsupported(f"there is no {request.method} {path[:100]}").body(), status)
-    if status == HTTPStatus.METHOD_NOT_ALLOWED:
-        routes = (each for each in request.app.routes if each.matches(request.scope)[0] is Match.PARTIAL)
-        response.headers["Allow"] = ", ".join(sorted(method for each in routes for method in each.methods))
+    status, body = await outcome_of(handle())
+    # After 408 and 413, the rest of the body is not read.
+    response = body if isinstance(body, web.Response) else json_response(body, status, must_close=status in (408, 413))
+    headers = response.headers
+    headers["X-MBX-USED-WEIGHT"] = headers["X-MBX-USED-WEIGHT-1M"] = str(gateway.limiter.used_weight(call.client))
+    if call.key is not None and not call.key.operator and operation.method != "GET":
+        headers["X-MBX-ORDER-COUNT-1S"] = str(gateway.orders.counts.present()[call.account])
     return response
 
 
-def _streams(gateway: WebGateway) -> list[BaseRoute]:
-    room = Room(MOST_SOCKETS)
+def _streams(gateway: WebGateway) -> list[Route]:
+    def plain(client: str, path: str, _options: Parameters) -> WebConnection:
+        return MarketStreams(client, gateway, names_in(path.partition("/ws/")[2]), is_combined=False)
 
-    def plain(socket: WebSocket, _options: Parameters) -> WebConnection:
-        return MarketStreams(socket, gateway, names_in(socket.path_params.get("names", "")), is_combined=False)
+    def combined(client: str, _path: str, options: Parameters) -> WebConnection:
+        return MarketStreams(client, gateway, names_in(options.optional("streams")), is_combined=True)
 
-    def combined(socket: WebSocket, options: Parameters) -> WebConnection:
-        return MarketStreams(socket, gateway, names_in(options.optional("streams")), is_combined=True)
+    def requests(client: str, _path: str, options: Parameters) -> WebConnection:
+        return RequestConnection(client, gateway, tells_limits=options.flag("returnRateLimits", default=True))
 
-    def requests(socket: WebSocket, options: Parameters) -> WebConnection:
-        return RequestConnection(socket, gateway, tells_limits=options.flag("returnRateLimits", default=True))
+    def nodes(client: str, _path: str, _options: Parameters) -> WebConnection:
+        return ClusterStream(client, gateway.backlog, gateway.cluster)
 
-    def nodes(socket: WebSocket, _options: Parameters) -> WebConnection:
-        return ClusterStream(socket, gateway.backlog, gateway.cluster)
+    def no_such_path(_client: str, path: str, _options: Parameters) -> WebConnection:
+        raise unsupported(f"there is no WebSocket at {path[:100]}", HTTPStatus.NOT_FOUND)
 
-    def no_such_path(socket: WebSocket, _options: Parameters) -> WebConnection:
-        raise unsupported(f"there is no WebSocket at {socket.url.path[:100]}", HTTPStatus.NOT_FOUND)
+    def route(path: str, connection_of: Callable[[str, str, Parameters], WebConnection]) -> Route:
+        async def answer(request: web.BaseRequest, client: str) -> WebConnection:
+            options = Parameters({name: value for name, value in request.query.items() if value})
+            require_milliseconds("timeUnit", options.optional("timeUnit"))
+            connection = connection_of(client, request.path, options)
+            options.require_all_read()
+            return connection
 
-    def route(path: str, connection_of: Callable[[WebSocket, Parameters], WebConnection]) -> WebSocketRoute:
-        async def serve(socket: WebSocket) -> None:
-            try:
-                options = Parameters({name: value for name, value in socket.query_params.items() if value})
-                require_milliseconds("timeUnit", options.optional("timeUnit"))
-                connection = connection_of(socket, options)
-                options.require_all_read()
-            except ApiError as error:
-                await socket.send_denial_response(_json(error.body(), error.status))
-            else:
-                await room.serve(connection)
-
-        return WebSocketRoute(path, serve)
+        return Route(path, (), answer)
 
     return [
         route("/ws", plain),
@@ -159,41 +183,25 @@ def _streams(gateway: WebGateway) -> list[BaseRoute]:
     ]
 
 
-def _other_markets() -> list[BaseRoute]:
+def _other_markets() -> list[Route]:
     """Clients that know Binance's other markets ask for them at their start; there are none."""
 
-    async def nothing(_request: Request) -> Response:
-        return _json({"symbols": []})
-
-    async def no_rows(_request: Request) -> Response:
-        return _json([])
+    async def answer(body: object, _request: web.BaseRequest, _client: str) -> web.Response:
+        return json_response(body)
 
     return [
-        Route("/fapi/v1/exchangeInfo", nothing),
-        Route("/dapi/v1/exchangeInfo", nothing),
-        *(Route(f"/sapi/v1/{path}", no_rows) for path in _LISTS),
+        *(Route(f"/{market}/v1/exchangeInfo", _GET, partial(answer, {"symbols": []})) for market in ("fapi", "dapi")),
+        *(Route(f"/sapi/v1/{path}", _GET, partial(answer, [])) for path in _LISTS),
     ]
 
 
-def make_application(gateway: WebGateway) -> Starlette:
-    """The application for a server of ASGI; it closes ``gateway`` at its end."""
-
-    @contextlib.asynccontextmanager
-    async def lifespan(_app: Starlette) -> AsyncIterator[None]:
-        keeping = asyncio.create_task(gateway.keep_to_cluster())
-        try:
-            yield
-        finally:
-            keeping.cancel()
-            await asyncio.wait([keeping])
-            await gateway.close()
-
-    methods = [
-        Route(urljoin("/api/v3/", operation.path), _endpoint(gateway, operation), methods=[operation.method])
-        for operation in (*OPERATIONS, *PAGE_OPERATIONS, *OPERATOR_OPERATIONS)
-    ]
-    routes = [*methods, *_other_markets(), *_streams(gateway), *page_routes()]
-    return Starlette(routes=routes, lifespan=lifespan, exception_handlers={HTTPException: _no_such_route})
+def make_application(gateway: WebGateway) -> Application:
+    """All routes of a gateway."""
+    routes = []
+    for each in (*OPERATIONS, *PAGE_OPERATIONS, *OPERATOR_OPERATIONS):
+        methods = _GET if each.method == "GET" else (each.method,)
+        routes.append(Route(urljoin("/api/v3/", each.path), methods, partial(_operate, gateway, each)))
+    return Application([*routes, *_other_markets(), *_streams(gateway), *page_routes()])
 
 
 # --- page files ----------------------------------------------------------------------------
@@ -232,10 +240,10 @@ def page_routes() -> list[Route]:
     """``/`` and the files below ``/page/``."""
     found = dict(_files_in(files("matchengine.gateways.web").joinpath("page")))
 
-    async def answer(request: Request) -> Response:
-        name = request.path_params.get("name", "index.html")
+    async def answer(request: web.BaseRequest, _client: str) -> web.Response:
+        name = "index.html" if request.path == "/" else request.path.removeprefix("/page/")
         if name not in found:
-            raise HTTPException(HTTPStatus.NOT_FOUND)
-        return Response(found[name], headers={**_HEADERS, "Content-Type": _TYPES[PurePosixPath(name).suffix]})
+            return _no_such_route(request, [])
+        return web.Response(body=found[name], headers={**_HEADERS, "Content-Type": _TYPES[PurePosixPath(name).suffix]})
 
-    return [Route("/", answer), Route("/page/{name:path}", answer)]
+    return [Route("/", _GET, answer), Route("/page/{name:path}", _GET, answer)]

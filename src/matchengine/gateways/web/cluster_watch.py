@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 import grpc
-from starlette.websockets import WebSocket
 
 from matchengine.errors import WrongClusterError
 from matchengine.gateways.web.connection import Backlog, WebConnection
@@ -163,8 +162,8 @@ class ClusterWatch:
 class ClusterStream(WebConnection):
     """A page that is told the nodes.  That costs far less than a request of each page every second."""
 
-    def __init__(self, socket: WebSocket, backlog: Backlog, watch: ClusterWatch) -> None:
-        super().__init__(socket, backlog)
+    def __init__(self, client: str, backlog: Backlog, watch: ClusterWatch) -> None:
+        super().__init__(client, backlog)
         self._watch = watch
 
     async def enter(self) -> None:
@@ -172,7 +171,7 @@ class ClusterStream(WebConnection):
         self._watch.subscribe(self._push_events)
 
     def _push_events(self, events: StreamEvents) -> None:
-        self.push(events.texts)
+        self.push(events.frames())
 
     async def received(self, _text: str) -> None:
         """See :class:`WebConnection`.  A page has nothing to say here."""

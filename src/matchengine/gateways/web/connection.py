@@ -1,4 +1,10 @@
-"""A WebSocket: messages wait in a bounded queue, and a client that does not read them is dropped."""
+"""A WebSocket.  Messages for a client that is behind wait in a bounded queue, and it is dropped if that is full.
+
+aiohttp makes the handshake and reads.  Messages are framed here, once for all subscribers, and written to the transport
+without a task, several in one system call.
+
+Rules of this file.  Each write has whole frames only, because aiohttp writes pings and the closing frame between them.
+"""
 
 from __future__ import annotations
 
@@ -6,27 +12,47 @@ import asyncio
 import contextlib
 from abc import ABC, abstractmethod
 from collections import Counter, deque
-from collections.abc import Sequence
+from collections.abc import Iterable
+from struct import pack
 from typing import Any, Final
 
 import msgspec
-from starlette.websockets import WebSocket, WebSocketDisconnect
+from aiohttp import WSMsgType, web
+from aiohttp.abc import AbstractStreamWriter
 
 from matchengine.gateways.web.api_errors import ApiError
-from matchengine.gateways.web.limits import client_at
 
 #: What waits for one client: as much as the answers have for which it can ask at once.
 _MOST_BYTES: Final = 16 * 1024 * 1024
 #: Bytes that wait for all clients of a gateway together.  Messages that several clients share count for each.
 _MOST_FOR_ALL: Final = 256 * 1024 * 1024
-#: A send returns at once while the client reads, so other tasks get their turn after so many.
-_SENDS_PER_TURN: Final = 32
+#: A client is behind if its transport would hold more.  What waits for it is written in pieces of about this size.
+_CHUNK_BYTES: Final = 64 * 1024
+#: aiohttp refuses a message of this size or more.
+_TOO_LONG_BYTES: Final = 64 * 1024 + 1
+#: So many bytes of pongs may wait for a client that does not read.
+_MOST_PONG_BYTES: Final = 64 * 1024
+#: A client that sends nothing gets a ping after two thirds of this time, and is dropped at its end.
+_SILENCE_S: Final = 40
 #: A number would be written in another way than the client has signed it, and than the exchange reads it.
 _REQUESTS: Final = msgspec.json.Decoder(dict[str, Any], float_hook=str)
-#: For clients that find no room or no cluster, or have missed events.
-TRY_LATER: Final = 1013
+#: Codes of a closing frame: the gateway stops; the client finds no cluster, or has missed events.
+RESTART, TRY_LATER = 1012, 1013
+#: The first byte of a frame that is a whole message.
+_TEXT, _PONG = 0x81, 0x8A
 #: What a closing frame has room for.
 _MOST_REASON_BYTES: Final = 123
+
+
+def text_frames(texts: Iterable[bytes]) -> bytes:
+    """Each text in a frame (RFC 6455, section 5.2).  A server masks nothing, so they are the same for all clients."""
+    parts: list[bytes] = []
+    for text in texts:
+        if (size := len(text)) < 126:
+            parts += pack("!BB", _TEXT, size), text
+        else:
+            parts += pack("!BBH", _TEXT, 126, size) if size < 2**16 else pack("!BBQ", _TEXT, 127, size), text
+    return b"".join(parts)
 
 
 class Backlog:
@@ -59,83 +85,100 @@ class Backlog:
 class WebConnection(ABC):
     """A client's connection, from :meth:`serve` until one of the two ends it."""
 
-    def __init__(self, socket: WebSocket, backlog: Backlog) -> None:
-        self._socket = socket
-        self.client = client_at(socket.client)
+    def __init__(self, client: str, backlog: Backlog) -> None:
+        self.client = client
         self._backlog = backlog
-        self._waiting: deque[str] = deque()
+        self._socket = web.WebSocketResponse(
+            autoping=False, heartbeat=_SILENCE_S * 2 / 3, compress=False, max_msg_size=_TOO_LONG_BYTES
+        )
+        #: None until the handshake is complete.
+        self._transport: asyncio.Transport | None = None
+        self._waiting: deque[bytearray] = deque()
         self._has_news = asyncio.Event()
-        #: Whether further messages are discarded, and the reason to give when those that wait are sent.
+        #: Whether further messages are discarded, and the code and reason to give when those that wait are sent.
         self._has_ended = False
-        self._close_reason = ""
+        self._close_code, self._close_reason = TRY_LATER, b""
         self._directions: list[asyncio.Task[None]] = []
 
-    async def serve(self) -> None:
+    async def serve(self, request: web.BaseRequest, transport: asyncio.Transport) -> web.WebSocketResponse:
         """Read and write until the client has gone, or was dropped."""
         try:
             await self.enter()
-            await self._socket.accept()
+            stream = await self._socket.prepare(request)
+            self._transport = transport
             async with asyncio.TaskGroup() as tasks:
-                self._directions = [tasks.create_task(self._read()), tasks.create_task(self._write())]
+                self._directions = [tasks.create_task(self._read(transport)), tasks.create_task(self._write(stream))]
         finally:
             self.drop()
             self.leave()
+        return self._socket
 
-    async def refuse(self) -> None:
-        """End the connection of a client for which there is no room."""
-        await self._socket.close(TRY_LATER, "too many connections")
-
-    def push(self, texts: Sequence[str]) -> None:
-        """Send messages behind those that wait."""
-        if not self._has_ended:
-            self._waiting += texts
-            self._has_news.set()
-            self._backlog.add(self, sum(map(len, texts)))
+    def push(self, frames: bytes) -> None:
+        """Send the messages of :func:`text_frames` after those that wait."""
+        if self._has_ended:
+            return
+        transport = self._open_transport()
+        if transport and not self._waiting and transport.get_write_buffer_size() + len(frames) <= _CHUNK_BYTES:
+            transport.write(frames)
+            return
+        if not self._waiting or len(self._waiting[-1]) >= _CHUNK_BYTES:
+            self._waiting.append(bytearray())
+        self._waiting[-1] += frames
+        self._has_news.set()
+        self._backlog.add(self, len(frames))
 
     def tell(self, answer: dict[str, Any]) -> None:
-        """Send an answer behind the messages that wait."""
-        self.push([msgspec.json.encode(answer).decode()])
+        """Send an answer after the messages that wait."""
+        self.push(text_frames([msgspec.json.encode(answer)]))
 
-    def close(self, reason: str) -> None:
+    def close(self, reason: str, code: int = TRY_LATER) -> None:
         """Send what waits and nothing more, and tell the client to connect again."""
         if not self._has_ended:
-            self._has_ended, self._close_reason = True, reason.encode()[:_MOST_REASON_BYTES].decode(errors="ignore")
+            self._has_ended, self._close_code = True, code
+            self._close_reason = reason.encode()[:_MOST_REASON_BYTES].decode(errors="ignore").encode()
             self._has_news.set()
 
     def drop(self) -> None:
-        """Disconnect without a closing frame, which the client would read only behind all that it left unread."""
+        """Disconnect without a closing frame, which the client would read only after all that it left unread."""
         self._has_ended = True
         self._waiting.clear()
         self._backlog.forget(self)
+        if transport := self._open_transport():
+            transport.abort()
         for task in self._directions:
             task.cancel()
 
-    async def _write(self) -> None:
-        # uvicorn raises RuntimeError once it has closed the connection itself, as it does for a missing pong.
-        with contextlib.suppress(WebSocketDisconnect, RuntimeError):
-            while self._waiting or not self._has_ended:
-                await self._send_some()
-            await self._socket.close(TRY_LATER, self._close_reason)
+    def _open_transport(self) -> asyncio.Transport | None:
+        """The transport, between the handshake and a closing frame."""
+        return (
+            None if self._transport is None or self._socket.closed or self._transport.is_closing() else self._transport
+        )
+
+    async def _write(self, stream: AbstractStreamWriter) -> None:
+        with contextlib.suppress(ConnectionError):
+            while (transport := self._open_transport()) and (self._waiting or not self._has_ended):
+                if self._waiting:
+                    self._backlog.remove(self, len(self._waiting[0]))
+                    transport.write(self._waiting.popleft())
+                    await stream.drain()
+                else:
+                    self._has_news.clear()
+                    await self._has_news.wait()
+            await self._socket.close(code=self._close_code, message=self._close_reason)
         self.drop()
 
-    async def _send_some(self) -> None:
-        for _ in range(_SENDS_PER_TURN):
-            if not self._waiting:
-                self._has_news.clear()
+    async def _read(self, transport: asyncio.Transport) -> None:
+        pong_bytes = 0
+        async for message in self._socket:
+            if message.type is WSMsgType.TEXT:
                 if not self._has_ended:
-                    await self._has_news.wait()
-                return
-            text = self._waiting.popleft()
-            self._backlog.remove(self, len(text))
-            await self._socket.send_text(text)
-        await asyncio.sleep(0)
-
-    async def _read(self) -> None:
-        # Anything but a text ends the connection.
-        while (text := (await self._socket.receive()).get("text")) is not None and not self._has_ended:
-            await self.received(text)
-        if not self._has_ended:
-            self.drop()
+                    await self.received(message.data)
+            elif message.type is WSMsgType.PING and pong_bytes <= _MOST_PONG_BYTES and self._open_transport():
+                pong_bytes = (pong_bytes if transport.get_write_buffer_size() else 0) + 2 + len(message.data)
+                transport.write(pack("!BB", _PONG, len(message.data)) + message.data)
+            elif message.type is not WSMsgType.PONG:
+                break
+        self.drop()
 
     async def enter(self) -> None:  # noqa: B027 - an address need not name any
         """Begin the subscriptions that the address names.  The handshake follows, which confirms them to the client."""
@@ -147,27 +190,6 @@ class WebConnection(ABC):
     @abstractmethod
     def leave(self) -> None:
         """End the subscriptions of the connection."""
-
-
-class Room:
-    """Serves at most ``most`` WebSockets at a time."""
-
-    def __init__(self, most: int) -> None:
-        self._most = most
-        self._open = 0
-
-    async def serve(self, connection: WebConnection) -> None:
-        """Serve a connection, or refuse it."""
-        if self._open >= self._most:
-            await connection.refuse()
-            return
-        self._open += 1
-        try:
-            # A server that stops cancels what still waits for the cluster, and would log that as a failure.
-            with contextlib.suppress(asyncio.CancelledError):
-                await connection.serve()
-        finally:
-            self._open -= 1
 
 
 def parse_request(text: str) -> dict[str, Any]:

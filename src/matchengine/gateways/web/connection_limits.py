@@ -1,23 +1,31 @@
-"""The limits on connections for which uvicorn has no option, kept by a protocol that stands before uvicorn's own."""
+"""An HTTP server with the limits on connections for which aiohttp has no option.
+
+A protocol of asyncio stands before that of aiohttp and keeps them, so only the public interfaces of both are used.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import logging
+import socket
 import ssl
-from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from functools import partial
-from typing import Any, Final, cast
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from typing import Final, TypeAlias, cast
+from weakref import WeakSet
 
-from starlette.responses import JSONResponse
-from starlette.types import ASGIApp, Receive, Scope, Send
-from uvicorn.protocols.http.h11_impl import H11Protocol
-from uvicorn.protocols.websockets.websockets_sansio_impl import WebSocketsSansIOProtocol
+from aiohttp import web
+from aiohttp.http import HttpProcessingError
 
-from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
 from matchengine.gateways.web.limits import client_at
+from matchengine.gateways.web.outcome import BUSY, json_response
 from matchengine.replication.auth.handshakes import Handshakes
+
+_OF_CLIENTS: Final = (HttpProcessingError, ConnectionError, web.RequestPayloadError)
+#: For aiohttp, but without the mistakes of clients: it would quote a malformed request, and with it its signature.
+logger = logging.getLogger(__name__)
+logger.addFilter(lambda line: not (line.exc_info and isinstance(line.exc_info[1], _OF_CLIENTS)))
 
 #: Connections; further ones are answered with status 503.
 MOST_CONNECTIONS: Final = 1000
@@ -25,130 +33,129 @@ MOST_CONNECTIONS: Final = 1000
 _HEAD_TIMEOUT_S: Final = 10.0
 #: How long a connection is kept between two requests.  A client that polls at just this interval would now and then
 #: send into a connection that is being closed, so it is long, and no round number.
-IDLE_TIMEOUT_S: Final = 620
-#: uvicorn answers pings by itself, whether or not the client reads.  So many bytes of pongs may wait.
-_MOST_PONG_BYTES: Final = 64 * 1024
-#: Where a request finds its connection in the state of its ASGI scope.
-_KEY: Final = "matchengine.connection"
-#: In the place of uvicorn's own answer, which is not JSON.
-_BUSY: Final = JSONResponse(
-    ApiError(-1008, "Server is currently overloaded with other requests. Please try again in a few minutes.").body(),
-    503,
-    {"Connection": "close"},
-)
+_IDLE_TIMEOUT_S: Final = 620
+_MAX_LINE_BYTES: Final = 16 * 1024
+#: What a client may send before its request begins.  The body can arrive together with the head.
+_MAX_EARLY_BYTES: Final = 96 * 1024
+_STOPPED: Final = ApiError(*TIMEOUT, detail="the gateway has stopped before the cluster has answered")
+
+HttpHandler: TypeAlias = Callable[[web.BaseRequest, "HttpConnection"], Awaitable[web.StreamResponse]]
 
 
-class ConnectionLimits:
-    """Makes the connections of a server: ``most_of_client`` for one address, with TLS if there is a certificate."""
+@asynccontextmanager
+async def serving_http(
+    listening: socket.socket,
+    handle: HttpHandler,
+    stop_timeout_s: float,
+    most_of_client: int = MOST_CONNECTIONS,
+    certificate: ssl.SSLContext | None = None,
+) -> AsyncIterator[None]:
+    """Serve during the block, with TLS if there is a certificate.  Then requests have ``stop_timeout_s`` to finish."""
+    loop, connections, requests = asyncio.get_running_loop(), set[HttpConnection](), WeakSet[asyncio.Task[object]]()
 
-    def __init__(self, most_of_client: int, certificate: ssl.SSLContext | None) -> None:
-        self.most_of_client = most_of_client
-        self.open = Counter[str]()
-        self.total = 0
-        self._certificate = certificate
-        self._accept: Callable[[], asyncio.Protocol] | None = None
+    async def answer(request: web.BaseRequest) -> web.StreamResponse:
+        if request.transport is None or request.transport.is_closing() or len(connections) >= MOST_CONNECTIONS:
+            return json_response(BUSY.body(), BUSY.status, must_close=True)
+        connection = cast("HttpConnection", request.transport.get_protocol())
+        requests.add(cast("asyncio.Task[object]", asyncio.current_task()))
+        connection.stop_waiting()
+        if request.headers.get("Expect", "").lower() == "100-continue":
+            request.transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
+        try:
+            return await handle(request, connection)
+        except asyncio.CancelledError:
+            return json_response(_STOPPED.body(), _STOPPED.status, must_close=True)
+        finally:
+            connection.is_idle = True
 
-    def http(self, **settings: Any) -> asyncio.Protocol:
-        """For uvicorn's option ``http``, which has the same settings for each connection."""
-        if self._accept is None:
-            self._accept = partial(_LimitedConnection, self, **settings)
-            if certificate := self._certificate:
-                self._accept = Handshakes(lambda: certificate, self._accept, lambda: MOST_CONNECTIONS - self.total)
-        return self._accept()
+    def connect() -> asyncio.Protocol:
+        return HttpConnection(server(), connections, most_of_client)
 
-    @staticmethod
-    def ws(**settings: Any) -> asyncio.Protocol:
-        """For uvicorn's option ``ws``: the connection stays, and gets another protocol behind it."""
-        connection: _LimitedConnection = settings["app_state"][_KEY]
-        connection.inner = WebSocketsSansIOProtocol(**settings)
-        return connection
-
-
-def reporting_requests(application: ASGIApp) -> ASGIApp:
-    """``application``, whose connections do not time out while it serves a request or a WebSocket."""
-
-    async def serve(scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] == "lifespan":
-            await application(scope, receive, send)
-            return
-        connection: _LimitedConnection = scope["state"][_KEY]
-        with connection.in_use():
-            is_refused = scope["type"] == "http" and connection.limits.total >= MOST_CONNECTIONS
-            await (_BUSY if is_refused else application)(scope, receive, send)
-
-    return serve
+    server = web.Server(
+        answer,
+        logger=logger,
+        keepalive_timeout=_IDLE_TIMEOUT_S,
+        max_line_size=_MAX_LINE_BYTES,
+        max_field_size=_MAX_LINE_BYTES,
+        lingering_time=1,
+        auto_decompress=False,
+    )
+    # aiohttp waits longer than the requests may take, because it would cancel them without a response.
+    runner = web.ServerRunner(server, shutdown_timeout=stop_timeout_s + 1)
+    await runner.setup()
+    secure = certificate and Handshakes(lambda: certificate, connect, lambda: MOST_CONNECTIONS - len(connections))
+    listener = await loop.create_server(secure or connect, sock=listening, backlog=MOST_CONNECTIONS)
+    try:
+        yield
+    finally:
+        listener.close()
+        stopping = asyncio.create_task(runner.cleanup())
+        await asyncio.wait([stopping], timeout=stop_timeout_s)
+        for task in requests:
+            task.cancel()
+        await stopping
 
 
-class _LimitedConnection(asyncio.Protocol):
-    """Passes all on to ``inner``; ends if its address has too many, it asks for nothing, or it reads no pongs."""
+class HttpConnection(asyncio.Protocol):
+    """Passes everything on to ``inner``.  It ends if its address has too many, or if it sends no request."""
 
-    _transport: asyncio.Transport
-    _timeout: asyncio.TimerHandle
+    transport: asyncio.Transport
+    #: The name under which its address counts for the limits.
+    client: str
 
-    def __init__(self, limits: ConnectionLimits, app_state: dict[str, Any], **settings: Any) -> None:
-        self.inner: asyncio.Protocol = H11Protocol(app_state={**app_state, _KEY: self}, **settings)
-        self.limits = limits
-        self._client = ""
-        self._requests = 0
-        self._is_idle = False
-        self._pong_bytes = 0
+    def __init__(self, inner: asyncio.Protocol, connections: set[HttpConnection], most_of_client: int) -> None:
+        self._inner = inner
+        self._connections = connections
+        self._most_of_client = most_of_client
+        #: Whether the next byte begins a request.
+        self.is_idle = False
+        self.on_lost: Callable[[], None] = lambda: None
+        #: The timeout of the head that is awaited, and the bytes that have arrived for it.
+        self._timeout: asyncio.TimerHandle | None = None
+        self._early_bytes = 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self.inner.connection_made(transport)
-        if self._client:  # the upgrade to a WebSocket
-            return
-        self._transport = cast("asyncio.Transport", transport)
-        self._client = client_at(transport.get_extra_info("peername"))
-        self.limits.open[self._client] += 1
-        self.limits.total += 1
-        self._close_in(_HEAD_TIMEOUT_S)
-        if self.limits.open[self._client] > self.limits.most_of_client:
-            self._transport.abort()
+        """See :class:`asyncio.Protocol`."""
+        self.transport = cast("asyncio.Transport", transport)
+        self.client = client_at(transport.get_extra_info("peername"))
+        self._inner.connection_made(transport)
+        self._connections.add(self)
+        self._await_head()
+        if sum(each.client == self.client for each in self._connections) > self._most_of_client:
+            self.transport.abort()
 
-    def connection_lost(self, exc: Exception | None) -> None:
-        self._timeout.cancel()
-        self.limits.open -= Counter([self._client])
-        self.limits.total -= 1
-        self.inner.connection_lost(exc)
+    def _await_head(self) -> None:
+        self.is_idle, self._early_bytes = False, 0
+        # Not abort: a slow client may still be reading the last response.
+        self._timeout = asyncio.get_running_loop().call_later(_HEAD_TIMEOUT_S, self.transport.close)
 
-    def _close_in(self, timeout_s: float) -> None:
-        # Not abort: a slow client may still be reading the last answer.
-        self._timeout = asyncio.get_running_loop().call_later(timeout_s, self._transport.close)
-
-    @contextmanager
-    def in_use(self) -> Iterator[None]:
-        """A request is served during the block.  The next one may begin before this one has ended."""
-        self._requests += 1
-        self._is_idle = False
-        self._timeout.cancel()
-        try:
-            yield
-        finally:
-            self._requests -= 1
-            if not self._requests and not self._transport.is_closing():
-                self._is_idle = True
-                self._close_in(IDLE_TIMEOUT_S)
+    def stop_waiting(self) -> None:
+        """Stop waiting for a head.  The connection does not time out while it serves a request or a WebSocket."""
+        if self._timeout is not None:
+            self._timeout.cancel()
+        self.is_idle, self._timeout = False, None
 
     def data_received(self, data: bytes) -> None:
-        if self._transport.is_closing():
-            return
-        if self._is_idle:
-            self._is_idle = False
-            self._timeout.cancel()
-            self._close_in(_HEAD_TIMEOUT_S)
-        # The application writes from its tasks, so what is written during this call is uvicorn's own.
-        before = self._transport.get_write_buffer_size()
-        self.inner.data_received(data)
-        if not self._transport.is_closing():
-            self._pong_bytes = (self._pong_bytes if before else 0) + self._transport.get_write_buffer_size() - before
-            if self._pong_bytes > _MOST_PONG_BYTES:
-                self._transport.abort()
+        """See :class:`asyncio.Protocol`."""
+        if self.is_idle:
+            self._await_head()
+        if self._timeout is not None and self._early_bytes > _MAX_EARLY_BYTES:
+            self.transport.abort()
+        elif not self.transport.is_closing():
+            self._early_bytes += len(data)
+            self._inner.data_received(data)
 
-    def eof_received(self) -> bool | None:
-        return self.inner.eof_received()
+    def connection_lost(self, exc: Exception | None) -> None:
+        """See :class:`asyncio.Protocol`."""
+        self.stop_waiting()
+        self._connections.discard(self)
+        self._inner.connection_lost(exc)
+        self.on_lost()
 
     def pause_writing(self) -> None:
-        self.inner.pause_writing()
+        """See :class:`asyncio.Protocol`."""
+        self._inner.pause_writing()
 
     def resume_writing(self) -> None:
-        self.inner.resume_writing()
+        """See :class:`asyncio.Protocol`."""
+        self._inner.resume_writing()

@@ -8,7 +8,6 @@ from http import HTTPStatus
 from typing import Any, Final, NamedTuple
 
 import msgspec
-from starlette.websockets import WebSocket
 
 from matchengine.errors import GapError, MatchEngineError, RefusedError
 from matchengine.gateways.web.api_errors import ApiError
@@ -36,8 +35,8 @@ class _Subscription(NamedTuple):
 class MarketStreams(WebConnection):
     """A client of market streams; ``names`` are those in its address."""
 
-    def __init__(self, socket: WebSocket, gateway: WebGateway, names: Sequence[str], *, is_combined: bool) -> None:
-        super().__init__(socket, gateway.backlog)
+    def __init__(self, client: str, gateway: WebGateway, names: Sequence[str], *, is_combined: bool) -> None:
+        super().__init__(client, gateway.backlog)
         self._gateway = gateway
         # Some clients put a number there, and subscribe later.
         self._first = [name for name in names if not name.isdigit()]
@@ -134,7 +133,7 @@ class MarketStreams(WebConnection):
             # Binance has no event for a gap, but its clients expect one between two connections.
             self.close(events.gap)
         else:
-            self.push(events.wrapped(opening) if opening else events.texts)
+            self.push(events.frames(opening))
 
     def leave(self) -> None:
         """See :class:`WebConnection`."""

@@ -5,7 +5,11 @@ from __future__ import annotations
 import logging
 from collections.abc import Awaitable
 from http import HTTPStatus
-from typing import Any
+from math import ceil
+from typing import Any, Final
+
+import msgspec
+from aiohttp import web
 
 from matchengine.errors import ForbiddenError, GapError, MatchEngineError, RefusedError, WrongClusterError
 from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError
@@ -13,6 +17,20 @@ from matchengine.gateways.web.limits import too_many
 from matchengine.gateways.web.numbers import milliseconds_up
 
 logger = logging.getLogger(__name__)
+
+BUSY: Final = ApiError(
+    -1008, "Server is currently overloaded with other requests. Please try again in a few minutes.", 503
+)
+
+
+def json_response(body: Any, status: int = 200, *, must_close: bool = False) -> web.Response:
+    """A response of HTTP, after which the connection ends if it ``must_close``."""
+    response = web.Response(body=msgspec.json.encode(body), status=status, content_type="application/json")
+    if status == HTTPStatus.TOO_MANY_REQUESTS:
+        response.headers["Retry-After"] = str(ceil((body["data"]["retryAfter"] - body["data"]["serverTime"]) / 1000))
+    if must_close:
+        response.force_close()
+    return response
 
 
 def api_error_of(error: ApiError | MatchEngineError) -> ApiError:

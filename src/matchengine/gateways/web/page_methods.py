@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from starlette.responses import Response
+from aiohttp.web import Response
 
 from matchengine.gateways.web.api_errors import unsupported
 from matchengine.gateways.web.call import Call
@@ -81,7 +81,7 @@ async def ranking(gateway: WebGateway, _call: Call) -> Ranking:
 async def ranking_file(gateway: WebGateway, call: Call) -> Response:
     """The same as CSV."""
     headers = {"Content-Disposition": 'attachment; filename="ranking.csv"'}
-    return Response((await ranking(gateway, call)).csv(), headers=headers, media_type="text/csv")
+    return Response(text=(await ranking(gateway, call)).csv(), headers=headers, content_type="text/csv")
 
 
 PAGE_OPERATIONS: Final = (

@@ -12,7 +12,6 @@ from itertools import count
 from typing import Any, Final, NamedTuple
 
 import msgspec
-from starlette.websockets import WebSocket
 
 from matchengine.gateways.web.account_feed import EVENTS, AccountFeed
 from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError, missing
@@ -43,8 +42,8 @@ class _Subscription(NamedTuple):
 class RequestConnection(WebConnection):
     """A client that sends requests.  With ``tells_limits``, answers have ``rateLimits`` unless a request declines."""
 
-    def __init__(self, socket: WebSocket, gateway: WebGateway, *, tells_limits: bool = True) -> None:
-        super().__init__(socket, gateway.backlog)
+    def __init__(self, client: str, gateway: WebGateway, *, tells_limits: bool = True) -> None:
+        super().__init__(client, gateway.backlog)
         self._gateway = gateway
         self._tells_limits = tells_limits
         self._connected_ms = now_ms()
@@ -213,7 +212,7 @@ class RequestConnection(WebConnection):
                 self._push_events(number, StreamEvents([{"e": "eventStreamTerminated", "E": now_ms()}]))
 
     def _push_events(self, number: int, events: StreamEvents) -> None:
-        self.push(events.wrapped(f'{{"subscriptionId":{number},"event":'))
+        self.push(events.frames(f'{{"subscriptionId":{number},"event":'))
 
     def leave(self) -> None:
         """See :class:`WebConnection`.  Orders that are in flight are sent all the same."""

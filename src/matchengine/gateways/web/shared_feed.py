@@ -13,6 +13,7 @@ import msgspec
 
 from matchengine.errors import ForbiddenError, MatchEngineError, WrongClusterError
 from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
+from matchengine.gateways.web.connection import text_frames
 from matchengine.venue.client.journal_queries import no_longer_kept
 
 logger = logging.getLogger(__name__)
@@ -41,14 +42,15 @@ class StreamEvents:
 
     def __init__(self, events: Iterable[object], gap: str = "") -> None:
         self.gap = gap
-        self.texts = [msgspec.json.encode(event).decode() for event in events]
-        self._wrapped: dict[str, list[str]] = {}
+        self.texts = [msgspec.json.encode(event) for event in events]
+        self._frames: dict[str, bytes] = {}
 
-    def wrapped(self, opening: str) -> list[str]:
-        """Each event as the last value of an object that begins with ``opening``."""
-        if opening not in self._wrapped:
-            self._wrapped[opening] = [f"{opening}{text}}}" for text in self.texts]
-        return self._wrapped[opening]
+    def frames(self, opening: str = "") -> bytes:
+        """The events as messages; with an ``opening``, each is the last value of an object that begins with it."""
+        if opening not in self._frames:
+            start, end = opening.encode(), b"}" if opening else b""
+            self._frames[opening] = text_frames(start + text + end for text in self.texts)
+        return self._frames[opening]
 
 
 #: Takes events at once; it must not block.

@@ -63,7 +63,7 @@ class Routes:
     def start(self, postgres_url: str, kafka_libraries: Path | None) -> None:
         """Start the programs; without a URL, a server of the run's own.  Raises ClusterError."""
         self._start_fix()
-        if self._has("REST", "web", "starlette", "uvicorn", "websockets"):
+        if self._has("REST", "web", "aiohttp"):
             self._start_web()
         if self._has("Parquet", "data", "pyarrow"):
             self._start(FaultKind.ARCHIVE, "archive", "--dir", str(self._directory / "archive"), "--every", "1")

@@ -7,98 +7,68 @@ import contextlib
 import socket
 import time
 from collections.abc import AsyncIterator, Mapping
-from functools import partial
 from itertools import count
-from typing import Any, Final, cast
+from typing import Any, Final
 from urllib.parse import parse_qsl
 
-import h11
+import aiohttp
 import msgspec
-import uvicorn
-from starlette.requests import ClientDisconnect, Request
-from starlette.responses import JSONResponse, Response
-from starlette.types import Receive, Scope, Send
-from starlette.websockets import WebSocket, WebSocketDisconnect
-from uvicorn.protocols.http.h11_impl import H11Protocol
-from websockets.asyncio.client import ClientConnection, connect
-from websockets.exceptions import ConnectionClosed, InvalidHandshake
+from aiohttp import WSMsgType, web
 
 from matchengine.gateways.web.api_errors import ApiError
-from matchengine.gateways.web.server import EmbeddedServer
+from matchengine.gateways.web.connection_limits import HttpConnection, serving_http
+from matchengine.gateways.web.outcome import json_response
 from matchengine.tools.drill.interference import Interference
 from matchengine.tools.drill.traffic import request_of
 
-#: Where a request finds its connection in the state of its ASGI scope.
-_KEY: Final = "matchengine.connection"
 #: Headers about one connection, which a proxy does not pass on.
-_OF_ONE_HOP: Final = frozenset((b"connection", b"content-length", b"expect", b"keep-alive", b"transfer-encoding"))
+_OF_ONE_HOP: Final = frozenset(("connection", "content-length", "expect", "keep-alive", "transfer-encoding", "upgrade"))
 _API_PATH: Final = "/ws-api/"
 #: Methods about the connection itself.  Libraries send them when they reconnect, and events must not overtake them.
 _UNTOUCHED: Final = ("session.", "userDataStream.")
-_IDLE_S: Final = 600
-_CHUNK_BYTES: Final = 64 * 1024
+#: How long requests in flight may take at the end; longer than the gateway lets them wait.
+_STOP_TIMEOUT_S: Final = 60
 
 
-class _Connection(H11Protocol):
-    """A BotConnection.  ASGI has no way to cut one."""
+class _Connection:
+    """A BotConnection."""
 
-    def __init__(self, interference: Interference, app_state: dict[str, Any], **settings: Any) -> None:
-        super().__init__(app_state={**app_state, _KEY: self}, **settings)
+    def __init__(self, transport: asyncio.Transport, interference: Interference) -> None:
+        self._transport = transport
         self._interference = interference
         self.closed_s = 0.0
 
-    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-        super().connection_made(transport)
-        self._abort = transport.abort
-
-    def connection_lost(self, exc: Exception | None) -> None:
-        super().connection_lost(exc)
-        self._interference.closed(self)
-
     def cut(self) -> None:
         self._interference.closed(self)
-        self._abort()
+        if not self._transport.is_closing():
+            self._transport.abort()
 
 
 @contextlib.asynccontextmanager
 async def proxying(listening: socket.socket, gateway: str, interference: Interference) -> AsyncIterator[None]:
     """Stand before the gateway at host:port during the block.  At its end, requests in flight are finished."""
+    connections: dict[HttpConnection, _Connection] = {}
 
-    async def application(scope: Scope, receive: Receive, send: Send) -> None:
-        connection: _Connection = scope["state"][_KEY]
-        if not connection.closed_s:
-            interference.opened(connection)
-        if scope["type"] == "websocket":
-            await _Relay(WebSocket(scope, receive, send), connection, interference).run(gateway)
-        else:
-            await _RestCall(Request(scope, receive), send, gateway).run(connection, interference)
+    async def answer(request: web.BaseRequest, http: HttpConnection) -> web.StreamResponse:
+        if http not in connections:
+            connections[http] = _Connection(http.transport, interference)
+            http.on_lost = lambda: interference.closed(connections.pop(http))
+        interference.opened(connection := connections[http])
+        if request.headers.get("Upgrade", "").lower() == "websocket":
+            return await _Relay(request, connection, interference).run(session)
+        return await _RestCall(request, session).run(connection, interference)
 
-    config = uvicorn.Config(
-        application,
-        loop="none",
-        http=cast("type[asyncio.Protocol]", partial(_Connection, interference)),
-        ws="websockets-sansio",
-        ws_per_message_deflate=False,
-        lifespan="off",
-        log_config=None,
-        access_log=False,
-        proxy_headers=False,
-        server_header=False,
-        date_header=False,
-        timeout_keep_alive=_IDLE_S,
+    # Each request has a connection of its own to the gateway, which a fault may have restarted since the last one.
+    session = aiohttp.ClientSession(
+        f"http://{gateway}",
+        connector=aiohttp.TCPConnector(force_close=True, limit=0),
+        timeout=aiohttp.ClientTimeout(),
     )
-    server = EmbeddedServer(config)
-    running = asyncio.create_task(server.serve(sockets=[listening]))
-    try:
-        yield
-    finally:
-        interference.cut_all()
-        server.should_exit = True
-        await running
-
-
-def _target(scope: Scope) -> bytes:
-    return b"?".join(filter(None, (scope["raw_path"], scope["query_string"])))
+    async with session, serving_http(listening, answer, _STOP_TIMEOUT_S):
+        try:
+            yield
+        finally:
+            interference.cut_all()
 
 
 def _decoded(text: bytes | str) -> Any:
@@ -110,120 +80,102 @@ def _decoded(text: bytes | str) -> Any:
 
 
 class _RestCall:
-    """A BotCall by REST, with a connection of its own to the gateway."""
+    """A BotCall by REST."""
 
-    def __init__(self, request: Request, send: Send, gateway: str) -> None:
+    def __init__(self, request: web.BaseRequest, session: aiohttp.ClientSession) -> None:
         self._request = request
-        self._send = send
-        self._gateway = gateway
-        self._answer = Response()
+        self._session = session
+        self._answer = web.Response()
 
-    async def run(self, connection: _Connection, interference: Interference) -> None:
+    async def run(self, connection: _Connection, interference: Interference) -> web.Response:
         request = self._request
-        try:
-            form = (await request.body()).decode(errors="replace")
-        except ClientDisconnect:
-            return
-        parameters = dict(parse_qsl(f"{request.url.query}&{form}"))
-        operation = f"{request.method} {request.url.path}"
+        form = (await request.read()).decode(errors="replace")
+        parameters = dict(parse_qsl(f"{request.rel_url.raw_query_string}&{form}"))
+        operation = f"{request.method} {request.path}"
         await interference.serve(request_of(operation, parameters, time.time()), self, connection)
-        if connection.closed_s:
-            # The server would log an error if this ended without an answer before it has seen the connection close.
-            await request.receive()
+        return self._answer
 
     async def forward(self) -> tuple[int, object]:
-        request, body = self._request, await self._request.body()
-        headers = [*_end_to_end(request.headers.raw), (b"content-length", b"%d" % len(body))]
-        host, _, port = self._gateway.rpartition(":")
-        reader, writer = await asyncio.open_connection(host, port)
-        client, content = h11.Connection(h11.CLIENT), b""
+        request = self._request
+        headers, body = _end_to_end(request.headers), await request.read()
         try:
-            writer.write(
-                client.send(h11.Request(method=request.method, target=_target(request.scope), headers=headers))
-            )
-            writer.write(client.send(h11.Data(body)))
-            while not isinstance(event := client.next_event(), h11.EndOfMessage):
-                if event is h11.NEED_DATA:
-                    client.receive_data(await reader.read(_CHUNK_BYTES))
-                elif isinstance(event, h11.Response):
-                    head = event
-                elif isinstance(event, h11.Data):
-                    content += event.data
-        except h11.ProtocolError as error:
+            async with self._session.request(request.method, request.rel_url, headers=headers, data=body) as answer:
+                content = await answer.read()
+        except aiohttp.ClientError as error:
             raise ConnectionError(error) from error
-        finally:
-            writer.close()
-        self._answer = Response(content, head.status_code)
-        self._answer.raw_headers += _end_to_end([*head.headers])
-        return head.status_code, _decoded(content)
+        self._answer = web.Response(body=content, status=answer.status, headers=_end_to_end(answer.headers))
+        return answer.status, _decoded(content)
 
     async def deliver(self) -> None:
-        await self._answer(self._request.scope, self._request.receive, self._send)
+        """The server sends the response that :meth:`run` returns, unless the connection is closed."""
 
     async def refuse(self, error: ApiError, retry_after_s: int = 0) -> None:
-        headers = {"Retry-After": str(retry_after_s)} if retry_after_s else None
-        self._answer = JSONResponse(error.body(), error.status, headers)
-        await self.deliver()
+        self._answer = json_response(error.body(), error.status)
+        if retry_after_s:
+            self._answer.headers["Retry-After"] = str(retry_after_s)
 
 
-def _end_to_end(headers: list[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes]]:
-    return [(name, value) for name, value in headers if name not in _OF_ONE_HOP]
+def _end_to_end(headers: Mapping[str, str]) -> list[tuple[str, str]]:
+    return [(name, value) for name, value in headers.items() if name.lower() not in _OF_ONE_HOP]
 
 
 class _Relay:
     """A WebSocket of the bot's, and one to the gateway for it."""
 
-    _upstream: ClientConnection
+    _upstream: aiohttp.ClientWebSocketResponse
 
-    def __init__(self, socket: WebSocket, connection: _Connection, interference: Interference) -> None:
-        self._socket = socket
+    def __init__(self, request: web.BaseRequest, connection: _Connection, interference: Interference) -> None:
+        self._request = request
+        self._socket = web.WebSocketResponse(compress=False)
         self._connection = connection
         self._interference = interference
-        self._is_api = socket.url.path.startswith(_API_PATH)
+        self._is_api = request.path.startswith(_API_PATH)
         #: A bot's ids need not be unique, so requests go to the gateway with ids of the proxy's.
         self._ids = (f"drill-{number}" for number in count())
         self._waiting: dict[str, asyncio.Future[Any]] = {}
         #: All that is no answer, in order; None when the gateway has closed.
         self._events: asyncio.Queue[str | None] = asyncio.Queue()
 
-    async def run(self, gateway: str) -> None:
-        url = f"ws://{gateway}{_target(self._socket.scope).decode()}"
+    async def run(self, session: aiohttp.ClientSession) -> web.StreamResponse:
         try:
-            self._upstream = await connect(url, proxy=None, open_timeout=None, ping_interval=None, max_size=None)
-        except (OSError, InvalidHandshake):
+            self._upstream = await session.ws_connect(self._request.rel_url, max_msg_size=0)
+        except aiohttp.ClientError as error:
             self._interference.closed(self._connection)
-            await self._socket.close()
-            return
-        async with asyncio.TaskGroup() as tasks, self._upstream:
-            tasks.create_task(self._read_gateway())
-            sending = tasks.create_task(self._send_events())
-            # Requests outlive the bot's connection, so that their orders are in the record.
-            async with asyncio.TaskGroup() as calls:
-                await self._read_bot(calls)
-            sending.cancel()
+            refusal = web.Response(status=error.status if isinstance(error, aiohttp.WSServerHandshakeError) else 502)
+            refusal.force_close()
+            return refusal
+        async with self._upstream:
+            await self._socket.prepare(self._request)
+            async with asyncio.TaskGroup() as tasks:
+                relaying = [tasks.create_task(self._read_gateway()), tasks.create_task(self._send_events())]
+                # Requests outlive the bot's connection, so that their orders are in the record.
+                async with asyncio.TaskGroup() as calls:
+                    await self._read_bot(calls)
+                for task in relaying:
+                    task.cancel()
+        return self._socket
 
     async def _read_bot(self, calls: asyncio.TaskGroup) -> None:
-        with contextlib.suppress(OSError, RuntimeError, WebSocketDisconnect, ConnectionClosed):
-            await self._socket.accept()
-            while (message := await self._socket.receive())["type"] == "websocket.receive":
-                text = message.get("text") or message.get("bytes") or ""
+        with contextlib.suppress(ConnectionError):
+            while (message := await self._socket.receive()).type in (WSMsgType.TEXT, WSMsgType.BINARY):
+                text = message.data
                 match _decoded(text) if self._is_api else None:
                     case {"method": str(method), **rest} if not method.startswith(_UNTOUCHED):
                         parameters = sent if isinstance(sent := rest.get("params"), dict) else {}
                         request, call = request_of(method, parameters, time.time()), _SocketCall(self, text)
                         calls.create_task(self._interference.serve(request, call, self._connection))
                     case _:
-                        await self._upstream.send(text)
+                        await (self._upstream.send_str if isinstance(text, str) else self._upstream.send_bytes)(text)
         self._interference.closed(self._connection)
 
     async def _read_gateway(self) -> None:
-        with contextlib.suppress(ConnectionClosed):
-            async for text in self._upstream:
-                match _decoded(text) if self._is_api else None:
+        with contextlib.suppress(ConnectionError):
+            while (message := await self._upstream.receive()).type is WSMsgType.TEXT:
+                match _decoded(message.data) if self._is_api else None:
                     case {"id": str(name), **answer} if name in self._waiting:
                         self._waiting.pop(name).set_result(answer)
                     case _:
-                        self._events.put_nowait(str(text))
+                        self._events.put_nowait(message.data)
         self._events.put_nowait(None)
         for waiting in self._waiting.values():
             waiting.set_exception(ConnectionError())
@@ -241,16 +193,16 @@ class _Relay:
         name = next(self._ids)
         answer = self._waiting[name] = asyncio.Future[Any]()
         try:
-            await self._upstream.send(msgspec.json.encode({**request, "id": name}), text=True)
-        except ConnectionClosed as error:
+            await self._upstream.send_str(msgspec.json.encode({**request, "id": name}).decode())
+        except ConnectionError:
             del self._waiting[name]
-            raise ConnectionError from error
+            raise
         return await answer
 
     async def tell(self, text: str) -> None:
         """Send a message to the bot, if it is still there."""
-        with contextlib.suppress(RuntimeError, WebSocketDisconnect):
-            await self._socket.send_text(text)
+        with contextlib.suppress(ConnectionError):
+            await self._socket.send_str(text)
 
 
 class _SocketCall:
