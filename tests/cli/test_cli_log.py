@@ -9,6 +9,7 @@ import pytest
 
 from matchengine.cli.entry_text import entry_text
 from matchengine.cli.main import main
+from matchengine.exchange.codec import ConditionFlag, Conditions
 from matchengine.exchange.gateway_sessions import SessionAction, SessionChange, pack_changes
 from matchengine.exchange.grants import pack_grants, pack_traders
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, KIND_ORDERS
@@ -50,6 +51,9 @@ TEXTS = {
         "command 5 of a session: new 17, account 9, buy 10 @ 995 of instrument 3"
     ),
     command_envelope(SECRET, 6, 4, batch(CANCEL)): "command 6 of a session: cancel 17, account 9",
+    command_envelope(SECRET, 6, 4, batch(Conditions(ConditionFlag.ONLY_NEW, order_id=4).pack(), CANCEL)): (
+        "command 6 of a session: cancel 17 (only new, order id 4), account 9"
+    ),
     command_envelope(SECRET, 7, 4, batch(NEW, NEW, CANCEL)): "command 7 of a session: 3 orders (2 new, 1 cancel)",
     command_envelope(SECRET, 8, 4, pack_instrument("ACME", "0.01", "1")): (
         "command 8 of a session: list instrument ACME with tick 0.01 and lot 1"

@@ -446,6 +446,7 @@ _TYPED = exchange_pb2.SubmitRequest(
     sequence=2,
     commands=[
         exchange_pb2.Command(account=7, new_order=_NEW),
+        exchange_pb2.Command(account=7, new_order=_NEW, conditions={"cancel_first": {}, "order_id": 1}),
         exchange_pb2.Command(account=7, trader="tom", cancel=exchange_pb2.CancelOrder(orig_cl_ord_id=1)),
         exchange_pb2.Command(account=7, symbol="ACME", reduce=exchange_pb2.ReduceOrder(orig_cl_ord_id=2, quantity="1")),
         exchange_pb2.Command(

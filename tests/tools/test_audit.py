@@ -5,18 +5,18 @@ import random
 from datetime import UTC, datetime
 
 import pytest
-from exchange_tools import batch, instrument_batch, new
+from exchange_tools import batch, cancel, instrument_batch, new
 from funded_flow import SETUP, funded_flow
 from msgspec.structs import replace
 from random_batches import random_batch
 
 from command_line import run_here
-from matchengine.exchange.codec import pack_batch
+from matchengine.exchange.codec import Conditions, pack_batch
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import BOOK_UPDATE, KIND_TIME
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
-from matchengine.exchange.types import Side
+from matchengine.exchange.types import ConditionFlag, ExecType, Side
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.storage.backup_file import read_state
@@ -99,6 +99,15 @@ def test_it_confirms_a_journal_through_all_levels_and_restores(tmp_path, seed):
     # From a snapshot below level 7, the audit itself knows less than the node did.
     journal.drop(60, (START + 60) * SECOND)
     assert audited(tmp_path)[:2] == (0, [(1, 60, "no longer kept"), (61, 120, "confirmed")])
+
+
+def test_it_confirms_commands_with_conditions(tmp_path):
+    instead = Conditions(ConditionFlag.CANCEL_FIRST, order_id=1).pack() + new(2, Side.SELL, 5, 101)
+    history = History([ORDERS[0], batch(instead, Conditions(order_id=2).pack() + cancel(0))])
+    told = [(each.command, each.exec_type) for each in unpack_full_reports(b"".join(history.batches[4].reports))]
+    assert told == [(0, ExecType.CANCELED), (0, ExecType.NEW), (1, ExecType.CANCELED)]
+    history.write(tmp_path)
+    assert audited(tmp_path)[:2] == (0, [(1, 4, "confirmed")])
 
 
 def test_it_names_a_changed_report(tmp_path):

@@ -175,7 +175,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         self._require_packed(commands)
         _check_commands(commands)
         reports: list[pb.Report] = []
-        most = MOST_COMMANDS // 2
+        most = MOST_COMMANDS // 2  # conditions take another record
         if len(commands) > most and not any(command.HasField("conditions") for command in commands):
             most = MOST_COMMANDS
         try:
@@ -695,7 +695,7 @@ def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
         if field == "partner" and isinstance(value, str):
             order.partner_text_id = value
         else:
-            is_decimal = field in ATTRIBUTES and ATTRIBUTES[field].unit
+            is_decimal = field in ATTRIBUTES and ATTRIBUTES[field].is_decimal
             setattr(order, field, decimal_text(field, value) if is_decimal else value)
     if order.expire_time:
         # GTC is the default, so it stands for "not given".

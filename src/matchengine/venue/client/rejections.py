@@ -18,7 +18,7 @@ from matchengine.exchange.decimals import MAX_TEXT, parse_price, parse_quantity
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import MAX_ACCOUNTS, MAX_INSTRUMENTS
 from matchengine.exchange.phases import PHASES
-from matchengine.exchange.types import MAX_FLOATING_OFFSET, MAX_PARTS, Reason, Unit
+from matchengine.exchange.types import MAX_FLOATING_OFFSET, MAX_PARTS, Reason
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import DAY, FOK, ExchangeReader
 from matchengine.venue.order_attributes import ATTRIBUTES
@@ -252,17 +252,21 @@ class _Rejected:
         if kind == "QUANTITY" and order.amount:
             rule = "is given together with a quantity" if order.quantity else _OF_AMOUNTS.get(fault, _OF_NUMBERS[fault])
             return f"amount {_shown(order.amount)} {rule.format(step='tick and the lot')}"
-        unit, fields = (
-            (Unit.TICKS, {"price": self._price}) if kind == "PRICE" else (Unit.LOTS, {"quantity": self._quantity})
-        )
-        fields |= {
-            each.words.partition(" ")[2]: getattr(order, field)
-            for field, each in ATTRIBUTES.items()
-            if each.unit is unit
-        }
         if kind == "PRICE":
-            fields |= {"trail": order.trail.removesuffix("%"), "offset": order.peg_offset.removeprefix("-")}
-            fields |= {"stop price": self._stop_price, "other leg's price": self._command.conditions.other_leg_price}
+            fields = {
+                "price": self._price,
+                "offset": order.peg_offset.removeprefix("-"),
+                "trail": order.trail.removesuffix("%"),
+                "stop price": self._stop_price,
+                "activation price": order.activation_price,
+                "other leg's price": self._command.conditions.other_leg_price,
+            }
+        else:
+            fields = {
+                "quantity": self._quantity,
+                "display quantity": order.display_quantity,
+                "minimum quantity": order.min_quantity,
+            }
         given = [(field, text) for field, text in fields.items() if text] or [(kind.lower(), "")]
         step = "tick" if kind == "PRICE" else "lot"
         if self._facts.status is not None:
