@@ -155,8 +155,9 @@ class FaultyStream:
 
     async def read(self):
         request = await self.context.read()
-        if request is not grpc.aio.EOF and not self.cluster.knows_slices:
-            request.slices = False
+        if request is not grpc.aio.EOF:
+            request.takes_bundles = False  # the faults are those of single responses
+            request.slices &= self.cluster.knows_slices
         return request
 
     async def write(self, response):

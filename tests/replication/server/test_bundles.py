@@ -1,4 +1,4 @@
-"""Large messages of a command stream travel in bundles, if both ends take them."""
+"""The messages of a command stream travel in bundles, if both ends take them."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from matchengine.replication.admission.request_memory import NodeMemory, Request
 from matchengine.replication.client.client import Client
 from matchengine.replication.server.machine import MachineService, accept_any
 from matchengine.replication.transport import bundles
-from matchengine.replication.transport.bundles import LARGE_BYTES, MAX_MESSAGES, MAX_REQUEST_BYTES, BundledStream
+from matchengine.replication.transport.bundles import MAX_MESSAGES, MAX_REQUEST_BYTES, BundledStream
 from matchengine.service import machine_services
 from matchengine.util.compression import compress, decompress
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import MachineStub, SessionsStub
 
-LARGE = b"x" * LARGE_BYTES
+LARGE = b"x" * 4096
 
 
 class Wire:
@@ -79,8 +79,8 @@ async def written(*commands):
     return sequences(wire)
 
 
-async def test_large_messages_of_one_turn_share_a_bundle_and_small_ones_keep_their_place():
-    assert await written(b"1", b"2", LARGE, b"4", LARGE) == [1, 2, [3, 4, 5]]
+async def test_the_messages_of_one_turn_share_a_bundle():
+    assert await written(b"1", b"2", LARGE, b"4", LARGE) == [[1, 2, 3, 4, 5]]
 
 
 async def test_a_bundle_is_bounded_in_messages_and_in_bytes():

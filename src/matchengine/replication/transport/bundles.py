@@ -1,4 +1,4 @@
-"""Large messages of a command stream travel in bundles: compressed, and several in one message of gRPC.
+"""The messages of a command stream travel in bundles: compressed, and several in one message of gRPC.
 
 A message costs both ends about as much as the matching of a thousand orders.  Requests that arrive together also share
 their appends and syncs.  ``proto/matchengine/v1/machine.proto`` describes the fields.
@@ -21,8 +21,6 @@ from google.protobuf.message import DecodeError
 from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.util.compression import compress, decompress
 
-#: Smaller messages go by themselves and at once.
-LARGE_BYTES: Final = 4 * 1024
 #: The largest request and the largest response in a bundle: a full batch, and a slice of an answer.
 MAX_REQUEST_BYTES: Final = 64 * 1024
 MAX_RESPONSE_BYTES: Final = 512 * 1024
@@ -116,7 +114,7 @@ class BundledStream:
             raise BundleError(f"bundle: {error}") from None
 
     async def write(self, message: Any) -> None:
-        """Send a message; a large one may still wait afterwards, see :meth:`flush`.
+        """Send a message; it may still wait afterwards, see :meth:`flush`.
 
         Raises the errors of the stream, also those of earlier messages.
         """
@@ -132,9 +130,9 @@ class BundledStream:
         await self._stream.write(message)
 
     def _add(self, message: Any) -> bool:
-        """Put a message into the next bundle, if it belongs there.  A small one does while others wait."""
+        """Put a message into the next bundle, unless it is too large."""
         data = message.SerializeToString()
-        if len(data) > self._most_written or (len(data) < LARGE_BYTES and self._sending is None):
+        if len(data) > self._most_written:
             return False
         self._unsent.append(compress(data))
         if self._sending is None:
