@@ -9,12 +9,18 @@ from matchengine.replication.ingress.linearizable_read import SharedReads
 
 class Follower:
     def __init__(self):
-        self.questions, self.answers = [], {}
-        self.reads = SharedReads(lambda address, done: self.questions.append((address, done)))
+        self.questions, self.answers, self.due = [], {}, []
+        self.reads = SharedReads(lambda address, done: self.questions.append((address, done)), self.due.append)
 
     def read(self, address, *names):
         for name in names:
+            self.read_together(address, name)
+
+    def read_together(self, address, *names):
+        for name in names:
             self.reads.add(address, lambda result, name=name: self.answers.setdefault(name, []).append(result))
+        while self.due:
+            self.due.pop(0)()
 
     def answer(self, number, result):
         self.questions[number][1](result)
@@ -34,6 +40,13 @@ def test_reads_that_come_during_a_question_share_the_next_one():
     assert (follower.answers, follower.asked) == ({1: [7], 2: [9], 3: [9]}, ["a", "a"])
     follower.read("a", 4)
     assert len(follower.asked) == 3
+
+
+def test_reads_of_one_turn_share_a_question():
+    follower = Follower()
+    follower.read_together("a", 1, 2, 3)
+    follower.answer(0, 7)
+    assert (follower.answers, follower.asked) == ({1: [7], 2: [7], 3: [7]}, ["a"])
 
 
 def test_a_failure_is_told_only_to_the_reads_of_its_question():

@@ -17,6 +17,7 @@ from google.protobuf.message import Message
 
 from matchengine.errors import BusyError
 from matchengine.replication.admission.caller import CALLER, CLIENT, REQUEST_MEMORY
+from matchengine.replication.admission.carried_call import CarriedCall
 from matchengine.replication.admission.connections import OpenCalls
 from matchengine.replication.admission.expiring_calls import ExpiringCalls
 from matchengine.replication.admission.quotas import CallLimits
@@ -92,14 +93,20 @@ class Guard:
         self._identify = identify
         self._limits = limits
         self._calls = calls
-        self._services: set[str] = set()
+        self._services: dict[str, _GuardedService] = {}
         #: The calls that wait for their request and have no timer yet, with their deadlines.
         self._untimed: dict[asyncio.Timeout, float] = {}
 
     def watch(self, service: grpc.ServiceRpcHandler) -> grpc.ServiceRpcHandler:
         """The same service, with the check before each of its methods."""
-        self._services.add(service.service_name())
-        return _GuardedService(service, self._guarded)
+        guarded = _GuardedService(service, self._guarded)
+        self._services.setdefault(service.service_name(), guarded)
+        return guarded
+
+    def handler(self, method: str) -> Any:
+        """What serves ``/SERVICE/METHOD``, with its check, for a :class:`CarriedCall`; None if no service has it."""
+        service = self._services.get(method.split("/")[1])
+        return None if service is None else service.service(_Named(method))
 
     def _guarded(self, handler: Any, method: str) -> Any:
         least = least_role(method, self._services)
@@ -187,7 +194,7 @@ class Guard:
         # Neither a stream of requests, nor bytes that cannot be parsed.
         size = call.request.ByteSize() if isinstance(call.request, Message) else 0
         try:
-            wait_s = self._limits.begin(client, size)
+            wait_s = self._limits.begin(client, size, is_paced=call.is_carried)
         except BusyError as error:
             metadata = failure_metadata(FailureReason.BUSY)
             await call.context.abort(grpc.StatusCode.RESOURCE_EXHAUSTED, str(error), metadata)
@@ -204,7 +211,9 @@ class _Call:
     def __init__(self, context: CallContext, identity: Identity | None, request: Any) -> None:
         self.context = context
         self.identity = identity
-        self.request = request
+        #: Its stream has brought its request, and has counted it against the client's rate.
+        self.is_carried = isinstance(context, CarriedCall)
+        self.request = context.request if isinstance(context, CarriedCall) else request
         self.is_node = identity is not None and identity.role is AccessRole.NODE
         #: Both are ``""`` if there are no limits for them.
         self.connection = "" if self.is_node else _connection(context)
@@ -227,6 +236,11 @@ def _connection(context: CallContext) -> str:
     """The other end of a connection; ``""`` for a socket that other programs forward to."""
     peer = context.peer()
     return "" if peer.startswith("unix") else peer
+
+
+class _Named(grpc.HandlerCallDetails):
+    def __init__(self, method: str) -> None:
+        self.method, self.invocation_metadata = method, ()
 
 
 class _GuardedService(grpc.ServiceRpcHandler):

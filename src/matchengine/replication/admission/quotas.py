@@ -49,7 +49,7 @@ class ClientRate:
         #: When each client will have kept to its rate, if it does nothing more.
         self._due: dict[str, float] = {}
 
-    def take(self, client: str, count: int = 1) -> float | None:
+    def take(self, client: str, count: float = 1) -> float | None:
         """Count what a client does; returns the time to wait before it is done, in seconds.
 
         Returns None, and counts nothing, if that is too long.
@@ -89,11 +89,11 @@ class CallLimits:
         self._total = total
         self._memory: dict[str, RequestMemory] = {}
 
-    def begin(self, client: str, size: int = 0) -> float:
+    def begin(self, client: str, size: int = 0, *, is_paced: bool = False) -> float:
         """Count a call, which must :meth:`end`; returns the time to wait before it is served, in seconds.
 
         ``size`` is that of its request, or 0 for a stream of requests, which counts them itself.  Raises BusyError if
-        the client has reached a limit; the call has not begun then.
+        the client has reached a limit; the call has not begun then.  ``is_paced`` if it has passed :meth:`pace`.
         """
         if self._open_calls and self._open[client] >= self._open_calls:
             raise BusyError(
@@ -106,16 +106,21 @@ class CallLimits:
                 f"memory: {client} has requests of {self._max_bytes // 2**20} MiB in flight, the limit for one client "
                 "(--client-memory of the node)"
             )
-        wait_s = self._rate.take(client)
+        wait_s = 0.0 if is_paced else self.pace(client)
+        memory.hold(size)
+        memory.take(size)
+        self._memory[client] = memory
+        self._open[client] += 1
+        return wait_s
+
+    def pace(self, client: str, calls: float = 1) -> float:
+        """Count calls against the client's rate; returns the time to wait in seconds, or raises BusyError."""
+        wait_s = self._rate.take(client, calls)
         if wait_s is None:
             raise BusyError(
                 f"calls: {client} makes more than {self._calls} a second, the limit for one client "
                 "(--client-calls of the node)"
             )
-        memory.hold(size)
-        memory.take(size)
-        self._memory[client] = memory
-        self._open[client] += 1
         return wait_s
 
     def memory_of(self, client: str) -> RequestMemory:

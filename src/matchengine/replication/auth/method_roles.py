@@ -73,6 +73,8 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _ADMIN: "SetCalendar AssignCalendar RemoveCalendar RepairTime",
     },
     "matchengine.v1.Machine": {_VIEWER: "Query", _TRADER: "Apply ApplyStream"},
+    # Each read on the stream needs the role of its own method.
+    "matchengine.v1.Reads": {_VIEWER: "Stream"},
     "matchengine.v1.Sessions": {_EITHER: "Open KeepAlive", _to_close: "Close", _ADMIN: "List"},
     "matchengine.v1.Cluster": {_VIEWER: "Status", _ADMIN: "Upgrade Backup Trace"},
     "matchengine.v1.Peer": {_NODE: "ReadIndex ReadClock"},
@@ -95,6 +97,17 @@ _METHODS: Final[dict[str, LeastRole]] = {
     for least, names in methods.items()
     for method in names.split()
 }
+
+_READS: Final = {
+    "MarketData": "Depth Quote Instruments InstrumentStatus Totals Assets Order OpenOrders Account Balances "
+    "AllBalances FundingStatus Grants GatewaySessions",
+    "Feeds": "Executions Parties",
+    "Journal": "Trades Candles Reports Orders Movements",
+    "TradingTime": "Calendars ExchangeTime",
+    "Machine": "Query",
+}
+#: The methods that Reads.Stream carries: the linearizable reads.
+READS: Final = frozenset(f"/matchengine.v1.{each}/{name}" for each, names in _READS.items() for name in names.split())
 
 #: The way around OrderEntry: the exchange also takes bytes that create and rule instruments.
 _RAW: Final = frozenset({"/matchengine.v1.Machine/Apply", "/matchengine.v1.Machine/ApplyStream"})

@@ -6,7 +6,7 @@ import asyncio
 import os
 import re
 import ssl
-from typing import TypeAlias
+from typing import TypeAlias, cast
 
 import grpc
 
@@ -15,6 +15,7 @@ from matchengine.replication.auth.directory import TlsDirectory, current
 from matchengine.replication.auth.expiry import CertificateExpiry
 from matchengine.replication.auth.identity import session_name
 from matchengine.replication.auth.probe import explain_silence
+from matchengine.replication.client.shared_reads import SharingChannel
 from matchengine.replication.transport.cluster_calls import for_cluster
 from matchengine.replication.transport.grpc_endpoints import service_channel
 
@@ -44,6 +45,7 @@ class Channels:
 
     When the files in the directory have changed, new calls get new channels, which show the new certificate.
     Calls name the ``cluster`` once it is known (:mod:`matchengine.replication.client.cluster_check`).
+    Reads share a stream (:mod:`matchengine.replication.client.shared_reads`).
     For ``max_unread_bytes`` see :func:`transport.grpc_endpoints.service_channel`.
     """
 
@@ -59,20 +61,27 @@ class Channels:
         self._directory = os.fspath(tls)
         self._tls = TlsDirectory(tls) if tls else None
         self._credentials = current(self._tls)
-        self._channels: dict[str, grpc.aio.Channel] = {}
+        self._channels: dict[str, SharingChannel] = {}
         #: Calls that began before a change go on here; gRPC ends a connection that is not used.
-        self._outdated: list[grpc.aio.Channel] = []
+        self._outdated: list[SharingChannel] = []
 
     def get(self, address: str) -> grpc.aio.Channel:
         """The channel to ``address``."""
+        return cast("grpc.aio.Channel", self._get(address))
+
+    def is_leader(self, address: str) -> bool:
+        """Whether the node has said with its last results of reads that it leads."""
+        return address in self._channels and self._channels[address].is_to_leader
+
+    def _get(self, address: str) -> SharingChannel:
         if self._tls is not None and self._tls.current is not self._credentials:
             self._credentials = self._tls.current
             self._outdated += self._channels.values()
             self._channels.clear()
         channel = self._channels.get(address)
         if channel is None:
-            channel = service_channel(address, self._tls, self._max_unread_bytes)
-            channel = self._channels[address] = for_cluster(channel, lambda: self.cluster.id)
+            naming = for_cluster(service_channel(address, self._tls, self._max_unread_bytes), lambda: self.cluster.id)
+            channel = self._channels[address] = SharingChannel(naming, lambda: self.cluster.id)
         return channel
 
     def tls_context(self) -> ssl.SSLContext | None:

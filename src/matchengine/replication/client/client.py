@@ -13,6 +13,7 @@ from matchengine.replication.client.channel_pool import TlsPath
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.leader_finder import read_any
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
+from matchengine.replication.client.shared_reads import stub_on
 from matchengine.replication.contracts.machine import Machine, codec_of
 from matchengine.replication.sessions import MAX_COMMAND_BYTES
 from matchengine.v1 import machine_pb2 as pb
@@ -111,7 +112,7 @@ class Client(SessionClient[bytes, bytes]):
         self.session.require_open()
 
         async def ask(channel: grpc.aio.Channel) -> pb.QueryResponse:
-            response: pb.QueryResponse = await MachineStub(channel).Query(
+            response: pb.QueryResponse = await stub_on(channel, MachineStub).Query(
                 pb.QueryRequest(query=request), timeout=ATTEMPT_S
             )
             return response

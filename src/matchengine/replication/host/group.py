@@ -22,7 +22,7 @@ from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.host.clock_watch import ClockWatch
 from matchengine.replication.host.feature_levels import FeatureLevels
 from matchengine.replication.host.measurements import MeasuredMachine, Measurements
-from matchengine.replication.host.peer_calls import LeaderReader, settler
+from matchengine.replication.host.peer_calls import LeaderReader, settler, soon
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.group_commit import GroupedProposals
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
@@ -35,10 +35,6 @@ from matchengine.util.shielding import shield
 logger = logging.getLogger(__name__)
 
 T = TypeVar("T")
-
-
-def _soon(action: Callable[[], None]) -> None:
-    asyncio.get_running_loop().call_soon(action)
 
 
 class Group:
@@ -55,8 +51,8 @@ class Group:
         self.backend = make_backend(config, machine, self, tls)
         self.feature_levels = FeatureLevels(self, lambda: self.backend.has_founded, config.feature_level)
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
-        self.commands = GroupedCommands(self._propose, lambda: self.feature_levels.library_level, _soon)
-        self._proposals = GroupedProposals(self._propose, _soon)
+        self.commands = GroupedCommands(self._propose, lambda: self.feature_levels.library_level, soon)
+        self._proposals = GroupedProposals(self._propose, soon)
         self._reader = LeaderReader(config.timing.election_timeout_ms / 1000, tls)
         self._on_stop = on_stop
         self._watchers: list[Callable[[bool], None]] = [self.clock.leadership_changed]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any, Protocol, TypeVar
 
 import grpc
@@ -74,6 +74,11 @@ def settler(future: asyncio.Future[T]) -> Settle[T]:
     return settle
 
 
+def soon(action: Callable[[], None]) -> None:
+    """Call ``action`` at the end of this turn of the event loop."""
+    asyncio.get_running_loop().call_soon(action)
+
+
 class LeaderReader:
     """Asks the leader for read indexes, over one channel; reads that come together share a question."""
 
@@ -84,7 +89,7 @@ class LeaderReader:
         self._address = ""
         self._channel: grpc.aio.Channel | None = None
         self._is_closed = False
-        self._reads = SharedReads(lambda address, done: self._start(self._answer(address, done)))
+        self._reads = SharedReads(lambda address, done: self._start(self._answer(address, done)), soon)
         #: Questions in flight, and channels that are closing.
         self._tasks: set[asyncio.Task[None]] = set()
 

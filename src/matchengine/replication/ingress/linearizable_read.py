@@ -8,6 +8,7 @@ flight.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
 from matchengine.errors import NotLeaderError
 from matchengine.replication.contracts.backend import Failure, Settle
@@ -44,10 +45,14 @@ async def wait_readable(node: ReadSource, index: Index) -> Index:
 
 
 class SharedReads:
-    """``ask(leader_address, done)`` asks for one read index, and calls ``done`` once, also after a failure."""
+    """``ask(leader_address, done)`` asks for one read index, and calls ``done`` once, also after a failure.
 
-    def __init__(self, ask: Callable[[str, Settle[Index]], None]) -> None:
+    ``soon(action)`` calls it at the end of this turn of the event loop, so that the reads of one message ask once.
+    """
+
+    def __init__(self, ask: Callable[[str, Settle[Index]], None], soon: Callable[[Callable[[], None]], object]) -> None:
         self._ask = ask
+        self._soon = soon
         #: Where the last question is in flight; "" when it has ended.
         self._asked = ""
         self._questions = 0
@@ -59,6 +64,10 @@ class SharedReads:
         self._waiting.append(done)
         # Also if a former leader has not answered yet: it may never do so.
         if leader_address != self._asked:
+            self._soon(partial(self._send_if_due, leader_address))
+
+    def _send_if_due(self, leader_address: str) -> None:
+        if self._waiting and leader_address != self._asked:
             self._send(leader_address)
 
     def _send(self, leader_address: str) -> None:

@@ -23,3 +23,7 @@ class TooLargeError(MatchEngineError):
 
 class IdleConnectionError(MatchEngineError):
     """A connection for order entry has had no open session for too long; the text says what ended it."""
+
+
+class OtherClusterError(RefusedError):
+    """The request is meant for a cluster to which this node does not belong."""

@@ -1,7 +1,7 @@
 """The gRPC services of a node.
 
 :func:`serve` combines groups of services for ``RaftNode``'s ``services`` argument.  The groups
-of every node (peers, status, administration, health, reflection) always come with it.
+of every node (peers, status, administration, shared reads, health, reflection) always come with it.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from matchengine.replication.server.admin import add_admin
 from matchengine.replication.server.checks import strict
 from matchengine.replication.server.cluster import add_cluster
 from matchengine.replication.server.machine import machine_group
+from matchengine.replication.server.reads import add_reads
 from matchengine.replication.server.sessions import add_sessions
 from matchengine.replication.server.standard_services import add_health, add_reflection
 from matchengine.wire import raft_transport_pb2
@@ -33,6 +34,7 @@ def serve(*application: AddServices) -> AddServices:
         names = [name for group in application for name in group(node, server)]
         checked = strict(server)
         core = [*add_cluster(node, checked), *add_admin(node, checked), *add_health(node, checked, names)]
+        core += add_reads(node, server)
         add_reflection(server, [*names, *core, _TRANSPORT])
         if node.config.metrics:
             from matchengine.replication.server.monitoring import metrics_port  # noqa: PLC0415 - it imports a web server
@@ -49,7 +51,7 @@ def machine_services(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
     return (*add_sessions(node, checked), *_add_machine(node, checked))
 
 
-#: Peer, Cluster, RaftAdmin, health and reflection, without an application.
+#: Peer, Cluster, RaftAdmin, Reads, health and reflection, without an application.
 core_services: Final[AddServices] = serve()
 
 _add_machine: Final = machine_group()

@@ -26,6 +26,7 @@ from matchengine.replication.contracts.failures import FailureReason, failure_me
 from matchengine.replication.ingress.request_errors import (
     InvalidArgumentError,
     NotFoundError,
+    OtherClusterError,
     TooLargeError,
     UnsupportedError,
 )
@@ -55,6 +56,7 @@ _CODES: Final[tuple[tuple[type[MatchEngineError], grpc.StatusCode, FailureReason
     (ForbiddenError, grpc.StatusCode.PERMISSION_DENIED, FailureReason.REFUSED),
     (UnsupportedError, grpc.StatusCode.UNIMPLEMENTED, FailureReason.UNSUPPORTED),
     (TooLargeError, grpc.StatusCode.OUT_OF_RANGE, FailureReason.TOO_LARGE),
+    (OtherClusterError, grpc.StatusCode.UNAVAILABLE, FailureReason.WRONG_CLUSTER),
     (UnknownOutcomeError, grpc.StatusCode.UNKNOWN, FailureReason.UNKNOWN_OUTCOME),
     (BusyError, grpc.StatusCode.RESOURCE_EXHAUSTED, FailureReason.BUSY),
     (RefusedError, grpc.StatusCode.FAILED_PRECONDITION, FailureReason.REFUSED),

@@ -59,8 +59,13 @@ class OtherClusters(grpc.GenericRpcHandler):
         meant = read_cluster(handler_call_details.invocation_metadata)
         if meant in ("", own) or method == _STATUS or (not own and method.startswith(_JOINING)):
             return None
-        standing = f"belongs to cluster {own}, not to" if own else "has not joined cluster"
-        return grpc.stream_stream_rpc_method_handler(partial(_refuse, f"node {self._node_id} {standing} {meant[:16]}"))
+        return grpc.stream_stream_rpc_method_handler(partial(_refuse, not_of_cluster(self._node_id, own, meant)))
+
+
+def not_of_cluster(node_id: str, own: str, meant: str) -> str:
+    """Why a node of the cluster ``own`` refuses a request that is ``meant`` for another."""
+    standing = f"belongs to cluster {own}, not to" if own else "has not joined cluster"
+    return f"node {node_id} {standing} {meant[:16]}"
 
 
 async def _refuse(text: str, _requests: Any, context: grpc.aio.ServicerContext[Any, Any]) -> None:

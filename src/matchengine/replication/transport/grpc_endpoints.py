@@ -153,16 +153,21 @@ def services_of(server: grpc.aio.Server, guard: Guard | None = None) -> grpc.aio
     return cast("grpc.aio.Server", _Services(server, guard))
 
 
+def guard_of(server: object) -> Guard | None:
+    """The guard that was given to :func:`services_of`; None for any other server."""
+    return server.guard if isinstance(server, _Services) else None
+
+
 class _Services:
     """A server that adds services only as a whole."""
 
     def __init__(self, server: grpc.aio.Server, guard: Guard | None) -> None:
         self._server = server
-        self._guard = guard
+        self.guard = guard
 
     def add_generic_rpc_handlers(self, handlers: Any) -> None:
         """Add services."""
-        guard = self._guard
+        guard = self.guard
         self._server.add_generic_rpc_handlers(handlers if guard is None else tuple(map(guard.watch, handlers)))
 
     def add_registered_method_handlers(self, service: str, handlers: Any) -> None:

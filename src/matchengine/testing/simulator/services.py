@@ -120,7 +120,7 @@ class _IngressNode:
         self._process = process
         self._network = network
         self.commands = _ObservedCommands(process)
-        self._reads = SharedReads(self._ask_leader)
+        self._reads = SharedReads(self._ask_leader, process.before_pump)
 
     @property
     def is_leader(self) -> bool:

@@ -52,8 +52,8 @@ P = ParamSpec("P")
 class ExchangeReader:
     """Linearizable reads and feeds, without a session.  An async context manager.
 
-    It finds the cluster's non-voters and reads there, and at ``addresses`` in turn while none of them is current.  With
-    a single address, or without ``prefer_nonvoters``, it reads at ``addresses`` only.
+    It finds the cluster's non-voters and reads there, or at the leader while none of them is current.  With a single
+    address, or without ``prefer_nonvoters``, it reads at ``addresses`` only.  Concurrent reads share messages.
 
     With ``max_unread_bytes``, nodes send about so much of each feed ahead of what the program has read, instead of
     megabytes.  A program that hangs then costs them nothing, but a feed carries only so much in each round trip.

@@ -1,4 +1,4 @@
-"""Linearizable reads that spread over the nodes of a cluster."""
+"""Linearizable reads, at the node where they cost the cluster least."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ import grpc
 from matchengine.errors import NoLeaderError, RefusedError
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.leader_finder import pause, read_any
+from matchengine.replication.client.shared_reads import stub_on
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 from matchengine.v1.journal_pb2 import JournalStatus, JournalStatusRequest
 from matchengine.v1.journal_pb2_grpc import JournalStub
@@ -40,20 +41,23 @@ def still_repairing(timeout_s: float) -> NoLeaderError:
 
 
 class ReadsInTurn:
-    """Asks another node first each time.  Errors as :func:`matchengine.replication.client.leader_finder.read_any`."""
+    """Asks the nodes in turn, and stays with the leader, which needs no other node's call to confirm a read.
+
+    Reads that begin together go to one node.  Errors as :func:`matchengine.replication.client.leader_finder.read_any`.
+    """
 
     def __init__(self, nodes: ReadNodes, timeout_s: float) -> None:
         self._nodes = nodes
         self._timeout_s = timeout_s
-        self._turn = 0
+        self._turn = 1
         self._first = ""
 
     def beginning_at(self, address: str) -> ReadsInTurn:
-        """Reads whose first one asks the node at ``address`` before the others; these if it is none of the nodes."""
+        """Reads that ask the node at ``address`` first, while it leads; these reads if it is none of the nodes."""
         if address not in self._nodes.given:
             return self
         reads = ReadsInTurn(self._nodes, self._timeout_s)
-        reads._first, reads._turn = address, self._nodes.given.index(address) - 1
+        reads._first, reads._turn = address, self._nodes.given.index(address)
         return reads
 
     async def read(self, call: StubCall[T], stub: Callable[[grpc.aio.Channel], Any] = MarketDataStub) -> T:
@@ -112,19 +116,22 @@ class ReadsInTurn:
 
     def _next_nodes(self) -> Sequence[str]:
         """All addresses, in the order for the next read."""
-        self._turn += 1
-        first, self._first = self._first, ""
-        return sorted(self._nodes.in_order(self._turn, self._turn), key=lambda address: address != first)
+        return sorted(self._nodes.in_order(self._turn, self._turn), key=self._first.__ne__)
 
     async def _ask(self, order: Sequence[str], call: StubCall[T], stub: Callable[[grpc.aio.Channel], Any]) -> T:
-        nodes = self._nodes
-        answer = await read_any(
-            nodes.given,
-            nodes.channels,
-            lambda channel: call(stub(channel)),
-            self._timeout_s,
-            order=order,
-            on_failure=nodes.failed,
-        )
+        nodes, turn = self._nodes, self._turn
+
+        def move_on(failed: str = "") -> None:
+            if failed:
+                nodes.failed(failed)
+            if self._turn == turn:  # once for all reads that began together
+                self._turn, self._first = turn + 1, ""
+
+        def ask(channel: grpc.aio.Channel) -> Awaitable[T]:
+            return call(stub_on(channel, stub))
+
+        answer = await read_any(nodes.given, nodes.channels, ask, self._timeout_s, order=order, on_failure=move_on)
+        if not nodes.channels.is_leader(order[0]):
+            move_on()
         nodes.answered()
         return answer

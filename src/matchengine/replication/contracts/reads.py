@@ -1,0 +1,11 @@
+"""The limits of a stream of reads, which both of its ends know; see ``proto/matchengine/v1/reads.proto``."""
+
+from __future__ import annotations
+
+from typing import Final
+
+#: The most reads in one message of a client, and its largest size.
+MAX_READS: Final = 128
+MAX_MESSAGE_BYTES: Final = 256 * 1024
+#: A client makes a call of its own for a larger request, so that a full message keeps to its size.
+MAX_REQUEST_BYTES: Final = 1536

@@ -1,0 +1,162 @@
+"""The Reads service: runs a :class:`ingress.read_stream.ReadStream` on gRPC, with the node's own methods."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
+
+import grpc
+from google.protobuf.message import DecodeError
+
+from matchengine.errors import MatchEngineError, StoppedError
+from matchengine.replication.admission.caller import CLIENT
+from matchengine.replication.admission.carried_call import CarriedCall, Carrier
+from matchengine.replication.admission.guard import CallContext, Guard
+from matchengine.replication.auth.method_roles import READS
+from matchengine.replication.contracts.reads import MAX_MESSAGE_BYTES, MAX_READS
+from matchengine.replication.ingress.read_stream import ReadStream
+from matchengine.replication.ingress.request_errors import InvalidArgumentError, OtherClusterError, UnsupportedError
+from matchengine.replication.server.checks import require_at_most, unparsable
+from matchengine.replication.server.errors import abort, failure_of
+from matchengine.replication.transport.cluster_calls import not_of_cluster
+from matchengine.replication.transport.grpc_endpoints import guard_of
+from matchengine.v1.reads_pb2 import ReadCall, ReadResult, ReadsRequest, ReadsResponse
+
+if TYPE_CHECKING:
+    from matchengine.replication.host.raft_node import RaftNode
+
+logger = logging.getLogger(__name__)
+
+SERVICE: Final = "matchengine.v1.Reads"
+#: What a read counts against its client's rate of calls if it shares its message: about its share of the node's time.
+_FURTHER_READ: Final = 0.1
+
+_Stream: TypeAlias = ReadStream[ReadCall, ReadResult]
+
+
+class ReadsService:
+    """See ``proto/matchengine/v1/reads.proto``; ``guard`` has the methods."""
+
+    def __init__(self, node: RaftNode, guard: Guard) -> None:
+        self._node = node
+        self._guard = guard
+        self._streams: set[_Stream] = set()
+
+    async def stream(self, _requests: object, context: CallContext) -> None:
+        """Serve reads, many at a time."""
+        transport = _Transport(self._node, self._guard, context)
+        stream = ReadStream(transport, asyncio.Event)
+        self._streams.add(stream)
+        reader = asyncio.create_task(stream.read())
+        try:
+            await stream.write()
+        except MatchEngineError as error:
+            await abort(context, error)
+        finally:
+            self._streams.remove(stream)
+            for task in (reader, *transport.tasks):
+                task.cancel()
+
+    async def end_at_stop(self) -> None:
+        """Runs until the node stops, and then ends the streams, for which the server would otherwise wait."""
+        try:
+            await asyncio.Event().wait()
+        finally:
+            for stream in self._streams:
+                stream.end(StoppedError("the node was asked to stop"))
+
+
+class _Transport:
+    """See :class:`matchengine.replication.ingress.read_stream.ReadTransport`."""
+
+    def __init__(self, node: RaftNode, guard: Guard, context: CallContext) -> None:
+        self._node = node
+        self._guard = guard
+        self._context = context
+        self._carrier = Carrier(context)
+        #: How long the reads of the last message wait, because their client is ahead of its rate.
+        self._wait_s = 0.0
+        self.tasks: set[asyncio.Task[None]] = set()
+
+    async def read(self) -> Sequence[ReadCall]:
+        data = await self._context.read()
+        if data is grpc.aio.EOF:
+            return ()
+        request, node = _parse(data), self._node
+        if request.cluster_id not in ("", node.cluster_id):
+            raise OtherClusterError(not_of_cluster(node.config.id, node.cluster_id, request.cluster_id))
+        if client := CLIENT.get():
+            self._wait_s = node.admission.calls.pace(client, 1 + (len(request.reads) - 1) * _FURTHER_READ)
+        return request.reads
+
+    async def write(self, results: Sequence[ReadResult]) -> None:
+        await self._context.write(ReadsResponse(results=results, is_leader=self._node.is_leader))
+
+    def serve(self, read: ReadCall, done: Callable[[ReadResult, int], None]) -> None:
+        task = asyncio.create_task(self._serve(read, self._wait_s, done))
+        self.tasks.add(task)
+        task.add_done_callback(self.tasks.discard)
+
+    def refusal(self, read: ReadCall, error: MatchEngineError) -> ReadResult:
+        failure = failure_of(error)
+        return _failed(read, failure.code, failure.text, failure.metadata())
+
+    async def _serve(self, read: ReadCall, wait_s: float, done: Callable[[ReadResult, int], None]) -> None:
+        deadline = asyncio.timeout(read.timeout_ms / 1000 or None)
+        try:
+            async with deadline:
+                if wait_s:
+                    await asyncio.sleep(wait_s)
+                result = await self._call(read)
+        except Exception as error:
+            if deadline.expired():
+                result = _failed(read, grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded")
+            else:
+                logger.exception("%(method)s failed", {"method": read.method})
+                result = _failed(read, grpc.StatusCode.UNKNOWN, f"Unexpected {type(error)}: {error}")
+        done(result, result.ByteSize())
+
+    async def _call(self, read: ReadCall) -> ReadResult:
+        method = read.method
+        handler = self._guard.handler(method) if method in READS else None
+        if handler is None:
+            return self.refusal(read, UnsupportedError(f"method: {method[:80]!r} is not a read of this node"))
+        try:
+            call: Any = CarriedCall(self._carrier, handler.request_deserializer(read.request))
+        except DecodeError:
+            return self.refusal(read, unparsable())
+        try:
+            response = await handler.stream_unary(None, call)
+        except grpc.aio.AbortError:
+            return _failed(read, call.code(), call.details, call.trailing_metadata)
+        return ReadResult(id=read.id, response=handler.response_serializer(response))
+
+
+def _parse(data: bytes) -> ReadsRequest:
+    # The size comes first: a few MiB of empty reads would take a multiple of that when parsed.
+    require_at_most("request", len(data), MAX_MESSAGE_BYTES, "bytes")
+    try:
+        request = ReadsRequest.FromString(data)
+    except DecodeError:
+        raise unparsable() from None
+    if not 0 < len(request.reads) <= MAX_READS:
+        raise InvalidArgumentError(f"reads: {len(request.reads)} in one message are not from 1 to {MAX_READS}")
+    return request
+
+
+def _failed(read: ReadCall, code: grpc.StatusCode, text: str, metadata: Iterable[tuple[str, str]] = ()) -> ReadResult:
+    return ReadResult(id=read.id, code=code.value[0], details=text, metadata=dict(metadata))
+
+
+def add_reads(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+    """Serve the reads of the node's other services on streams; not on a server without a guard, which finds them."""
+    guard = guard_of(server)
+    if guard is None:
+        return ()
+    service = ReadsService(node, guard)
+    node.run_until_stopped(service.end_at_stop())
+    stream = grpc.stream_stream_rpc_method_handler(service.stream, None, ReadsResponse.SerializeToString)
+    server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(SERVICE, {"Stream": stream}),))
+    return (SERVICE,)
