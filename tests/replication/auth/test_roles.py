@@ -31,6 +31,7 @@ VIEWER = {
     "matchengine.v1.Journal": {"Trades", "Candles", "Status"},
     "matchengine.v1.TradingTime": {"Calendars", "ExchangeTime"},
     "matchengine.v1.Machine": {"Query"},
+    "matchengine.v1.Reads": {"Stream"},
     "matchengine.v1.Cluster": {"Status"},
     "RaftAdmin": {"AppliedIndex", "GetConfiguration", "LastContact", "LastIndex", "Leader", "State", "Stats"},
     "grpc.health.v1.Health": {"Check", "List", "Watch"},

@@ -1,7 +1,7 @@
 """A channel whose reads share the messages of one stream; see ``proto/matchengine/v1/reads.proto``.
 
-Rules of this file.  A read returns and raises what a call of its own would.  No read waits for others to come: a message
-has those that began in the same turn of the loop, or while the message before was written.
+Rules of this file.  A read returns and raises what a call of its own would.  No read waits for others to come: a
+message has those that began in the same turn of the loop, or while the message before was written.
 """
 
 from __future__ import annotations

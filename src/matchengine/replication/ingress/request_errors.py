@@ -25,5 +25,5 @@ class IdleConnectionError(MatchEngineError):
     """A connection for order entry has had no open session for too long; the text says what ended it."""
 
 
-class OtherClusterError(RefusedError):
+class OtherClusterError(MatchEngineError):
     """The request is meant for a cluster to which this node does not belong."""

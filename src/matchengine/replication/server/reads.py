@@ -21,7 +21,6 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError,
 from matchengine.replication.server.checks import require_at_most, unparsable
 from matchengine.replication.server.errors import abort, failure_of
 from matchengine.replication.transport.cluster_calls import not_of_cluster
-from matchengine.replication.transport.grpc_endpoints import guard_of
 from matchengine.v1.reads_pb2 import ReadCall, ReadResult, ReadsRequest, ReadsResponse
 
 if TYPE_CHECKING:
@@ -152,7 +151,7 @@ def _failed(read: ReadCall, code: grpc.StatusCode, text: str, metadata: Iterable
 
 def add_reads(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
     """Serve the reads of the node's other services on streams; not on a server without a guard, which finds them."""
-    guard = guard_of(server)
+    guard: Guard | None = getattr(server, "guard", None)
     if guard is None:
         return ()
     service = ReadsService(node, guard)

@@ -153,13 +153,8 @@ def services_of(server: grpc.aio.Server, guard: Guard | None = None) -> grpc.aio
     return cast("grpc.aio.Server", _Services(server, guard))
 
 
-def guard_of(server: object) -> Guard | None:
-    """The guard that was given to :func:`services_of`; None for any other server."""
-    return server.guard if isinstance(server, _Services) else None
-
-
 class _Services:
-    """A server that adds services only as a whole."""
+    """A server that adds services only as a whole.  Its ``guard`` knows all of their methods."""
 
     def __init__(self, server: grpc.aio.Server, guard: Guard | None) -> None:
         self._server = server
