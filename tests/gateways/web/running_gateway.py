@@ -14,8 +14,10 @@ import urllib.request
 from pathlib import Path
 from urllib.parse import urlencode
 
+from msgspec.structs import replace
 from websockets.asyncio.client import connect
 
+from matchengine import RaftNode
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web.gateway import Settings
@@ -110,6 +112,11 @@ async def another_gateway(directory, node):
 def shorten_journal(monkeypatch, max_bytes):
     """Let the nodes of venues remember only so much."""
     monkeypatch.setattr(past, "RecordedExchange", lambda seed, retention: RecordedExchange(seed, max_bytes))
+
+
+def found_at(monkeypatch, levels):
+    """Let venues begin at these feature levels."""
+    monkeypatch.setattr(past, "RaftNode", lambda config, *rest: RaftNode(replace(config, feature_level=levels), *rest))
 
 
 async def trade(address, *prices, symbol="ACME"):

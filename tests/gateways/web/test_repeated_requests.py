@@ -6,13 +6,13 @@ import shutil
 import time
 from functools import partial
 
-import msgspec
 import pytest
 from running_gateway import (
     KEYS,
     RunningGateway,
     acme_trader,
     another_gateway,
+    found_at,
     kill_leader,
     running_market,
     signed_request,
@@ -26,7 +26,6 @@ from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.keys import put_key
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import ApiKey, payloads_of, sign
-from matchengine.tools.up import past
 from matchengine.venue.client.exchange import SELL, ExchangeClient
 
 MARKET = {"symbol": "ACME", "side": "BUY", "type": "MARKET", "quantity": "3"}
@@ -157,10 +156,7 @@ async def delist(trader, other):
 
 @pytest.mark.parametrize("levels", [Levels(4, 7), Levels(5, 8)], ids=str)
 async def test_accounts_with_one_secret_get_their_own_answers(levels, monkeypatch):
-    new_node = past.RaftNode
-    monkeypatch.setattr(
-        past, "RaftNode", lambda config, *rest: new_node(msgspec.structs.replace(config, feature_level=levels), *rest)
-    )
+    found_at(monkeypatch, levels)
     async with acme_trader(rules="") as gateway:
         keys = {account: ApiKey(f"key-{account}", "shared", account) for account in (1, 2, 3)}
         for key in keys.values():

@@ -6,9 +6,10 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from typing import Any
 
+from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.web.balances import balance_events
 from matchengine.gateways.web.market_feeds import now_ms
-from matchengine.gateways.web.order_answers import ACCEPTED, AMENDED, RESTATED, OrderList, execution_report, list_status
+from matchengine.gateways.web.order_answers import OrderList, execution_report, list_status
 from matchengine.gateways.web.order_lists import read_lists
 from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed
 from matchengine.venue.client.order_tracker import changes_order
@@ -69,7 +70,7 @@ def _fold(reports: Sequence[AnyReport], lists: Container[int]) -> set[int]:
 
     At Binance, an order by amount has its final quantity from the start, and the stop of a list has its own client id.
     """
-    accepted = {report.order_id: report for report in reports if report.exec_type == ACCEPTED}
+    accepted = {report.order_id: report for report in reports if report.exec_type == ReportType.NEW}
     latest, folded = {report.order_id: report for report in reports}, set()
     for report in reports:
         first, last = accepted.get(report.order_id), latest[report.order_id]
@@ -79,9 +80,11 @@ def _fold(reports: Sequence[AnyReport], lists: Container[int]) -> set[int]:
             report.order_qty = last.order_qty
             if report.trade_id and report.cum_qty == last.order_qty:
                 report.ord_status = last.ord_status
-            if report.exec_type == RESTATED and not report.reason:
+            if report.exec_type == ReportType.RESTATED and not report.reason:
                 folded.add(report.sequence)
-        elif report.exec_type == AMENDED and report.order_id in lists and report.order_qty == first.order_qty:
+        elif (
+            report.exec_type == ReportType.REPLACED and report.order_id in lists and report.order_qty == first.order_qty
+        ):
             first.cl_ord_id, first.text_id = report.cl_ord_id, report.text_id
             folded.add(report.sequence)
     return folded

@@ -8,31 +8,33 @@ from functools import partial
 from itertools import pairwise
 from typing import Any
 
+from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.web import commissions
 from matchengine.gateways.web import order_answers as answers
 from matchengine.gateways.web import order_requests as requests
-from matchengine.gateways.web.api_errors import NO_SUCH_ORDER
+from matchengine.gateways.web.api_errors import NO_SUCH_ORDER, rejection, wrong
 from matchengine.gateways.web.balances import read_account
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import now_ms
-from matchengine.gateways.web.order_commands import find
 from matchengine.gateways.web.order_lists import read_lists, read_open_lists
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, read_rows
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.client.order_checks import find_order
 from matchengine.venue.client.order_tracker import client_id, report_of
 from matchengine.venue.client.packed_pages import open_rows, page_rows
 from matchengine.venue.client.reader import ExchangeReader
 
 
 async def _known_order(reader: ExchangeReader, target: Target) -> pb.OrderResponse:
-    found = await find(reader, target)
+    found = await find_order(reader, *target)
     if found.order_id and target.client_id in ("", client_id(found)):
         return found
     if found.order_id and target.number:
-        raise target.other_name()
+        detail = wrong("client order id", target.client_id, f"is not that of order {target.number}")
+        raise rejection("ORDER_IDS_DIFFER", detail)
     # From the first nanosecond on, nothing is missing.
     if not found.order_id and found.known_since > 1:
         raise no_longer_kept(str(target), found.known_since)
@@ -84,7 +86,7 @@ async def amendments(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     return [
         answers.amendment(before, after)
         for before, after in pairwise(reports)
-        if after.exec_type == answers.AMENDED and after.order_qty != before.order_qty and after.sequence >= first
+        if after.exec_type == ReportType.REPLACED and after.order_qty != before.order_qty and after.sequence >= first
     ][:limit]
 
 

@@ -22,7 +22,7 @@ def decimal(text: str) -> Decimal:
 
 def amount(price: str, quantity: str) -> Decimal:
     """Price times quantity, exactly."""
-    return EXACT.multiply(Decimal(price), Decimal(quantity))
+    return EXACT.multiply(decimal(price), decimal(quantity))
 
 
 def total(*values: Decimal) -> Decimal:

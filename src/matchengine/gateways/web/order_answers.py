@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
+from matchengine.exchange.full_reports import ReportStatus, ReportType
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.markets import assets_of
 from matchengine.gateways.web.numbers import amount, milliseconds, plain, total
 from matchengine.gateways.web.order_requests import PEGS, SELF_TRADES, TIMES_IN_FORCE
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.order_tracker import client_id, is_open
 from matchengine.venue.typed_records import AnyReport
-
-#: Values of ``exec_type``.
-ACCEPTED, AMENDED, RESTATED, TRIGGERED = "0", "5", "D", "L"
 
 _SIDES: Final[dict[int, str]] = {pb.SIDE_BUY: "BUY", pb.SIDE_SELL: "SELL"}
 _TYPES: Final[dict[int, str]] = {
@@ -26,14 +25,8 @@ _TYPES: Final[dict[int, str]] = {
 _TIMES_IN_FORCE: Final[dict[int, str]] = {value: name for name, value in TIMES_IN_FORCE.items()}
 _SELF_TRADES: Final[dict[int, str]] = {value: name for name, value in SELF_TRADES.items()}
 _PEGS: Final[dict[int, str]] = {value: name for name, value in PEGS.items()}
-_STATUSES: Final = {
-    "0": "NEW",
-    "1": "PARTIALLY_FILLED",
-    "2": "FILLED",
-    "4": "CANCELED",
-    "8": "REJECTED",
-    "C": "EXPIRED",
-}
+#: Binance has the same names.
+_STATUSES: Final[dict[str, str]] = {status.value: status.name for status in ReportStatus}
 #: Orders that the exchange cancels by itself are expired for Binance, with this ``expiryReason``.
 _EXPIRIES: Final = {
     "IOC_REMAINDER": "UNFILLED_IOC_QUANTITY_EXPIRED",
@@ -49,22 +42,16 @@ _EXPIRIES: Final = {
 }
 _OPEN: Final = frozenset(("NEW", "PARTIALLY_FILLED"))
 #: What events call the exchange's reports.
-_EXECUTIONS: Final = {
-    "0": "NEW",
-    "4": "CANCELED",
-    "5": "REPLACED",
-    "8": "REJECTED",
-    "C": "EXPIRED",
-    "D": "REPLACED",
-    "F": "TRADE",
+_EXECUTIONS: Final[dict[str, str]] = {
+    ReportType.CANCELED: "CANCELED",
+    ReportType.REPLACED: "REPLACED",
+    ReportType.REJECTED: "REJECTED",
+    ReportType.EXPIRED: "EXPIRED",
+    ReportType.RESTATED: "REPLACED",
+    ReportType.TRADE: "TRADE",
 }
-#: Binance's clients take a sum below 0 for one that is not known.
+#: Binance's clients take a sum below 0 for one that is not known, as with nodes that have no journal.
 _UNKNOWN: Final = "-1"
-#: The attributes that a report has from its new order.
-_ATTRIBUTES: Final = (
-    "text_id", "ord_type", "time_in_force", "post_only", "self_trade", "stop_price", "display_quantity", "expire_time",
-    "trail", "take_profit", "activation_price", "peg", "floating",
-)  # fmt: skip
 #: What events call the fields that only some orders have.
 _LETTERS: Final = {
     "trailingDelta": "d", "trailingTime": "D", "pegPriceType": "gP", "peggedPrice": "gp", "expiryReason": "eR",
@@ -102,30 +89,10 @@ class OrderList(NamedTuple):
 # --- orders --------------------------------------------------------------------------------
 
 
-def as_sent(request: pb.NewOrder, reports: Sequence[pb.Report], exchange_time: int) -> pb.Report:
-    """The full report of a new order behind the command, from its request and the answer's ``reports`` from its own on.
-
-    So the answer to an order that has not traded needs no read.
-    """
-    own = [report for report in reports if report.order_id == reports[0].order_id]
-    order = pb.Report(entry_time=exchange_time, exchange_time=exchange_time)
-    order.MergeFrom(own[-1])
-    order.MergeFrom(pb.Report(**{name: getattr(request, name) for name in _ATTRIBUTES}))
-    order.waiting = is_stop(order) and all(report.exec_type != TRIGGERED for report in own)
-    # The exchange may make an order smaller.  Only a report that ends its remainder does not tell the quantity.
-    sized = (report for report in reversed(own) if is_open(report) or _status(report) == "FILLED")
-    order.order_qty = _quantity_left(next(sized, own[0]))
-    if fills := [amount(report.last_px, report.last_qty) for report in own if report.trade_id]:
-        order.cum_notional = plain(total(*fills))
-    return order
-
-
-def _quantity_left(report: AnyReport) -> str:
-    return plain(total(Decimal(report.leaves_qty or 0), Decimal(report.cum_qty or 0)))
-
-
 def _quantity(order: AnyReport) -> str:
-    return order.order_qty or (_quantity_left(order) if is_open(order) else _UNKNOWN)
+    if order.order_qty or not is_open(order):
+        return order.order_qty or _UNKNOWN
+    return plain(total(Decimal(order.leaves_qty), Decimal(order.cum_qty or 0)))
 
 
 def _status(order: AnyReport, listed: OrderList | None = None) -> str:
@@ -142,18 +109,9 @@ def _status(order: AnyReport, listed: OrderList | None = None) -> str:
     return "EXPIRED" if order.reason in _EXPIRIES else status
 
 
-def is_open(order: AnyReport) -> bool:
-    """Whether the order can still trade."""
-    return _status(order) in _OPEN
-
-
 def is_stop(order: AnyReport) -> bool:
     """Whether the order has waited for a price, or still does."""
     return order.ord_type in (pb.ORD_TYPE_STOP, pb.ORD_TYPE_STOP_LIMIT)
-
-
-def _client_id(order: AnyReport) -> str:
-    return order.text_id or str(order.cl_ord_id)
 
 
 def _earlier_client_id(report: AnyReport) -> str:
@@ -170,7 +128,7 @@ def _working_time(order: AnyReport) -> int:
     """Only the report of the trigger has its time, and those of a market order, which ends at once."""
     if order.waiting:
         return -1
-    is_at_trigger = order.exec_type == TRIGGERED or order.ord_type == pb.ORD_TYPE_STOP
+    is_at_trigger = order.exec_type == ReportType.TRIGGERED or order.ord_type == pb.ORD_TYPE_STOP
     return milliseconds(order.exchange_time if is_at_trigger else order.entry_time)
 
 
@@ -193,7 +151,7 @@ def _time_in_force(order: AnyReport) -> str:
 
 
 def _paid(order: AnyReport) -> str:
-    return order.cum_notional or (_UNKNOWN if Decimal(order.cum_qty or 0) else "0")
+    return order.cum_notional or (_UNKNOWN if order.cum_qty.strip("0.") else "0")
 
 
 def _is_maker(fill: AnyReport) -> bool:
@@ -207,11 +165,11 @@ def _list_id(listed: OrderList | None) -> int:
 
 def _body(order: AnyReport, listed: OrderList | None) -> dict[str, Any]:
     """The fields that all answers about an order have."""
-    return {
+    body = {
         "symbol": order.symbol,
         "orderId": order.order_id,
         "orderListId": _list_id(listed),
-        "clientOrderId": _client_id(order),
+        "clientOrderId": client_id(order),
         "price": order.price or "0",
         "origQty": _quantity(order),
         "executedQty": order.cum_qty or "0",
@@ -222,44 +180,49 @@ def _body(order: AnyReport, listed: OrderList | None) -> dict[str, Any]:
         "type": _type(order),
         "side": _SIDES[order.side],
         "selfTradePreventionMode": _SELF_TRADES[order.self_trade],
-        **_terms(order, status),
     }
+    body |= _terms(order, status)
+    return body
 
 
 def _terms(order: AnyReport, status: str) -> dict[str, Any]:
     """The fields that only some orders have."""
-    terms: dict[str, Any] = {"stopPrice": _stop_price(order), "icebergQty": order.display_quantity}
+    terms: dict[str, Any] = {}
+    if stop_price := _stop_price(order):
+        terms["stopPrice"] = stop_price
+    if order.display_quantity:
+        terms["icebergQty"] = order.display_quantity
     if order.time_in_force == pb.TIME_IN_FORCE_GTD:
         terms["goodTillDate"] = milliseconds(order.expire_time)
     if order.trail.endswith("%"):
         terms["trailingDelta"] = int(Decimal(order.trail[:-1]) * 100)
-    else:
+    elif order.trail:
         terms["trailingAmount"] = order.trail
-    if order.trail and not order.activation_price:
+    if order.trail and order.entry_time and not order.activation_price:
         terms["trailingTime"] = milliseconds(order.entry_time)
     if order.peg in _PEGS:
-        terms["pegPriceType"], terms["peggedPrice"] = _PEGS[order.peg], "" if order.floating else order.price
+        terms["pegPriceType"] = _PEGS[order.peg]
+        if order.price and not order.floating:
+            terms["peggedPrice"] = order.price
     if status == "EXPIRED":
         terms["expiryReason"] = _EXPIRIES.get(order.reason, "EXCHANGE_CANCELED")
-    return {name: value for name, value in terms.items() if value}
+    return terms
 
 
 def queried(order: AnyReport, listed: OrderList | None = None, stop_price: str = "") -> dict[str, Any]:
     """The answer to a query of an order; ``stop_price`` is that to which a trailing stop has moved."""
-    return {
-        **_body(order, listed),
-        "stopPrice": _stop_price(order) or stop_price or "0",
-        "icebergQty": order.display_quantity or "0",
-        "time": milliseconds(order.entry_time),
-        "updateTime": milliseconds(order.exchange_time),
-        "workingTime": _working_time(order),
-        "isWorking": not order.waiting,
-    }
+    body = _body(order, listed)
+    body["stopPrice"], body["icebergQty"] = _stop_price(order) or stop_price or "0", order.display_quantity or "0"
+    body["time"], body["updateTime"] = milliseconds(order.entry_time), milliseconds(order.exchange_time)
+    body["workingTime"], body["isWorking"] = _working_time(order), not order.waiting
+    return body
 
 
-def placed(order: AnyReport, response_type: str) -> dict[str, Any]:
-    """A new order without its fills, in the short form ``ACK`` or whole."""
-    body = {**_body(order, None), "transactTime": milliseconds(order.entry_time), "workingTime": _working_time(order)}
+def placed(order: AnyReport, response_type: str, quote_quantity: str) -> dict[str, Any]:
+    """A new order without its fills, in the short form ``ACK`` or whole; only its request has ``quote_quantity``."""
+    body = _body(order, None)
+    body["transactTime"], body["workingTime"] = milliseconds(order.entry_time), _working_time(order)
+    body["origQuoteOrderQty"] = quote_quantity or "0"
     if response_type == "ACK":
         return {name: body[name] for name in ("symbol", "orderId", "orderListId", "clientOrderId", "transactTime")}
     return body
@@ -285,7 +248,7 @@ def canceled(order: AnyReport, listed: OrderList | None, cancel_id: str) -> dict
     """A cancelled order, with the fields of its list; ``cancel_id`` is the name of the cancellation."""
 
     def row(report: AnyReport) -> dict[str, Any]:
-        names = {"origClientOrderId": _client_id(report), "clientOrderId": cancel_id}
+        names = {"origClientOrderId": client_id(report), "clientOrderId": cancel_id}
         return {**_body(report, listed), **names, "transactTime": milliseconds(report.exchange_time)}
 
     return row(order) | (with_reports(listed, map(row, listed.legs)) if listed else {})
@@ -311,7 +274,7 @@ def amendment(before: AnyReport, after: AnyReport) -> dict[str, Any]:
         "orderId": after.order_id,
         "executionId": _execution_id(after),
         "origClientOrderId": _earlier_client_id(after),
-        "newClientOrderId": _client_id(after),
+        "newClientOrderId": client_id(after),
         "origQty": _quantity(before),
         "newQty": _quantity(after),
         "time": milliseconds(after.exchange_time),
@@ -371,7 +334,7 @@ def order_list(listed: OrderList) -> dict[str, Any]:
         "listClientOrderId": listed.name,
         "transactionTime": milliseconds(max(leg.exchange_time for leg in legs)),
         "symbol": listed.stop.symbol,
-        "orders": [{"symbol": leg.symbol, "orderId": leg.order_id, "clientOrderId": _client_id(leg)} for leg in legs],
+        "orders": [{"symbol": leg.symbol, "orderId": leg.order_id, "clientOrderId": client_id(leg)} for leg in legs],
     }
 
 
@@ -385,11 +348,11 @@ def with_reports(listed: OrderList, orders: Iterable[dict[str, Any]]) -> dict[st
 
 def list_status(report: AnyReport, listed: OrderList, now_ms: int) -> dict[str, Any] | None:
     """The event of the user data stream if a report begins or ends its list, or renames an order of it."""
-    if report.exec_type == ACCEPTED and report.order_id == listed.id:
+    if report.exec_type == ReportType.NEW and report.order_id == listed.id:
         kind = "EXEC_STARTED"
     elif not is_open(report) and listed.ended_before(report):
         kind = "ALL_DONE"
-    elif report.exec_type == AMENDED and report.cl_ord_id != report.orig_cl_ord_id:
+    elif report.exec_type == ReportType.REPLACED and report.cl_ord_id != report.orig_cl_ord_id:
         kind = "UPDATED"
     else:
         return None
@@ -404,7 +367,7 @@ def list_status(report: AnyReport, listed: OrderList, now_ms: int) -> dict[str, 
         "r": "NONE",
         "C": listed.name,
         "T": milliseconds(report.exchange_time),
-        "O": [{"s": leg.symbol, "i": leg.order_id, "c": _client_id(leg)} for leg in listed.legs],
+        "O": [{"s": leg.symbol, "i": leg.order_id, "c": client_id(leg)} for leg in listed.legs],
     }
 
 
@@ -418,12 +381,12 @@ def execution_report(report: AnyReport, listed: OrderList | None, quote: str, no
     """The event of the user data stream for a report."""
     status = _status(report, listed)
     execution = _execution(report, status)
-    named = _earlier_client_id(report) if report.exec_type == AMENDED else _client_id(report)
+    named = _earlier_client_id(report) if report.exec_type == ReportType.REPLACED else client_id(report)
     return {
         "e": "executionReport",
         "E": now_ms,
         "s": report.symbol,
-        "c": _client_id(report),
+        "c": client_id(report),
         "S": _SIDES[report.side],
         "o": _type(report),
         "f": _time_in_force(report),

@@ -3,41 +3,37 @@
 from __future__ import annotations
 
 from collections import deque
-from contextlib import aclosing
+from collections.abc import Sequence
+from contextlib import aclosing, suppress
 from decimal import Decimal
 from typing import Any, Final
 
+from matchengine.errors import MatchEngineError
+from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.full_reports import REJECTIONS, ReportType
 from matchengine.gateways.web import order_answers as answers
 from matchengine.gateways.web import order_requests as requests
 from matchengine.gateways.web.api_errors import NO_SUCH_ORDER, UNKNOWN_ORDER, ApiError, rejection
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.order_answers import ACCEPTED, OrderList
-from matchengine.gateways.web.order_commands import (
-    REJECTED,
-    execute,
-    filter_failure,
-    find,
-    read_market,
-    result_or_error,
-    send,
-    why,
-)
+from matchengine.gateways.web.order_answers import OrderList
+from matchengine.gateways.web.order_commands import execute, first_answer, send, why
 from matchengine.gateways.web.order_lists import read_lists, read_open_lists
-from matchengine.gateways.web.order_methods import canceled, placed, send_cancel
+from matchengine.gateways.web.order_methods import cancel_command, canceled, filter_failure, placed
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feeds import oco_leg_number
 from matchengine.venue.client.journal_queries import no_longer_kept
-from matchengine.venue.client.order_tracker import client_id, report_of
+from matchengine.venue.client.order_checks import find_order, read_status
+from matchengine.venue.client.order_tracker import is_open, report_of
 from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
 
 #: A request with one of these can be told from an equal one.
 _CLIENT_IDS: Final = tuple(f"{owner}ClientOrderId" for owner in ("list", "above", "below", "limit", "stop"))
-_BAD_PRICES: Final = (-2010, "The relationship of the prices for the orders is not correct.")
+_LINKED: Final = pb.Conditions(linked=True)
 
 
 # --- new lists -----------------------------------------------------------------------------
@@ -60,60 +56,59 @@ async def _place(gateway: WebGateway, call: Call, legs: tuple[Parameters, Parame
         leg.require_all_read()
     name = call.parameters.optional("listClientOrderId") or stop.text_id
     response_type = requests.response_type(call.parameters, "FULL")
-    answer = await _send_legs(gateway, call, name, stop, limit)
-    starts = [place for place, report in enumerate(answer.reports) if report.exec_type == ACCEPTED]
-    orders = [
-        answers.as_sent(request, answer.reports[start:], answer.exchange_time)
-        for request, start in zip(sent, starts, strict=True)
-    ]
-    bodies = [await placed(gateway, call, answer, order, response_type) for order in orders]
-    return answers.with_reports(OrderList(name, *orders), bodies)
+    reports = await _send_legs(gateway, call, name, stop, limit)
+    starts = [place for place, report in enumerate(reports) if report.exec_type == ReportType.NEW]
+    bodies = [placed(gateway, reports[at:], request, response_type) for request, at in zip(sent, starts, strict=True)]
+    latest = {report.order_id: report for report in reports}
+    return answers.with_reports(OrderList(name, *(latest[reports[at].order_id] for at in starts)), bodies)
 
 
 async def _send_legs(
     gateway: WebGateway, call: Call, name: str, stop: pb.NewOrder, limit: pb.NewOrder
-) -> pb.SubmitResponse:
-    """The answer if both orders are accepted; otherwise ApiError, after what was accepted has been cancelled."""
-    commands = [call.command(new_order=order) for order in (stop, limit)]
+) -> Sequence[pb.Report]:
+    """The reports if both orders are accepted; otherwise ApiError, and neither stays open."""
+    between = pb.Conditions(other_leg_price=limit.price, reject_if_reached=not limit.price)
+    commands = [call.command(new_order=stop, conditions=between), call.command(new_order=limit, conditions=_LINKED)]
     # The stop comes under the name of the list, so that the journal keeps that, and gets its own in the same batch.
     commands[0].new_order.text_id, commands[1].new_order.partner = name, oco_leg_number(name)
     if name != stop.text_id:
         renaming = pb.ReplaceOrder(orig_text_id=name, text_id=stop.text_id)
-        commands.append(call.command(symbol=stop.symbol, replace=renaming))
+        commands.append(call.command(symbol=stop.symbol, replace=renaming, conditions=_LINKED))
     refusal = await _refusal(gateway.reader_of(call), name, stop, limit)
-    answer = await send(gateway, call, "pair", [] if refusal else commands)
-    if not answer.reports:
-        raise refusal or ApiError(*_BAD_PRICES)
-    rejected = next((report for report in answer.reports if report.exec_type in REJECTED), None)
+    # A repetition may be refused for the effect of its first execution.
+    if refusal and not await first_answer(gateway, call, "pair", []):
+        raise refusal
+    reports = await send(gateway, call, "pair", commands)
+    rejected = next((report for report in reports if report.exec_type in REJECTIONS), None)
     if rejected is None:
-        return answer
-    if (first := answer.reports[0]).exec_type == ACCEPTED:
+        return reports
+    first = [report for report in reports if report.order_id == reports[0].order_id][-1]
+    if reports[0].exec_type == ReportType.NEW and (is_open(first) or first.cum_notional):
         await _take_back(gateway, call, first, rejected.reason)
     raise await why(gateway, call, commands[rejected.command], rejected)
 
 
 async def _refusal(reader: ExchangeReader, name: str, stop: pb.NewOrder, limit: pb.NewOrder) -> ApiError | None:
-    market = await read_market(reader, stop.symbol)
-    if isinstance(market, ApiError):
-        return market
-    if failure := filter_failure(stop, market) or filter_failure(limit, market):
-        return failure
-    if detail := requests.fault_of_prices(stop, limit, market.last_price):
-        return ApiError(*_BAD_PRICES, detail=detail)
-    # The limit order would become the partner of an open order with this name.
-    older = await reader.order(cl_ord_id=name)
-    namesake = await _list_of(reader, older, Target("", 0, name)) if name != stop.text_id else None
-    if (older.found and client_id(older) == name) or (namesake and namesake.is_open):
-        return rejection("DUPLICATE_CL_ORD_ID", f"client order id {name!r} is that of an open order or list")
+    """What the exchange would find only after it has entered the stop, or not at all.  A usual list needs no read."""
+    is_usual = limit.time_in_force == pb.TIME_IN_FORCE_GTC and not (limit.display_quantity or limit.peg)
+    if not (is_usual and number_of(stop.text_id) and number_of(limit.text_id)):
+        market = await read_status(reader, stop.symbol)
+        if market and (failure := filter_failure(stop, market) or filter_failure(limit, market)):
+            return failure
+    namesake = await _find_list(reader, Target("", 0, name)) if name != stop.text_id else None
+    if namesake and namesake.is_open:
+        return rejection("DUPLICATE_CL_ORD_ID", f"client order id {name!r} is that of an open list")
     return None
 
 
 async def _take_back(gateway: WebGateway, call: Call, accepted: pb.Report, reason: str) -> None:
-    """Cancel an order whose list was rejected for ``reason``; ApiError if it has traded, or may still be open."""
-    outcome = await result_or_error(send_cancel(gateway, call, Target(accepted.symbol, accepted.order_id, "")))
-    if isinstance(outcome, ApiError) or Decimal(outcome.reports[0].cum_qty):
-        text = f"Order list partially failed: {reason}. Order {accepted.order_id} has traded, or may still be open."
-        raise ApiError(-2021, text, 409, {"orderId": accepted.order_id})
+    """Cancel an order that has outlasted the rejection of its list; ApiError if it has traded, or may still be open."""
+    with suppress(ApiError, MatchEngineError):
+        command = cancel_command(call, Target(accepted.symbol, accepted.order_id, ""))
+        if not Decimal((await execute(gateway, call, "cancel", command))[0].cum_qty):
+            return
+    text = f"Order list partially failed: {reason}. Order {accepted.order_id} has traded, or may still be open."
+    raise ApiError(-2021, text, 409, {"orderId": accepted.order_id})
 
 
 # --- lists that exist ----------------------------------------------------------------------
@@ -125,23 +120,29 @@ async def _list_of(reader: ExchangeReader, stop: pb.OrderResponse, target: Targe
     return listed if listed and listed.id == stop.order_id and target.client_id in ("", listed.name) else None
 
 
+async def _find_list(reader: ExchangeReader, target: Target) -> OrderList | None:
+    return await _list_of(reader, await find_order(reader, *target), target)
+
+
 async def cancel(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Cancel what is open of a list."""
-    target, reader = requests.target(call.parameters, "orderListId", "listClientOrderId"), gateway.reader_of(call)
+    target = requests.target(call.parameters, "orderListId", "listClientOrderId")
     name = call.parameters.optional("newClientOrderId")
-    listed = await _list_of(reader, await find(reader, target), target)
+    listed = await _find_list(gateway.reader_of(call), target)
     if listed and listed.is_open:
-        leg = next(filter(answers.is_open, listed.legs))
-        answer = await send_cancel(gateway, call, Target(target.symbol, leg.order_id, ""))
-    else:
-        answer = await execute(gateway, call, "cancel", target.not_there(UNKNOWN_ORDER, "an open order list"))
-    return await canceled(gateway, call, answer, name)
+        command = cancel_command(call, Target(target.symbol, next(filter(is_open, listed.legs)).order_id, ""))
+        return await canceled(gateway, call, await execute(gateway, call, "cancel", command), name)
+    # A repetition finds that its own first execution has ended the list.
+    reports = await first_answer(gateway, call, "cancel", [])
+    if not reports or reports[0].exec_type in REJECTIONS:
+        raise target.not_there(UNKNOWN_ORDER, "an open order list")
+    return await canceled(gateway, call, reports, name)
 
 
 async def status(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """A list, open or not."""
     target, reader = requests.target(call.parameters, "orderListId", has_symbol=False), gateway.reader_of(call)
-    found = await find(reader, target)
+    found = await find_order(reader, *target)
     if listed := await _list_of(reader, found, target):
         return answers.order_list(listed)
     # From the first nanosecond on, nothing is missing.

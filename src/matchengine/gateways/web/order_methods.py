@@ -2,35 +2,33 @@
 
 from __future__ import annotations
 
-from decimal import Decimal
+import asyncio
+from collections.abc import Sequence
 from typing import Any, Final
 
+from matchengine.exchange.full_reports import REJECTIONS, ReportType
 from matchengine.gateways.web import order_answers as answers
 from matchengine.gateways.web import order_requests as requests
-from matchengine.gateways.web.api_errors import UNKNOWN_ORDER, ApiError, unsupported, wrong
+from matchengine.gateways.web.api_errors import BAD_SYMBOL, UNKNOWN_ORDER, ApiError, rejection, unsupported, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.commissions import for_order
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.numbers import total
-from matchengine.gateways.web.order_commands import (
-    execute,
-    filter_failure,
-    find_open,
-    in_full,
-    read_market,
-    result_or_error,
-    send,
-    with_lists,
-)
+from matchengine.gateways.web.order_answers import OrderList
+from matchengine.gateways.web.order_commands import execute, lists_of, send_replacement, why
 from matchengine.gateways.web.order_requests import Target
+from matchengine.gateways.web.outcome import api_error_of
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.order_checks import broken_rule, is_reached, read_status
+from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, known_text
 
 _MOST_COUNTDOWN_MS: Final = 86_400_000
 #: Whether the new order is sent although the cancellation has failed.
 _REPLACE_MODES: Final = {"STOP_ON_FAILURE": False, "ALLOW_FAILURE": True}
 #: Whether the old order is cancelled although the account may place no new one at the moment.
 _RATE_MODES: Final = {"DO_NOTHING": False, "CANCEL_ONLY": True}
-_WOULD_TRIGGER: Final = (-2010, "Stop price would trigger immediately.")
+_RATE_MODE: Final = "orderRateLimitExceededMode"
+#: The types of the first report of a new order.
+_ENTRIES: Final = (ReportType.NEW, ReportType.REJECTED)
 
 
 # --- new orders ----------------------------------------------------------------------------
@@ -40,7 +38,11 @@ async def place(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """A new order."""
     call = call if call.parameters.has("newClientOrderId") else call.as_new()
     request = requests.new_order(call.parameters, call.client_id("order"))
-    return await _place(gateway, call, request, requests.response_type(call.parameters))
+    response_type = requests.response_type(call.parameters)
+    command = call.command(new_order=request)
+    if request.stop_price or request.activation_price:
+        command.conditions.reject_if_reached = True
+    return placed(gateway, await execute(gateway, call, "order", command), request, response_type)
 
 
 async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
@@ -49,98 +51,82 @@ async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
     requests.response_type(call.parameters)
     wants_rates = call.parameters.flag("computeCommissionRates")
     call.parameters.require_all_read()
-    await reader.last_report()  # refused if the account is not granted
-    market = await read_market(reader, request.symbol)
-    if isinstance(market, ApiError):
-        raise market
-    if refusal := _refusal(request, market):
-        raise refusal
+    # The first read is refused if the account is not granted.
+    _, market = await asyncio.gather(reader.last_report(), read_status(reader, request.symbol))
+    if market is None:
+        raise ApiError(*BAD_SYMBOL, detail=wrong("symbol", request.symbol, "is not listed"))
+    if failure := filter_failure(request, market):
+        raise failure
+    if is_reached(request, market.last_price):
+        rule = f"has been reached: the last price is {market.last_price}"
+        raise rejection("STOP_PRICE_REACHED", wrong("stopPrice", request.stop_price or request.activation_price, rule))
     return for_order(market) if wants_rates else {}
 
 
-def _refusal(request: pb.NewOrder, market: pb.InstrumentStatusResponse | ApiError) -> ApiError | None:
-    if isinstance(market, ApiError):
-        return market
-    return filter_failure(request, market) or _would_trigger(request, market)
+def filter_failure(order: pb.NewOrder, market: pb.InstrumentStatusResponse) -> ApiError | None:
+    """The error with which the exchange would reject an order, whatever the book and the account have."""
+    if reason := broken_rule(order, market):
+        return rejection(reason, explain_rejection(pb.Command(new_order=order), reason, RejectionFacts(status=market)))
+    return None
 
 
-def _would_trigger(request: pb.NewOrder, market: pb.InstrumentStatusResponse) -> ApiError | None:
-    if not requests.is_reached(request, market.last_price):
-        return None
-    rule = f"has been reached: the last price is {market.last_price}"
-    return ApiError(*_WOULD_TRIGGER, detail=wrong("stopPrice", request.stop_price or request.activation_price, rule))
-
-
-async def _place(gateway: WebGateway, call: Call, request: pb.NewOrder, response_type: str) -> dict[str, Any]:
-    refusal = None
-    # The exchange would trigger a stop whose price has been reached.
-    if request.stop_price or request.activation_price:
-        refusal = _refusal(request, await read_market(gateway.reader_of(call), request.symbol))
-    answer = await execute(gateway, call, "order", refusal or call.command(new_order=request), _WOULD_TRIGGER)
-    order = answers.as_sent(request, answer.reports, answer.exchange_time)
-    body = await placed(gateway, call, answer, order, response_type)
-    return body if response_type == "ACK" else body | {"origQuoteOrderQty": request.amount or "0"}
-
-
-async def placed(
-    gateway: WebGateway, call: Call, answer: pb.SubmitResponse, order: pb.Report, response_type: str
+def placed(
+    gateway: WebGateway, reports: Sequence[pb.Report], request: pb.NewOrder, response_type: str
 ) -> dict[str, Any]:
-    """A new order in the form that the caller has chosen.  Fills whose commission is not known are left out."""
-    body = answers.placed(order, response_type)
-    if response_type == "FULL":
-        fills = [report for report in answer.reports if report.order_id == order.order_id and report.trade_id]
-        # A repeated answer, or that of an older node, may lack the fees.
-        if not all(fill.liquidity for fill in fills):
-            fills = await in_full(gateway, call, answer, fills)
-        if all(fill.liquidity for fill in fills):
-            body["fills"] = answers.fills(fills, gateway.settings.quote)
+    """The order of the first of ``reports`` after the command, in the form that the caller has chosen."""
+    order_id = reports[0].order_id
+    own = [report for report in reports if report.order_id == order_id]
+    body = answers.placed(own[-1], response_type, request.amount)
+    fills = [report for report in own if report.trade_id]
+    # Without a journal, the commission of a fill may not be known.
+    if response_type == "FULL" and all(fill.liquidity for fill in fills):
+        body["fills"] = answers.fills(fills, gateway.settings.quote)
     return body
 
 
 # --- cancellations -------------------------------------------------------------------------
 
 
-async def send_cancel(gateway: WebGateway, call: Call, target: Target, only: str = "") -> pb.SubmitResponse:
-    """The exchange's answer to a cancellation; with ``only``, of an order that has this ``ord_status``."""
-    found = await find_open(gateway.reader_of(call), target)
-    command: pb.Command | ApiError
-    if isinstance(found, ApiError):
-        command = found
-    elif only in ("", found.ord_status):
-        command = call.command(cancel=requests.cancel(found))
-    else:
-        detail = f"order {found.order_id} has executed {found.cum_qty}"
-        command = ApiError(-2011, "Order was not canceled due to cancel restrictions.", detail=detail)
-    return await execute(gateway, call, "cancel", command)
+def cancel_command(call: Call, target: Target, status: pb.RequiredStatus | None = None) -> pb.Command:
+    """The command that cancels an order, if it has this ``status``."""
+    conditions = pb.Conditions(order_id=target.number, required_status=status)
+    return call.command(
+        symbol=target.symbol, cancel=pb.CancelOrder(orig_text_id=target.client_id), conditions=conditions
+    )
 
 
-async def canceled(gateway: WebGateway, call: Call, answer: pb.SubmitResponse, name: str) -> dict[str, Any]:
+async def _lists_of_canceled(gateway: WebGateway, call: Call, reports: Sequence[pb.Report]) -> dict[int, OrderList]:
+    # A waiting stop needs no read: the other leg of its list would be cancelled with it, and be among the reports.
+    orders = [each for each in reports if each.exec_type == ReportType.CANCELED and not each.waiting]
+    return await lists_of(gateway, call, [each for each in orders if each.account == call.account], reports)
+
+
+async def canceled(gateway: WebGateway, call: Call, reports: Sequence[pb.Report], name: str) -> dict[str, Any]:
     """The answer to the cancellation of one order, which the caller may have given a ``name``."""
-    ((order, listed),) = await with_lists(gateway, call, answer, answer.reports[:1])
-    return answers.canceled(order, listed, name or call.client_id("cancel"))
+    lists = await _lists_of_canceled(gateway, call, reports)
+    return answers.canceled(reports[0], lists.get(reports[0].order_id), name or call.client_id("cancel"))
 
 
 async def cancel(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Cancel an order."""
     parameters = call.parameters
     target, name = requests.target(parameters), parameters.optional("newClientOrderId")
-    answer = await send_cancel(gateway, call, target, requests.cancel_restriction(parameters))
-    return await canceled(gateway, call, answer, name)
+    command = cancel_command(call, target, requests.required_status(parameters))
+    return await canceled(gateway, call, await execute(gateway, call, "cancel", command), name)
 
 
 async def cancel_all(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """Cancel all orders of the account in a market.  The row of a stop order stands for its whole list."""
     symbol = call.parameters.text("symbol")
-    answer = await execute(gateway, call, "cancel all", call.command(cancel_all=pb.CancelAll(symbol=symbol)))
-    reports = [report for report in answer.reports if report.order_id]
-    if not reports:
+    reports = await execute(gateway, call, "cancel all", call.command(cancel_all=pb.CancelAll(symbol=symbol)))
+    orders = {report.order_id: report for report in reports if report.order_id}
+    if not orders:
         raise ApiError(*UNKNOWN_ORDER, detail=wrong("symbol", symbol, "has no open order of this account"))
-    orders = await with_lists(gateway, call, answer, reports)
-    ended = {order.order_id for order, _ in orders}
+    lists = await _lists_of_canceled(gateway, call, reports)
     return [
-        answers.canceled(order, listed, call.client_id(f"cancel {order.order_id}"))
-        for order, listed in orders
-        if not (listed and order.partner and listed.id in ended)
+        answers.canceled(order, lists.get(order_id), call.client_id(f"cancel {order_id}"))
+        for order_id, order in orders.items()
+        if not (order.partner and order_id in lists and lists[order_id].id in orders)
     ]
 
 
@@ -155,75 +141,62 @@ async def cancel_all_later(gateway: WebGateway, call: Call) -> dict[str, Any]:
 # --- changes -------------------------------------------------------------------------------
 
 
+async def _amend(
+    gateway: WebGateway, call: Call, target: Target, terms: dict[str, str], *, only_lower: bool = False
+) -> tuple[pb.Report, OrderList | None]:
+    conditions = pb.Conditions(order_id=target.number, only_lower=only_lower, reject_if_reached=True)
+    command = call.command(symbol=target.symbol, replace=requests.amendment(target, **terms), conditions=conditions)
+    reports = await execute(gateway, call, "amend", command)
+    return reports[0], (await lists_of(gateway, call, reports[:1], reports)).get(reports[0].order_id)
+
+
 async def amend(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Lower the quantity of an order, which keeps its place."""
     parameters = call.parameters
     target, name = requests.target(parameters), parameters.optional("newClientOrderId")
-    wanted, found = parameters.decimal("newQty"), await find_open(gateway.reader_of(call), target)
-    command: pb.Command | ApiError
-    if isinstance(found, ApiError):
-        command = found
-    elif (quantity := total(Decimal(found.leaves_qty), Decimal(found.cum_qty))) > wanted:
-        amendment = requests.amendment(found, quantity=f"{wanted:f}", text_id=name)
-        command = call.command(symbol=target.symbol, replace=amendment)
-    else:
-        text = "Order amend (quantity increase) is not supported."
-        text = "The requested action would change no state; rejecting" if wanted == quantity else text
-        command = ApiError(-2038, text, detail=f"newQty {wanted:f} is not below the quantity {quantity:f}")
+    terms = {"quantity": f"{parameters.decimal('newQty'):f}", "text_id": name}
     try:
-        answer = await execute(gateway, call, "amend", command)
+        return answers.amended(*await _amend(gateway, call, target, terms, only_lower=True))
     except ApiError as error:
         # The exchange has the same reasons against an amendment as against a new order.
         raise ApiError(-2038, error.text, detail=error.detail) if error.code == -2010 else error from None
-    ((order, listed),) = await with_lists(gateway, call, answer, answer.reports[:1])
-    return answers.amended(order, listed)
 
 
 async def change(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Give an order another price, total quantity or stop price in one command, which Binance cannot."""
-    target, reader = requests.target(call.parameters), gateway.reader_of(call)
-    terms, found = requests.new_terms(call.parameters), await find_open(reader, target)
-    command: pb.Command | ApiError
-    if isinstance(found, ApiError):
-        command = found
-    else:
-        command = call.command(symbol=target.symbol, replace=requests.amendment(found, **terms))
-        if "stop_price" in terms and found.stop_price:
-            moved = pb.NewOrder(side=found.side, take_profit=found.take_profit, stop_price=terms["stop_price"])
-            command = _would_trigger(moved, await reader.instrument_status(target.symbol)) or command
-    answer = await execute(gateway, call, "amend", command)
-    ((order, listed),) = await with_lists(gateway, call, answer, answer.reports[:1])
-    return answers.queried(order, listed)
+    target, terms = requests.target(call.parameters), requests.new_terms(call.parameters)
+    return answers.queried(*await _amend(gateway, call, target, terms))
 
 
 async def cancel_and_place(gateway: WebGateway, call: Call) -> dict[str, Any]:
-    """Cancel an order, and place another one afterwards, unless that fails a filter.
-
-    These are two commands.  Others may come between them, as at Binance.
-    """
+    """Cancel an order and place another one, unless that fails a filter."""
     parameters = call.parameters
     may_fail = parameters.choice("cancelReplaceMode", _REPLACE_MODES)
     request, response_type = requests.new_order(parameters, call.client_id("order")), requests.response_type(parameters)
     target = requests.target(parameters, "cancelOrderId", "cancelOrigClientOrderId")
-    name, only = parameters.optional("cancelNewClientOrderId"), requests.cancel_restriction(parameters)
-    await _check_rate_mode(gateway, call)
-    # Here, because an error further down counts as the failure of one half.
-    parameters.require_all_read()
-    market = await read_market(gateway.reader_of(call), request.symbol)
-    failure = market if isinstance(market, ApiError) else filter_failure(request, market)
-    if failure and not (await send(gateway, call, "cancel", [])).reports:
-        raise failure
-    answer = await result_or_error(send_cancel(gateway, call, target, only))
-    new: dict[str, Any] | ApiError | None = None
-    if may_fail or not isinstance(answer, ApiError):
-        new = await result_or_error(_place(gateway, call, request, response_type))
-    old = answer if isinstance(answer, ApiError) else await canceled(gateway, call, answer, name)
-    return answers.replaced(old, new)
+    name = parameters.optional("cancelNewClientOrderId")
+    conditions = pb.Conditions(
+        cancel_first=pb.CancelOrder(orig_text_id=target.client_id),
+        order_id=target.number,
+        required_status=requests.required_status(parameters),
+        allow_cancel_failure=may_fail,
+        cancel_if_too_fast=not parameters.has(_RATE_MODE) or parameters.choice(_RATE_MODE, _RATE_MODES),
+        reject_if_reached=True,
+    )
+    command = call.command(new_order=request, conditions=conditions)
+    reports = await send_replacement(gateway, call, command)
+    start = next((place for place, report in enumerate(reports) if report.exec_type in _ENTRIES), len(reports))
+    if not start:
+        if reports[0].reason == "UNKNOWN_COMMAND" and not conditions.cancel_if_too_fast:
+            raise unsupported(wrong(_RATE_MODE, "DO_NOTHING", known_text(reports[0]).removeprefix("this ")))
+        raise await why(gateway, call, command, reports[0])
 
+    async def failure(report: pb.Report) -> ApiError | None:
+        return api_error_of(await why(gateway, call, command, report)) if report.exec_type in REJECTIONS else None
 
-async def _check_rate_mode(gateway: WebGateway, call: Call) -> None:
-    """The exchange holds an account to its rate when the new order comes, which is after the cancellation."""
-    name = "orderRateLimitExceededMode"
-    is_cautious = call.parameters.has(name) and not call.parameters.choice(name, _RATE_MODES)
-    if is_cautious and (await gateway.reader_of(call).account_status()).limits.max_rate:
-        raise unsupported(wrong(name, "DO_NOTHING", "is not for an account whose rate of orders has a limit"))
+    old = await failure(reports[0]) or await canceled(gateway, call, reports[:start], name)
+    if start == len(reports):
+        return answers.replaced(old, None)
+    return answers.replaced(
+        old, await failure(reports[start]) or placed(gateway, reports[start:], request, response_type)
+    )

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from decimal import Decimal
-from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
 from matchengine.gateways.web.api_errors import ApiError, missing, not_allowed, unsupported, wrong
@@ -33,8 +31,10 @@ SELF_TRADES: Final = {
 }
 PEGS: Final = {"PRIMARY_PEG": pb.PEG_PRIMARY, "MARKET_PEG": pb.PEG_MARKET, "MIDPOINT_PEG": pb.PEG_MIDPOINT}
 _RESPONSE_TYPES: Final = {name: name for name in ("ACK", "RESULT", "FULL")}
-#: The ``ord_status`` that an order has to have.
-_RESTRICTIONS: Final = {"ONLY_NEW": "0", "ONLY_PARTIALLY_FILLED": "1"}
+_RESTRICTIONS: Final = {
+    "ONLY_NEW": pb.REQUIRED_STATUS_NEW,
+    "ONLY_PARTIALLY_FILLED": pb.REQUIRED_STATUS_PARTIALLY_FILLED,
+}
 #: Binance's terms of an order that the exchange lacks, each with the remedy.
 _UNSUPPORTED: Final = {
     **dict.fromkeys(("strategyId", "strategyType"), "cannot be kept; put it into the client order id"),
@@ -187,15 +187,6 @@ def response_type(parameters: Parameters, default: str = "") -> str:
     return default or ("FULL" if parameters.text("type") in ("LIMIT", "MARKET") else "ACK")
 
 
-def is_reached(order: pb.NewOrder, last_price: str) -> bool:
-    """Whether the last trade has reached the stop price of an order whose numbers are valid."""
-    stop_price = order.stop_price or order.activation_price
-    if not (stop_price and last_price):
-        return False
-    waits_for_rise = (order.side == pb.SIDE_BUY) != bool(order.take_profit or order.activation_price)
-    return Decimal(last_price) >= Decimal(stop_price) if waits_for_rise else Decimal(last_price) <= Decimal(stop_price)
-
-
 # --- order lists ---------------------------------------------------------------------------
 
 
@@ -231,16 +222,6 @@ def _leg(parameters: Parameters, kind: str, names: Mapping[str, str]) -> Paramet
     return Parameters({"type": kind, **values})
 
 
-def fault_of_prices(stop: pb.NewOrder, limit: pb.NewOrder, last_price: str) -> str:
-    """Why the last price is not between the prices of two legs whose numbers are valid, or ``""``."""
-    named = {"the stop price": stop.stop_price, "the last price": last_price, "the limit price": limit.price}
-    rising = [(name, price) for name, price in named.items() if price][:: 1 if stop.side == pb.SIDE_SELL else -1]
-    for (low_name, low), (high_name, high) in pairwise(rising):
-        if Decimal(low) >= Decimal(high):
-            return f"{low_name} {low} is not below {high_name} {high}"
-    return ""
-
-
 # --- orders that exist ---------------------------------------------------------------------
 
 
@@ -259,11 +240,6 @@ class Target(NamedTuple):
         market = self.symbol and f" in {self.symbol[:40]!r}"
         return ApiError(*error, detail=f"{self} is not that of {what} of this account{market}")
 
-    def other_name(self) -> ApiError:
-        """The error if its two ids do not belong together."""
-        detail = wrong("client order id", self.client_id, f"is not that of order {self.number}")
-        return ApiError(-2039, "Client order ID is not correct for this order ID.", detail=detail)
-
 
 def target(
     parameters: Parameters, number: str = "orderId", client_id: str = "origClientOrderId", *, has_symbol: bool = True
@@ -276,16 +252,11 @@ def target(
     return named
 
 
-def cancel_restriction(parameters: Parameters) -> str:
-    """The ``ord_status`` that an order needs to be cancelled, or ``""`` for any."""
+def required_status(parameters: Parameters) -> pb.RequiredStatus | None:
+    """The status that an order needs to be cancelled, or None for any."""
     if not parameters.has("cancelRestrictions"):
-        return ""
+        return None
     return parameters.choice("cancelRestrictions", _RESTRICTIONS, ApiError(-1145, "Invalid cancelRestrictions"))
-
-
-def cancel(order: pb.OrderResponse) -> pb.CancelOrder:
-    """Cancel an order that has been found."""
-    return pb.CancelOrder(orig_cl_ord_id=0 if order.text_id else order.cl_ord_id, orig_text_id=order.text_id)
 
 
 def new_terms(parameters: Parameters) -> dict[str, str]:
@@ -296,12 +267,6 @@ def new_terms(parameters: Parameters) -> dict[str, str]:
     raise ApiError(-1102, "Param 'price', 'quantity' or 'stopPrice' must be sent, but all were empty/null!")
 
 
-def amendment(order: pb.OrderResponse, **terms: Any) -> pb.ReplaceOrder:
-    """Change some fields of an order that has been found.  It would not inherit post-only and its prevention."""
-    return pb.ReplaceOrder(
-        orig_cl_ord_id=0 if order.text_id else order.cl_ord_id,
-        orig_text_id=order.text_id,
-        post_only=order.last_report.post_only,
-        self_trade=order.last_report.self_trade,
-        **terms,
-    )
+def amendment(order: Target, **terms: Any) -> pb.ReplaceOrder:
+    """Change some fields of an order, and keep the others."""
+    return pb.ReplaceOrder(orig_text_id=order.client_id, keep_post_only=True, keep_self_trade=True, **terms)

@@ -1,11 +1,13 @@
-"""Checks an order without sending it, by the rules of the reference book."""
+"""Checks a command without sending it: reads its order and its instrument, and applies the reference book's rules."""
 
 from __future__ import annotations
 
+from decimal import Decimal
 from typing import Final
 
 from msgspec.structs import replace
 
+from matchengine.errors import BusyError, ForbiddenError, RefusedError
 from matchengine.exchange.bounds import RULE_UNITS
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.decimals import parse_amount, parse_price, parse_quantity
@@ -18,10 +20,49 @@ from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import Rule, Unit
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feed_batches import instrument_of
+from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_commands import pack_commands
 from matchengine.venue.typed_records import reason_name
 
 _PARSERS: Final = {Unit.TICKS: parse_price, Unit.LOTS: parse_quantity, Unit.AMOUNT: parse_amount}
+
+
+async def find_order(reader: ExchangeReader, symbol: str, order_id: int, client_id: str) -> pb.OrderResponse:
+    """An order of the reader's account, open or not, in ``symbol`` or with ``""`` in any; else it has no ``order_id``.
+
+    It may have another client id by now.
+    """
+    try:
+        found = await reader.order(order_id=order_id, cl_ord_id=0 if order_id else client_id)
+    except BusyError:
+        raise
+    except ForbiddenError:
+        await reader.last_report()  # raises the same, unless only the order is that of another account
+        return pb.OrderResponse()
+    except RefusedError:  # the text cannot be a client id
+        return pb.OrderResponse()
+    if not (found.found or found.ord_status):
+        return pb.OrderResponse(known_since=found.known_since)
+    return found if found.account == reader.account and symbol in ("", found.symbol) else pb.OrderResponse()
+
+
+async def read_status(reader: ExchangeReader, symbol: str) -> pb.InstrumentStatusResponse | None:
+    """The rules and the last price of an instrument; None if it is not listed."""
+    try:
+        return await reader.instrument_status(symbol)
+    except (BusyError, ForbiddenError):
+        raise
+    except RefusedError:
+        return None
+
+
+def is_reached(order: pb.NewOrder, last_price: str) -> bool:
+    """Whether the last trade has reached the stop price of an order whose numbers are valid."""
+    stop_price = order.stop_price or order.activation_price
+    if not (stop_price and last_price):
+        return False
+    waits_for_rise = (order.side == pb.SIDE_BUY) != bool(order.take_profit or order.activation_price)
+    return Decimal(last_price) >= Decimal(stop_price) if waits_for_rise else Decimal(last_price) <= Decimal(stop_price)
 
 
 def broken_rule(order: pb.NewOrder, status: pb.InstrumentStatusResponse) -> str:

@@ -11,7 +11,7 @@ import grpc
 
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_price, format_quantity, parse_quantity
-from matchengine.exchange.full_reports import FullReport, unpack_full_report
+from matchengine.exchange.full_reports import FullReport
 from matchengine.exchange.layout import MAX_SYMBOL_BYTES
 from matchengine.exchange.types import MAX_INT64, OrdStatus, Reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
@@ -28,7 +28,7 @@ from matchengine.venue.server.funding import find_asset
 from matchengine.venue.server.gateway_sessions import wire_sessions
 from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
-from matchengine.venue.server.packed_reports import set_packed
+from matchengine.venue.server.packed_reports import named_in, set_packed
 from matchengine.venue.server.translation import REPORTS_AT_ONCE, wire_order
 from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
 from matchengine.venue.typed_records import full_row, full_rows
@@ -128,8 +128,7 @@ class MarketDataService(MarketDataServicer):
         # What this node lacks may have the order's end, or a later order of that name.
         if found.complete_since or not found.rows:
             return pb.OrderResponse(index=index, known_since=found.complete_since or _EVER)
-        full = unpack_full_report(found.rows[0])
-        (report,) = full_rows(found.rows[0], engine.instruments, balances.assets_of(engine, full.instrument))
+        (report,) = full_rows(found.rows[0], *named_in(engine, found.rows[0]))
         require_order(self._node, report.order_id, report.account, request.trader)
         if report.ord_status in _OPEN and not request.order_id:
             # The order has got another name, which a client that repeats a command must not take for unknown.

@@ -1,0 +1,121 @@
+"""The one adapter for the conditions of commands: below their feature level, reads and plain commands replace them.
+
+It rejects what the exchange would reject, but a trade can come between a read and its command.
+
+Rules of this file.  A request may be repeated at another level, or at a gateway from before conditions.  So each step
+has the same idempotency key at all levels, and a cancellation with a new order takes both of its keys.  What is read
+may be the effect of the first execution, so a rejected step still asks for the first answer to its key.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from decimal import Decimal
+from itertools import pairwise
+from typing import TypeAlias
+
+from matchengine.exchange.full_reports import ReportType
+from matchengine.exchange.levels import CONDITIONS
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.order_checks import broken_rule, find_order, is_reached, read_status
+from matchengine.venue.client.order_tracker import client_id, report_of
+from matchengine.venue.client.reader import ExchangeReader
+
+#: Sends commands under the idempotency key of one step, and returns the reports of the first answer to that key.
+Step: TypeAlias = Callable[[Sequence[pb.Command]], Awaitable[Sequence[pb.Report]]]
+
+
+async def execute(commands: Sequence[pb.Command], level: int, reader: ExchangeReader, step: Step) -> list[pb.Report]:
+    """The reports of a command with conditions, and of those that are linked to it, at this machine level."""
+    first, reason = commands[0], ""
+    if level < CONDITIONS:
+        commands, reason = await (_plain_orders if first.HasField("new_order") else _plain_change)(commands, reader)
+    return [*await step([] if reason else commands)] or [_rejection(first, reason)]
+
+
+async def cancel_and_place(
+    command: pb.Command, level: int, reader: ExchangeReader, cancel_step: Step, order_step: Step
+) -> list[pb.Report]:
+    """The reports of a new order with ``cancel_first``."""
+    wanted, order = command.conditions, pb.Command(account=command.account, trader=command.trader)
+    cancel = pb.Command(account=command.account, trader=command.trader, symbol=command.new_order.symbol)
+    cancel.MergeFrom(pb.Command(cancel=wanted.cancel_first, conditions=wanted))
+    if level >= CONDITIONS:
+        # Both batches travel together.  The empty one keeps a repetition in two steps from entering the order again.
+        placed, canceled = await asyncio.gather(order_step([]), cancel_step([command]))
+        return [*(canceled or [_rejection(cancel)]), *placed]
+    status = await read_status(reader, cancel.symbol)
+    reason = broken_rule(command.new_order, status) if status else "UNKNOWN_INSTRUMENT"
+    if not (reason or wanted.cancel_if_too_fast) and (await reader.account_status()).limits.max_rate:
+        reason = "UNKNOWN_COMMAND"  # no read tells whether the account has used up its rate
+    if reason and not await cancel_step([]):
+        return [_rejection(command, reason)]
+    reports = await execute([cancel], level, reader, cancel_step)
+    has_order = any(report.exec_type in (ReportType.NEW, ReportType.REJECTED) for report in reports)
+    if has_order or not (reports[0].exec_type == ReportType.CANCELED or wanted.allow_cancel_failure):
+        return reports
+    order.MergeFrom(pb.Command(new_order=command.new_order, conditions=wanted))
+    return reports + await execute([order], level, reader, order_step)
+
+
+def _rejection(command: pb.Command, reason: str = "") -> pb.Report:
+    """Without a ``reason``, the first execution of the request was rejected after a read, and has left no report."""
+    if not command.HasField("new_order"):
+        return pb.Report(exec_type=ReportType.CANCEL_REJECTED, reason=reason or "UNKNOWN_ORDER")
+    usual = "INVALID_LEG_PRICES" if command.conditions.other_leg_price else "STOP_PRICE_REACHED"
+    return pb.Report(exec_type=ReportType.REJECTED, reason=reason or usual)
+
+
+def _without_conditions(commands: Sequence[pb.Command]) -> list[pb.Command]:
+    copies = [pb.Command.FromString(command.SerializeToString()) for command in commands]
+    for command in copies:
+        command.ClearField("conditions")
+    return copies
+
+
+async def _plain_orders(commands: Sequence[pb.Command], reader: ExchangeReader) -> tuple[list[pb.Command], str]:
+    """The commands for a new order or an OCO pair, and the reason to reject them, or ``""``."""
+    plain, wanted = _without_conditions(commands), commands[0].conditions
+    first, *others = orders = [command.new_order for command in plain if command.HasField("new_order")]
+    if not (others or (wanted.reject_if_reached and (first.stop_price or first.activation_price))):
+        return plain, ""
+    if (status := await read_status(reader, first.symbol)) is None:
+        return plain, "UNKNOWN_INSTRUMENT"
+    if reason := next(filter(None, (broken_rule(order, status) for order in orders)), ""):
+        return plain, reason
+    if wanted.reject_if_reached and is_reached(first, status.last_price):
+        return plain, "STOP_PRICE_REACHED"
+    prices = [Decimal(price) for price in (first.stop_price, status.last_price, wanted.other_leg_price) if price]
+    rising = prices if first.side == pb.SIDE_SELL else prices[::-1]
+    if wanted.other_leg_price and any(low >= high for low, high in pairwise(rising)):
+        return plain, "INVALID_LEG_PRICES"
+    # The second leg would become the partner of an open order with the name of the first.
+    if others and (older := await reader.order(cl_ord_id=first.text_id)).found and client_id(older) == first.text_id:
+        return plain, "DUPLICATE_CL_ORD_ID"
+    return plain, ""
+
+
+async def _plain_change(commands: Sequence[pb.Command], reader: ExchangeReader) -> tuple[list[pb.Command], str]:
+    """The same for one cancellation or amendment."""
+    (plain,), wanted = _without_conditions(commands), commands[0].conditions
+    change = plain.replace if plain.HasField("replace") else plain.cancel
+    found, name = await find_order(reader, plain.symbol, wanted.order_id, change.orig_text_id), change.orig_text_id
+    if not found.found or name not in ("", client_id(found)):
+        return [], "ORDER_IDS_DIFFER" if found.found and wanted.order_id else "UNKNOWN_ORDER"
+    status = pb.REQUIRED_STATUS_PARTIALLY_FILLED if Decimal(found.cum_qty) else pb.REQUIRED_STATUS_NEW
+    if wanted.required_status not in (0, status):
+        return [], "WRONG_ORDER_STATUS"
+    change.orig_cl_ord_id, change.orig_text_id = 0 if found.text_id else found.cl_ord_id, found.text_id
+    if not isinstance(change, pb.ReplaceOrder):
+        return [plain], ""
+    order = report_of(found)
+    change.post_only, change.self_trade = order.post_only, order.self_trade
+    change.keep_post_only = change.keep_self_trade = False
+    if wanted.only_lower and (quantity := Decimal(change.quantity)) >= Decimal(order.order_qty):
+        return [], "QUANTITY_UNCHANGED" if quantity == Decimal(order.order_qty) else "QUANTITY_INCREASED"
+    if wanted.reject_if_reached and change.stop_price and found.stop_price:
+        moved = pb.NewOrder(side=found.side, take_profit=found.take_profit, stop_price=change.stop_price)
+        if is_reached(moved, (await reader.instrument_status(plain.symbol)).last_price):
+            return [], "STOP_PRICE_REACHED"
+    return [plain], ""

@@ -1,0 +1,101 @@
+"""The conditions of requests: no trade comes between them and their commands, and older levels answer alike."""
+
+import pytest
+from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, STOP, A, bot_day, code_of, open_market, sign
+from running_gateway import acme_trader, found_at
+
+from matchengine import Levels
+from matchengine.gateways.web.order_session import OrderSession
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
+
+
+async def test_the_level_before_conditions_has_the_same_answers(monkeypatch):
+    async with acme_trader() as trader:
+        expected = await bot_day(trader)
+    found_at(monkeypatch, Levels(4, 7))
+    async with acme_trader() as trader:
+        assert await bot_day(trader) == expected
+
+
+async def sell_two(node):
+    async with ExchangeClient(node, account=8) as other:
+        await other.new_order("ACME", SELL, "2", "90", cl_ord_id=3)
+
+
+async def reuse_client_id(node):
+    async with ExchangeClient(node, account=7) as own:
+        await own.cancel("a")
+        await own.new_order("ACME", BUY, "5", "90", cl_ord_id="a")
+
+
+async def reduce_to_three(node):
+    async with ExchangeClient(node, account=7) as own:
+        await own.reduce("ACME", "a", "2")
+
+
+@pytest.mark.parametrize(
+    ("route", "values", "event", "code"),
+    [
+        ("DELETE order", A | {"cancelRestrictions": "ONLY_NEW"}, sell_two, -2011),
+        (REPLACE, REPLACEMENT | {"cancelRestrictions": "ONLY_NEW"}, sell_two, -2022),
+        ("POST order", STOP | {"stopPrice": 95}, sell_two, -2010),
+        ("POST orderList/oco", OCO | {"belowStopPrice": 95}, sell_two, -2010),
+        ("DELETE order", ACME | {"orderId": 3}, reuse_client_id, -2011),
+        (AMEND, A | {"newQty": 4}, reduce_to_three, -2038),
+    ],
+)
+async def test_what_happens_just_before_a_command_counts(route, values, event, code, monkeypatch):
+    """Also for the first command of a gateway."""
+    async with acme_trader() as trader:
+        await open_market(trader.node)
+        async with ExchangeClient(trader.node, account=7) as own:
+            await own.new_order("ACME", BUY, "5", "90", cl_ord_id="a")
+        send = OrderSession.send
+
+        async def send_after_event(session, batch, deadline_s):
+            if batch.commands:
+                await event(trader.node)
+            return await send(session, batch, deadline_s)
+
+        monkeypatch.setattr(OrderSession, "send", send_after_event)
+        assert code_of(await sign(trader, route, **values)()) == code
+        assert [order["clientOrderId"] for order in await sign(trader, "GET openOrders")()] == ["a"]
+
+
+async def test_a_request_takes_effect_once_across_the_rise_of_the_level(monkeypatch):
+    found_at(monkeypatch, Levels(4, 7))
+    async with acme_trader() as trader:
+        await open_market(trader.node)
+        requests = [
+            sign(trader, "DELETE order", **A),
+            sign(trader, REPLACE, **REPLACEMENT),
+            sign(trader, "POST order", **BID | NAMED),
+            sign(trader, AMEND, **A, newQty=4),
+            sign(trader, REPLACE, **REPLACEMENT | {"price": 91}),
+            sign(trader, "POST orderList/oco", **OCO, listClientOrderId="list"),
+        ]
+        first = [await request() for request in requests]
+        orders = await sign(trader, "GET allOrders", **ACME)()
+        await Admin(channels := Channels()).upgrade(trader.node)
+        await channels.close()
+        # The gateway learns the new level from the answer to the first one.
+        for _ in range(2):
+            assert [await request() for request in requests] == first
+        assert await sign(trader, "GET allOrders", **ACME)() == orders
+
+
+@pytest.mark.parametrize(("levels", "code"), [(Levels(4, 7), -1020), (Levels(5, 8), None)], ids=str)
+async def test_do_nothing_for_an_account_with_a_rate_needs_conditions(levels, code, monkeypatch):
+    found_at(monkeypatch, levels)
+    async with acme_trader() as trader, ExchangeClient(trader.node) as operator:
+        await operator.set_limits(7, max_rate=100)
+        await sign(trader, "POST order", **BID | NAMED)()
+        assert code_of(await sign(trader, REPLACE, **REPLACEMENT, orderRateLimitExceededMode="DO_NOTHING")()) == code
+
+
+async def test_an_order_that_was_rejected_for_its_symbol_does_not_exist():
+    async with acme_trader() as trader:
+        assert code_of(await sign(trader, "POST order", **BID | NAMED | {"symbol": "NONE"})()) == -1121
+        assert code_of(await sign(trader, "GET order", **A)()) == -2013
