@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Sequence
+from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Final, cast
 
@@ -45,6 +46,8 @@ MAX_LEVELS: Final = 1000
 MAX_ORDERS: Final = 1000
 #: A book with so many levels is written in less than half a millisecond.
 _FEW_LEVELS: Final = 100
+#: The same for a list of instruments.
+_FEW_INSTRUMENTS: Final = 32
 #: The ``known_since`` of a node that lacks nothing.
 _EVER: Final = 1
 _OPEN: Final = (chr(OrdStatus.NEW), chr(OrdStatus.PARTIALLY_FILLED))
@@ -208,7 +211,8 @@ class MarketDataService(MarketDataServicer):
         """All instruments, in order of their numbers."""
         index = await self._node.read_index()
         engine = engine_of(self._node)
-        async with self._turns.next():
+        # Waiting for a turn would split the answers to reads that have come together.
+        async with self._turns.next() if len(engine.instruments) > _FEW_INSTRUMENTS else nullcontext():
             index = await self._node.wait_applied(index)
             listed = [wire_instrument(engine, instrument) for instrument in engine.instruments]
         return pb.InstrumentsResponse(instruments=listed, index=index)

@@ -1,0 +1,65 @@
+"""Each usual signed request is one round trip to the cluster."""
+
+import pytest
+from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, STOP, A, code_of, open_market, sign
+from running_gateway import acme_trader
+
+from matchengine.replication.client.command_queue import CommandQueue
+from matchengine.replication.client.read_queue import ReadQueue
+
+SIGNED = {
+    "a resting order": ("POST order", BID | NAMED),
+    "its status": ("GET order", A),
+    "an amendment": (AMEND, A | {"newQty": 4}),
+    "a new price": ("PUT /order", A | {"price": 91}),
+    "a replacement": (REPLACE, REPLACEMENT),
+    "a cancellation": ("DELETE order", A | {"cancelRestrictions": "ONLY_NEW"}),
+    "the status of an order that has ended": ("GET order", A),
+    "an order that trades": ("POST order", BID | {"price": 100, "quantity": 1}),
+    "the fills": ("GET myTrades", ACME),
+    "a stop": ("POST order", STOP | NAMED | {"stopPrice": 80}),
+    "the status of a stop": ("GET order", A),
+    "a list": ("POST orderList/oco", OCO),
+    "the open orders": ("GET openOrders", ACME),
+    "all orders": ("GET allOrders", ACME),
+    "the cancellation of a stop": ("DELETE order", A),
+    "the cancellation of all orders": ("DELETE openOrders", ACME),
+    "the account": ("GET account", {}),
+}
+
+
+@pytest.fixture
+def trips(monkeypatch):
+    """A list that gets an item for each message with reads, and for each command that joins no other in flight."""
+    found, next_message, take_sequence = [], ReadQueue.next_message, CommandQueue.take_sequence
+
+    def counted_message(queue):
+        found.append(reads := next_message(queue))
+        return reads
+
+    def counted_sequence(queue):
+        if not len(queue):
+            found.append("command")
+        return take_sequence(queue)
+
+    monkeypatch.setattr(ReadQueue, "next_message", counted_message)
+    monkeypatch.setattr(CommandQueue, "take_sequence", counted_sequence)
+    return found
+
+
+async def least_trips(trips, requests):
+    """The least of three rounds: the first opens connections, and the gateway also reads by itself at times."""
+    counts = {name: [] for name in requests}
+    for _ in range(3):
+        for name, request in requests.items():
+            before = len(trips)
+            assert code_of(answer := await request()) is None, (name, answer)
+            counts[name].append(len(trips) - before)
+    return {name: min(each) for name, each in counts.items()}
+
+
+async def test_a_signed_request_is_one_round_trip(trips):
+    async with acme_trader() as trader:
+        await open_market(trader.node)
+        requests = {name: lambda it=it: sign(trader, it[0], **it[1])() for name, it in SIGNED.items()}
+        assert await least_trips(trips, requests) == dict.fromkeys(SIGNED, 1)
