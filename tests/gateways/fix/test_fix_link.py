@@ -117,7 +117,9 @@ def test_a_client_is_not_silent_while_nothing_is_read_from_it(clock, connected, 
     link.data_received(frame("A", pack([*header, (98, 0), (108, 3)])))
     link.read_on()
     session = FixSession("X", "ALICE", DICTIONARY)
-    link.begin(SimpleNamespace(log_on=ignore, receive=ignore, is_busy=is_busy, alone=nullcontext), session)
+    client = nullcontext()
+    vars(client).update(log_on=ignore, receive=ignore, is_busy=is_busy)
+    link.begin(client, session)
     for _ in range(20):
         clock.now += SECOND
         link.tick()

@@ -239,9 +239,9 @@ async def test_a_message_that_comes_again_is_unanswered_also_behind_a_later_one(
     )
     line.say("A", 6, (98, 0), (108, 30))
     line.say("q", 7, *CANCEL_ALL)
-    trader.receive(line.got)
+    trader.receive(*line.got)
     line.repeat("q", 5, *CANCEL_ALL)
-    trader.receive(line.got)
+    trader.receive(*line.got)
     line.session.send("8", [(17, "trade")], line.now, is_kept=True)
     trader.tick(line.now)
     question = line.answers([112])[-1]

@@ -56,9 +56,9 @@ def say(trader, kind, number, *fields):
 
 
 async def tell(trader, count):
-    first, state = trader._feed.position + 1, {"ord_status": "0", "leaves_qty": "1", "exchange_time": START}
+    first, state = trader.feed.position + 1, {"ord_status": "0", "leaves_qty": "1", "exchange_time": START}
     told = [pb.Report(exec_type="D", sequence=sequence, **state) for sequence in range(first, first + count)]
-    await trader._feed._publish(told)
+    await trader.feed._publish(told)
 
 
 async def test_numbers_are_reserved_before_they_are_used(trader, log):
@@ -130,11 +130,31 @@ async def test_the_timer_of_the_orders_does_not_wait_for_answers(trader, log):
     trader._exchange = SimpleNamespace(send=send)
     vars(trader._reader).update(last_report=last_report)
     # An order that the session knows is cancelled without a look at it.
-    trader._feed.orders.update(pb.Report(order_id=1, text_id="a", symbol="ACME", side=1, leaves_qty="1"))
-    trader.receive(say(trader, "F", 6, (41, "a"), (11, "b"), (55, "ACME"), (54, 1), (60, format_time(START))))
+    trader.feed.orders.update(pb.Report(order_id=1, text_id="a", symbol="ACME", side=1, leaves_qty="1"))
+    trader.receive(*say(trader, "F", 6, (41, "a"), (11, "b"), (55, "ACME"), (54, 1), (60, format_time(START))))
     tasks = [asyncio.create_task(each) for each in (trader.trade(), trader.renew())]
     for _ in range(20):
         await asyncio.sleep(0)
     for task in tasks:
         task.cancel()
     assert [command.session.next_in for command in sent] == [7, 7]
+
+
+async def test_what_a_trading_client_has_read_goes_to_the_log_with_its_orders(trader):
+    """A change of its own would hold up the next order."""
+
+    async def send(_commands):
+        return []
+
+    trader._exchange = SimpleNamespace(send=send)
+    await trader.store()
+    await tell(trader, 1)
+    trader.tick(START)
+    question = Decoder().feed(bytes(trader.session.output))[-1]
+    say(trader, "0", trader.session.next_in, (112, question.get(112)))
+    await trader._submit([pb.Command()])
+    trader.tick(START)
+    assert not trader._must_store.is_set()
+    # No further order has come.
+    trader.tick(START)
+    assert trader._must_store.is_set()

@@ -7,7 +7,6 @@ import contextlib
 import shutil
 import ssl
 import time
-from types import SimpleNamespace
 
 import pytest
 
@@ -39,10 +38,10 @@ class FixGateway:
 
     def log_on(self, link, logon):
         session = self.clients[logon.get(49)]
-        client = SimpleNamespace(
+        client = contextlib.nullcontext()
+        vars(client).update(
             receive=lambda _: None,
             is_busy=False,
-            alone=contextlib.nullcontext,
             log_on=lambda link: link.write(bytes(session.output)),
             log_off=lambda *_: session.disconnected("gone"),
         )

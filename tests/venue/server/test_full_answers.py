@@ -122,6 +122,16 @@ async def test_a_trader_does_not_get_the_state_of_a_counterparty(venue, make_nod
         ]
 
 
+async def test_a_brief_answer_says_where_the_feed_ends_to_those_who_may_read_it(venue, monkeypatch):
+    async with venue(brief=True) as (buyer, reader, _):
+        cancel = pb.Command(account=BUYER, cancel={"orig_text_id": "unknown"})
+        (rejection,) = await buyer.send([buy("a"), cancel])
+        assert rejection.sequence == await reader.last_report() > 0
+        monkeypatch.setattr(answer_reports, "CALLER", type("Caller", (), {"get": lambda: "trader t"}))
+        (rejection,) = await buyer.send([cancel])
+        assert rejection.sequence == 0
+
+
 @pytest.mark.usefixtures("older_nodes")
 async def test_the_client_completes_new_orders_from_their_commands(venue, monkeypatch):
     async with venue() as (buyer, reader, _):

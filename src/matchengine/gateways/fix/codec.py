@@ -94,7 +94,7 @@ class Decoder:
         data = self._rest + data
         found: list[Message] = []
         start = 0
-        while (end := self._advance(data, start, found)) > start:
+        while start < len(data) and (end := self._advance(data, start, found)) > start:
             start = end
         self._rest = data[start:]
         return found

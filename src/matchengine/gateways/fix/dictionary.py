@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 from functools import lru_cache
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
 from matchengine.gateways.fix.codec import DATA_FIELDS, Message
 from matchengine.gateways.fix.tags import Tag
@@ -20,42 +20,34 @@ from matchengine.gateways.fix.times import check_time, parse_date
 _SHORT: Final = 24
 #: The highest tag of FIX 4.4.
 LAST_TAG: Final = 956
+_Parse: TypeAlias = Callable[[str], object]
 
-# SessionRejectReason (373).
-INVALID_TAG: Final = 0
-MISSING: Final = 1
-NOT_IN_THIS_MESSAGE: Final = 2
-WITHOUT_VALUE: Final = 4
-WRONG_VALUE: Final = 5
-WRONG_FORMAT: Final = 6
-COMP_ID: Final = 9
-SENDING_TIME: Final = 10
-INVALID_TYPE: Final = 11
-REPEATED: Final = 13
-WRONG_ORDER: Final = 14
-WRONG_COUNT: Final = 16
 
-#: FIX's own names of the reasons.
-REASONS: Final = {
-    INVALID_TAG: "Invalid tag number",
-    MISSING: "Required tag missing",
-    NOT_IN_THIS_MESSAGE: "Tag not defined for this message type",
-    WITHOUT_VALUE: "Tag specified without a value",
-    WRONG_VALUE: "Value is incorrect (out of range) for this tag",
-    WRONG_FORMAT: "Incorrect data format for value",
-    COMP_ID: "CompID problem",
-    SENDING_TIME: "SendingTime accuracy problem",
-    INVALID_TYPE: "Invalid MsgType",
-    REPEATED: "Tag appears more than once",
-    WRONG_ORDER: "Tag specified out of required order",
-    WRONG_COUNT: "Incorrect NumInGroup count for repeating group",
-}
+class SessionRejectReason(NamedTuple):
+    """A value of the tag 373, and FIX's own name for it."""
+
+    code: int
+    text: str
+
+
+INVALID_TAG: Final = SessionRejectReason(0, "Invalid tag number")
+MISSING: Final = SessionRejectReason(1, "Required tag missing")
+NOT_IN_THIS_MESSAGE: Final = SessionRejectReason(2, "Tag not defined for this message type")
+WITHOUT_VALUE: Final = SessionRejectReason(4, "Tag specified without a value")
+WRONG_VALUE: Final = SessionRejectReason(5, "Value is incorrect (out of range) for this tag")
+WRONG_FORMAT: Final = SessionRejectReason(6, "Incorrect data format for value")
+COMP_ID: Final = SessionRejectReason(9, "CompID problem")
+SENDING_TIME: Final = SessionRejectReason(10, "SendingTime accuracy problem")
+INVALID_TYPE: Final = SessionRejectReason(11, "Invalid MsgType")
+REPEATED: Final = SessionRejectReason(13, "Tag appears more than once")
+WRONG_ORDER: Final = SessionRejectReason(14, "Tag specified out of required order")
+WRONG_COUNT: Final = SessionRejectReason(16, "Incorrect NumInGroup count for repeating group")
 
 
 class Problem(NamedTuple):
-    """A SessionRejectReason, and the tag that it is about, if any."""
+    """Why a message is rejected, and the tag that it is about, if any."""
 
-    reason: int
+    reason: SessionRejectReason
     tag: int | None = None
 
 
@@ -65,13 +57,13 @@ class Format:
     ``reason`` is that against all others.  The pattern has no groups.
     """
 
-    def __init__(self, pattern: str, reason: int = WRONG_FORMAT, parse: Callable[[str], object] | None = None) -> None:
+    def __init__(self, pattern: str, reason: SessionRejectReason = WRONG_FORMAT, parse: _Parse | None = None) -> None:
         self.pattern = pattern
         self.parse = parse
         self._fullmatch = re.compile(pattern).fullmatch
         self._reason = reason
 
-    def check(self, value: str) -> int | None:
+    def check(self, value: str) -> SessionRejectReason | None:
         """The reason against a value, or None."""
         if self._fullmatch(value) is None:
             return self._reason
@@ -203,7 +195,7 @@ class Dictionary:
                 return Problem(NOT_IN_THIS_MESSAGE, tag)
         return None
 
-    def _check_value(self, tag: int, value: str) -> int | None:
+    def _check_value(self, tag: int, value: str) -> SessionRejectReason | None:
         if not value:
             return WITHOUT_VALUE
         return None if tag in DATA_FIELDS else self.format_of(tag).check(value)

@@ -109,14 +109,15 @@ class MessageExecutor:
         """Execute and answer what :meth:`take_together` has found."""
         feed = self._feed
         sent = [request for request in requests if not request.reason]
-        for report in await self._submit([each.command for each in sent if each.command]) if sent else ():
+        answer = await self._submit([each.command for each in sent if each.command]) if sent else []
+        for report in answer:
             if report.exec_type in REJECTIONS:
                 sent[report.command].reason = reports.reason_in(report)
                 feed.pending.remove(sent[report.command])
-        end = await feed.end() if any(request.reason for request in requests) else 0
-        is_caught_up = True
+        end, is_caught_up = None, True
         for request in requests:
             if request.reason:
+                end = await feed.end(answer) if end is None else end
                 is_caught_up = is_caught_up and await feed.reach(end)
                 feed.send(await self._rejection(request, is_caught_up=is_caught_up))
             else:
@@ -128,9 +129,9 @@ class MessageExecutor:
         if message.type == MASS_CANCEL:
             return reports.mass_canceled(message, 0, reason)
         name = message.get(Tag.ClOrdID if message.type == NEW_ORDER else Tag.OrigClOrdID)
-        order = feed.orders.find(name) if is_caught_up else None
+        order = (feed.orders.find(name) or feed.just_ended(name)) if is_caught_up else None
         must_read = message.type != NEW_ORDER or reason == reports.DUPLICATE
-        # The tracker has no earlier names and no ended orders.  A node would also report what later requests have done.
+        # The feed knows no earlier names and few ended orders.  A node would also report what later requests have done.
         if order is None and (not is_caught_up or (must_read and not feed.pending.naming(name))):
             try:
                 order = await self._as_heard(await self._order(name), is_caught_up=is_caught_up)
@@ -201,15 +202,21 @@ class MessageExecutor:
     async def _cancel_all(self, request: FixRequest) -> None:
         assert request.command is not None
         *_, last = await self._submit([request.command])
-        await self._feed.catch_up()
+        await self._feed.catch_up([last])
         self._feed.send(reports.mass_canceled(request.message, last.canceled_orders, last.reason))
 
     async def _execute_alone(self, request: FixRequest) -> None:
         """Execute a request, unless the order that it is about has ended or has other terms."""
+        feed, name = self._feed, request.message.get(Tag.OrigClOrdID)
+        # Another session may have given the name to a new order, of which the feed has yet to tell.
+        is_late = request.message.type != NEW_ORDER and feed.just_ended(name) and await feed.catch_up()
+        if is_late and (order := feed.just_ended(name)):
+            feed.send(reports.rejected_change(request.message, order, reports.UNKNOWN_ORDER, feed.account))
+            return
         if not self._fits_known_order(request):
             request.reason = await self._fault_of_target(request)
         if not request.reason:
-            self._feed.pending.add(request)
+            feed.pending.add(request)
         await self.execute([request])
 
     async def _fault_of_target(self, request: FixRequest) -> str:

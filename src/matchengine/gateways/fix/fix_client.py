@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Coroutine, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -242,7 +242,7 @@ class FixClient:
             await trader.store(reserves=True)
         except SessionLostError:
             raise RefusedError("another gateway has claimed the session") from None
-        await trader.read_orders()
+        await trader.feed.read_orders()
         return trader
 
     def start(self, run: Coroutine[None, None, None]) -> asyncio.Task[None]:
@@ -250,23 +250,25 @@ class FixClient:
         return self._tasks.create_task(self._run(run))
 
     async def _run(self, run: Coroutine[None, None, None]) -> None:
-        with self.alone():
+        with self:
             await run
 
-    @contextmanager
-    def alone(self) -> Iterator[None]:
-        """Let an error end the session of this client, and nothing else."""
-        try:
-            yield
-        except SessionLostError:
+    def __enter__(self) -> None:
+        """In this block, an error ends the session of this client, and nothing else."""
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> bool:
+        if not isinstance(error, Exception):
+            return False
+        if isinstance(error, SessionLostError):
             self._lose()
-        except ForbiddenError as error:
+        elif isinstance(error, ForbiddenError):
             self.dismiss(str(error))
-        except Exception as error:
-            if isinstance(error, MatchEngineError) and not isinstance(error, RefusedError):
-                raise  # the cluster does not serve the gateway any more
-            logger.exception("%(client)s: an unexpected error ends the session", {"client": self.comp_id})
+        elif isinstance(error, MatchEngineError) and not isinstance(error, RefusedError):
+            return False  # the cluster does not serve the gateway any more
+        else:
+            logger.error("%(client)s: an unexpected error ends the session", {"client": self.comp_id}, exc_info=error)
             self._end()
+        return True
 
     def _lose(self) -> None:
         """Another gateway has the session."""
@@ -294,7 +296,7 @@ class FixClient:
         """See :meth:`FixTrader.tick`; also log the client out at the end of its period."""
         if self._trader is None:
             return
-        with self.alone():
+        with self:
             self._trader.tick(now)
             if self._seat is not None and self._period_at(now) != self._period:
                 self._trader.session.log_out("the period of the session has ended", now, is_orderly=True)
@@ -324,7 +326,7 @@ class FixClient:
         for kind, body in self._untold:
             self._trader.session.send_packed(kind, [body], time.time_ns(), is_kept=True)
         self._untold = []
-        following = self.start(self._trader.follow(link))
+        following = self.start(self._trader.feed.follow(link))
         renewing = self.start(self._trader.renew()) if self._cancels else None
         market_data = MarketData(self._trader.session, self._reader, self.start, link.until_read, self._on_change)
         self._seat = Seat(link, following, self.start(self._trader.send_trades(link)), renewing, market_data)
@@ -363,9 +365,7 @@ class FixClient:
         if self._seat is None or self._trader is None:
             return
         for message in messages:
-            if message.type in MARKET_DATA:
-                self._seat.market_data.receive(message)
-        self._trader.receive([message for message in messages if message.type not in MARKET_DATA])
+            (self._seat.market_data if message.type in MARKET_DATA else self._trader).receive(message)
         if self._trader.session.lacks_some:
             self._trader.session.lacks_some = False
             self._seat.following.cancel()
@@ -373,7 +373,7 @@ class FixClient:
 
     def flush(self) -> None:
         """Send what there is, as soon as its numbers are reserved."""
-        with self.alone():
+        with self:
             self._flush()
 
     def _flush(self) -> None:

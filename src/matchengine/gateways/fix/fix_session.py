@@ -18,15 +18,7 @@ from typing import Final
 import msgspec
 
 from matchengine.gateways.fix.codec import BEGIN, Fields, Message, frame, pack
-from matchengine.gateways.fix.dictionary import (
-    COMP_ID,
-    INVALID_TYPE,
-    REASONS,
-    SENDING_TIME,
-    WRONG_VALUE,
-    Dictionary,
-    Problem,
-)
+from matchengine.gateways.fix.dictionary import COMP_ID, INVALID_TYPE, SENDING_TIME, WRONG_VALUE, Dictionary, Problem
 from matchengine.gateways.fix.fix42 import FIX_42, TYPES_42, from_42, to_42
 from matchengine.gateways.fix.messages import MASS_CANCEL, REQUEST_IDS
 from matchengine.gateways.fix.tags import Tag
@@ -79,17 +71,12 @@ _ROUTES: Final = ((115, 128), (116, 129), (144, 145), (128, 115), (129, 116), (1
 
 
 class _SentRow(msgspec.Struct, frozen=True, gc=False):
-    """``count`` messages from the number ``first`` on, as they are needed to send them again.
-
-    Sessions keep many and hardly ever read them, so the bodies of a row are one object, in MessagePack.
-    """
+    """Messages from the number ``first`` on, as they are needed to send them again."""
 
     first: int
-    count: int
     kind: str
     sending_time: str
-    bodies: bytes
-    #: Of the bodies as they are sent.
+    bodies: tuple[str, ...]
     size_bytes: int
 
 
@@ -170,10 +157,7 @@ class FixSession:
     def unread(self) -> Iterator[tuple[str, str]]:
         """The types and bodies of the kept messages of which the other side has not said that it has read them."""
         for row in self._sent:
-            if row.first + row.count > self.read:
-                yield from (
-                    (row.kind, body) for body in msgspec.msgpack.decode(row.bodies)[max(0, self.read - row.first) :]
-                )
+            yield from ((row.kind, body) for body in row.bodies[max(0, self.read - row.first) :])
 
     def doubt(self) -> None:
         """Ask for all of the other side's messages so far, and only answer them: some may never have come."""
@@ -186,7 +170,7 @@ class FixSession:
     def log_on(self, logon: Message, now: int) -> bool:
         """Begin a connection with its first message; False, with ``reason``, if that is not valid."""
         has_our_ids = (logon.get(Tag.SenderCompID), logon.get(Tag.TargetCompID)) == (self.peer_id, self.own_id)
-        self.reason = logon_fault(logon, self.dictionary, now) or ("" if has_our_ids else REASONS[COMP_ID])
+        self.reason = logon_fault(logon, self.dictionary, now) or ("" if has_our_ids else COMP_ID.text)
         if self.reason:
             return False
         self.is_connected = True
@@ -301,22 +285,20 @@ class FixSession:
         self._spoke = now
         if is_kept:
             for start in range(0, len(bodies), _MOST_IN_ROW):
-                some = bodies[start : start + _MOST_IN_ROW]
-                # A copy, because the encoder's result keeps the spare room of its buffer.
-                packed = bytes(memoryview(msgspec.msgpack.encode(some)))
-                self._keep(_SentRow(first + start, len(some), kind, time, packed, sum(map(len, some))))
+                some = tuple(bodies[start : start + _MOST_IN_ROW])
+                self._keep(_SentRow(first + start, kind, time, some, sum(map(len, some))))
         self._write(kind, first, time, bodies)
 
     def _keep(self, row: _SentRow) -> None:
         sent = self._sent
         sent.append(row)
-        self.last_kept = row.first + row.count - 1
-        self._kept += row.count
+        self.last_kept = row.first + len(row.bodies) - 1
+        self._kept += len(row.bodies)
         self._kept_bytes += row.size_bytes
-        while sent and (self._kept_bytes > _MOST_KEPT_BYTES or self._kept - sent[0].count >= MOST_KEPT):
+        while sent and (self._kept_bytes > _MOST_KEPT_BYTES or self._kept - len(sent[0].bodies) >= MOST_KEPT):
             oldest = sent.popleft()
-            self.forgotten = oldest.first + oldest.count - 1
-            self._kept -= oldest.count
+            self.forgotten = oldest.first + len(oldest.bodies) - 1
+            self._kept -= len(oldest.bodies)
             self._kept_bytes -= oldest.size_bytes
 
     def ask_whether_read(self, now: int) -> None:
@@ -325,9 +307,9 @@ class FixSession:
 
     def _write(self, kind: str, first: int, sending_time: str, bodies: Sequence[str]) -> None:
         if self.is_connected:
-            before, behind, begin = f"{self._ids}34=", f"\x0152={sending_time}\x01", self._begin
-            numbered = enumerate([to_42(kind, body) for body in bodies] if begin == FIX_42 else bodies, first)
-            self.output += b"".join([frame(kind, f"{before}{n}{behind}{body}", begin) for n, body in numbered])
+            for number, body in enumerate(bodies, first):
+                fields = to_42(kind, body) if self._begin == FIX_42 else body
+                self.output += frame(kind, f"{self._ids}34={number}\x0152={sending_time}\x01{fields}", self._begin)
             if len(self.output) > _MOST_OUTPUT:
                 self.disconnected("the client asks for too much at a time")
 
@@ -337,9 +319,9 @@ class FixSession:
             return
         time = format_time(now)
         gap = first
-        for row in (each for each in self._sent if first < each.first + each.count and each.first <= last):
+        for row in (each for each in self._sent if first < each.first + len(each.bodies) and each.first <= last):
             number, again = max(first, row.first), pack([(43, "Y"), (122, row.sending_time)])
-            bodies = msgspec.msgpack.decode(row.bodies)[number - row.first : last + 1 - row.first]
+            bodies = row.bodies[number - row.first : last + 1 - row.first]
             self._fill_gap(gap, number, time)
             self._write(row.kind, number, time, [again + body for body in bodies])
             gap = number + len(bodies)
@@ -351,12 +333,12 @@ class FixSession:
 
     def reject(self, message: Message, problem: Problem, now: int) -> None:
         """Say what is wrong with a message."""
-        fields = [*_route_back(message), (45, message.get(Tag.MsgSeqNum)), (58, _text_of(problem))]
+        fields = [*_route_back(message), (45, message.get(Tag.MsgSeqNum)), (58, problem.reason.text)]
         fields.append((372, message.type[:_MOST_REPEATED]))
         if problem.tag is not None:
             fields.append((371, str(problem.tag)))
         # It may be the only answer to an order.
-        self.send(REJECT, [*fields, (373, str(problem.reason))], now, is_kept=True)
+        self.send(REJECT, [*fields, (373, problem.reason.code)], now, is_kept=True)
 
     # --- receiving ---------------------------------------------------------------------------
 
@@ -402,7 +384,7 @@ class FixSession:
             self.reject(message, problem, now)
             if problem.reason in (COMP_ID, SENDING_TIME):
                 self.log_out("", now)
-                self.reason = _text_of(problem)
+                self.reason = problem.reason.text
             return []
         if not (is_next or is_free):
             return self._take_again(message, number, now)
@@ -568,7 +550,7 @@ def logon_fault(logon: Message, dictionary: Dictionary, now: int) -> str:
         return f"BeginString(8) {logon.begin} is not supported; use {' or '.join(_TYPES)}"
     problem = dictionary.check(logon)
     if problem is not None:
-        return f"invalid Logon: {_text_of(problem)}, tag {problem.tag}"
+        return f"invalid Logon: {problem.reason.text}, tag {problem.tag}"
     if abs(now - parse_time(sent := logon.get(Tag.SendingTime))) > _ACCURACY:
         return f"SendingTime(52) {sent} is more than {_ACCURACY // SECOND} s from {format_time(now)}, UTC"
     if logon.get(Tag.EncryptMethod) != "0":
@@ -601,7 +583,3 @@ def _route_back(message: Message) -> list[tuple[int, str]]:
     routes = ((answer, message.get(request)) for request, answer in _ROUTES)
     # A cut name would be that of another firm.
     return [(answer, name) for answer, name in routes if 0 < len(name) <= _MOST_REPEATED]
-
-
-def _text_of(problem: Problem) -> str:
-    return REASONS[problem.reason]

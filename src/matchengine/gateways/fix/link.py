@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import nullcontext
 from typing import TYPE_CHECKING, Final, Protocol, cast
 
 from matchengine.gateways.fix.acceptor import FixConnection
@@ -89,7 +89,8 @@ class FixLink(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         """See :class:`asyncio.Protocol`."""
-        with self._alone():
+        # After an error, messages that were counted, but not executed, must be asked for again.
+        with self._client or nullcontext():
             messages = self._connection.receive(data, time.time_ns())
             if self._client is not None:
                 self._take(self._client, messages)
@@ -101,10 +102,6 @@ class FixLink(asyncio.Protocol):
                     self._is_logging_on = True
                     self._host.log_on(self, self._connection.logon)
         self._go_on()
-
-    def _alone(self) -> AbstractContextManager[None]:
-        """See :meth:`FixClient.alone`: messages that were counted, but not executed, must be asked for again."""
-        return nullcontext() if self._client is None else self._client.alone()
 
     def _take(self, client: FixClient, messages: list[Message]) -> None:
         client.receive(messages)
@@ -154,7 +151,7 @@ class FixLink(asyncio.Protocol):
         if self._closed and now - self._closed >= _CLOSING:
             self._transport.abort()
             return
-        with self._alone():
+        with self._client or nullcontext():
             if self.is_open and self._expiry and (expired or self._expiry.has_passed):
                 self._end(str(expired or self._expiry), now)
             self._connection.tick(now, is_reading=not self._is_paused)
@@ -168,8 +165,9 @@ class FixLink(asyncio.Protocol):
 
     def _go_on(self) -> None:
         """Send what there is, or end a connection that has no session."""
-        if self._client is not None:
-            self._host.changed(self._client)
+        if self._client is not None and (session := self._connection.session) is not None:
+            if session.output or self._is_paused or not session.is_connected:
+                self._host.changed(self._client)
         elif self._connection.reason and not self._closed:
             host, *_ = self._transport.get_extra_info("peername") or ("an unknown address",)
             logger.info(

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections import OrderedDict
+from collections import OrderedDict, deque
 from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 from typing import Final, NamedTuple
@@ -26,10 +26,11 @@ from matchengine.gateways.fix.orders import SHORT_SIDES
 from matchengine.gateways.fix.pending_requests import FixRequest, PendingRequests
 from matchengine.gateways.fix.reports import OutgoingMessage
 from matchengine.gateways.fix.tags import Tag
+from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.feeds import SharedReports
 from matchengine.venue.client.journal_queries import no_longer_kept
-from matchengine.venue.client.order_tracker import OrderTracker, changes_order, client_id
+from matchengine.venue.client.order_tracker import OrderTracker, changes_order, client_id, is_open
 from matchengine.venue.typed_records import AnyReport
 
 logger = logging.getLogger(__name__)
@@ -38,6 +39,8 @@ logger = logging.getLogger(__name__)
 _ORDERLY_S: Final = 5.0
 #: So many of a session's last requests to cancel are known by their own ClOrdIDs.
 _MOST_CANCELED: Final = 4_000
+#: So many of the last reports are kept, for requests that come too late for their orders.
+_MOST_RECENT: Final = 64
 
 
 class _LostReports(NamedTuple):
@@ -74,10 +77,11 @@ class ReportFeed:
         self._last_known = last_known
         self._on_change = on_change
         self.orders = OrderTracker()
+        self._recent = deque[AnyReport](maxlen=_MOST_RECENT)
         self.pending = PendingRequests()
         #: OrderIDs by the ClOrdIDs of the requests that have cancelled the orders, which are not in the log.
         self.canceled = OrderedDict[str, int]()
-        #: The request before whose first report the feed waits.
+        #: The feed waits before the first report of this request, as long as that is held.
         self._held_by: FixRequest | None = None
         self._has_moved = asyncio.Event()
         self._gap: _LostReports | None = None
@@ -87,10 +91,17 @@ class ReportFeed:
         self._session.send(message.kind, message.body, time.time_ns(), is_kept=True)
         self._on_change()
 
+    def just_ended(self, name: str) -> AnyReport | None:
+        """The last report of the order that had a ClOrdID last, if that is a recent one and has ended the order."""
+        last = next((report for report in reversed(self._recent) if client_id(report) == name), None)
+        return None if last is None or is_open(last) else last
+
     # --- waiting for the feed ------------------------------------------------------------------
 
-    async def end(self) -> int:
-        """The position of the account's last report."""
+    async def end(self, answer: Sequence[pb.Report] = ()) -> int:
+        """The position of the account's last report, which is read unless a brief ``answer`` has it."""
+        if answer and answer[-1].sequence and answer[-1].account == self._reader.account:
+            return answer[-1].sequence
         try:
             return await self._reader.last_report()
         except ForbiddenError:
@@ -112,9 +123,9 @@ class ReportFeed:
                 return True
         return False
 
-    async def catch_up(self) -> bool:
+    async def catch_up(self, answer: Sequence[pb.Report] = ()) -> bool:
         """As :meth:`reach`, for all that was executed before this call."""
-        return await self.reach(await self.end())
+        return await self.reach(await self.end(answer))
 
     # --- following it --------------------------------------------------------------------------
 
@@ -147,7 +158,8 @@ class ReportFeed:
             async for page in pages:
                 for order in page.orders:
                     orders.add(order)
-        self.orders = orders
+        self.orders, self._held_by = orders, None
+        self._recent.clear()
 
     async def _publish(self, updates: Sequence[AnyReport]) -> None:
         """Send the next reports of the feed."""
@@ -156,7 +168,8 @@ class ReportFeed:
             name = client_id(report)
             while (request := self._request_of(report, name)) is not None and request.is_held:
                 self._flush(bodies)
-                await self._wait_for(request)
+                self._held_by = request
+                await self.pending.until_released(request)
             if changes_order(report):
                 body = self._execution_report(report, name, request)
             elif report.exec_type == ReportType.TRADE_CANCEL:
@@ -180,13 +193,6 @@ class ReportFeed:
             return None
         return self.pending.first(kind, name)
 
-    async def _wait_for(self, request: FixRequest) -> None:
-        self._held_by = request
-        try:
-            await self.pending.until_released(request)
-        finally:
-            self._held_by = None
-
     def _execution_report(self, report: AnyReport, name: str, request: FixRequest | None) -> str:
         """Track a report, and pack its fields.
 
@@ -197,6 +203,7 @@ class ReportFeed:
             names = f"{name}\x0141={report.orig_text_id or report.orig_cl_ord_id}"
         if (before := self.orders.update(report)) is not None:
             report.side = before.side
+        self._recent.append(report)
         if request is not None:
             self.pending.remove(request)
             message = request.message

@@ -77,10 +77,10 @@ class FixTrader:
         self._reader = reader
         self._log = log
         self._on_change = on_change
-        self._feed = ReportFeed(
+        self.feed = ReportFeed(
             session, reader, all_reports, account_of(settings), claimed.reported, last_known, on_change
         )
-        self._execution = MessageExecutor(self._execute, reader, self._feed, settings)
+        self._execution = MessageExecutor(self._submit, reader, self.feed, settings)
         self._queries = Queries(reader, self._execution, settings)
         self._waiting: deque[Message] = deque()
         self._has_waiting = asyncio.Event()
@@ -94,6 +94,8 @@ class FixTrader:
         self._reserved = 0
         #: How many of the waiting messages are taken to be executed and answered, and how many the exchange has got.
         self._taken = self._executing = 0
+        #: Whether commands have gone to the exchange since the last tick.
+        self._is_trading = False
         self._in_order = asyncio.Lock()
         self._must_store = asyncio.Event()
 
@@ -107,11 +109,10 @@ class FixTrader:
         """Whether any of the client's messages are not answered yet."""
         return bool(self._waiting)
 
-    def receive(self, messages: Sequence[Message]) -> None:
-        """Take messages of the client."""
-        self._waiting += messages
-        if self._waiting:
-            self._has_waiting.set()
+    def receive(self, message: Message) -> None:
+        """Take a message of the client."""
+        self._waiting.append(message)
+        self._has_waiting.set()
 
     # --- the numbers ---------------------------------------------------------------------------
 
@@ -136,6 +137,7 @@ class FixTrader:
             self._ask(now)
         if self._is_outdated():
             self._must_store.set()
+        self._is_trading = False
 
     def _ask(self, now: int) -> None:
         """Ask whether the client has read everything, unless it has said so."""
@@ -144,7 +146,7 @@ class FixTrader:
             # What waits has no answer yet, also if it is being executed or was executed before.
             # Those that come again may wait behind later ones.
             answered = min([session.unanswered, *(message.number for message in self._of_this_numbering(0))])
-            self._asked = _Progress(session.next_out, answered, self._feed.position, session.numbering)
+            self._asked = _Progress(session.next_out, answered, self.feed.position, session.numbering)
             session.ask_whether_read(now)
             self._on_change()
 
@@ -159,23 +161,25 @@ class FixTrader:
         if not session.is_connected:
             return stored != self._numbers()
         has_read = (self._read.answered, self._read.reported) != (stored.answered, stored.reported)
-        return has_read or session.next_out + _RESERVE // 2 > stored.next_out
+        # A change of its own would hold up the next order, which takes the numbers along anyway.
+        return (has_read and not self._is_trading) or session.next_out + _RESERVE // 2 > stored.next_out
 
     def _numbers(self) -> pb.GatewaySession:
         """What the next gateway needs when the messages that are being executed have been."""
-        session, read = self.session, self._read
-        waiting = self._of_this_numbering(self._executing)
-        new = next((message for message in waiting if not message.is_known), None)
-        next_in = session.next_in if new is None else new.number
+        session, read, stored = self.session, self._read, self._stored
+        next_in = session.next_in
+        if len(self._waiting) > self._executing:
+            new = (message.number for message in self._of_this_numbering(self._executing) if not message.is_known)
+            next_in = next(new, next_in)
         return pb.GatewaySession(
-            name=self._stored.name,
-            epoch=self._stored.epoch,
+            name=stored.name,
+            epoch=stored.epoch,
             next_in=next_in,
             next_out=session.next_out + _RESERVE * session.is_connected,
             answered=min(next_in, read.answered) if read.numbering == session.numbering else 1,
             reported=read.reported,
-            began=self._stored.began,
-            cluster=self._stored.cluster,
+            began=stored.began,
+            cluster=stored.cluster,
         )
 
     async def keep(self) -> None:
@@ -202,33 +206,24 @@ class FixTrader:
 
     # --- what happens to the orders ------------------------------------------------------------
 
-    async def follow(self, link: ClientLink) -> None:
-        """Send all reports about the account's orders; for as long as the client is here."""
-        await self._feed.follow(link)
-
     async def follow_again(self, link: ClientLink) -> None:
-        """As :meth:`follow`, from the last report on of which the client has said that it has read it.
+        """Follow the feed from the last report on of which the client has said that it has read it.
 
         After a Logon, a client reads nothing before it has asked for what it has missed.  By then, the first reports of
         very many are only in the journal.
         """
-        await self._feed.go_back(self._read.reported)
-        await self.follow(link)
-
-    async def read_orders(self) -> None:
-        """See :meth:`ReportFeed.read_orders`."""
-        await self._feed.read_orders()
+        await self.feed.go_back(self._read.reported)
+        await self.feed.follow(link)
 
     async def send_trades(self, link: ClientLink) -> None:
         """See :meth:`Queries.send_trades`."""
-        await self._queries.send_trades(link, self._feed.send)
+        await self._queries.send_trades(link, self.feed.send)
 
     async def renew(self) -> None:
         """Put off the end of the account's orders, until cancelled; it comes soon after that."""
         end = pb.CancelAll(after=round(OUTLIVED_S * SECOND))
         while True:
-            async with self._in_order:
-                await self._submit([pb.Command(account=self._reader.account, cancel_all=end)])
+            await self._submit([pb.Command(account=self._reader.account, cancel_all=end)], is_for_messages=False)
             await asyncio.sleep(OUTLIVED_S / 3)
 
     # --- what the client wants -----------------------------------------------------------------
@@ -244,7 +239,7 @@ class FixTrader:
             elif self._waiting[0].type in QUERIES:
                 is_reading = self.session.is_connected and self._link is not None and not self._link.is_behind
                 for answer in await self._queries.answer(self._waiting[0], is_behind=not is_reading):
-                    self._feed.send(answer)
+                    self.feed.send(answer)
             else:
                 await self._execution.query_and_execute(self._waiting[0])
             was_busy = self.is_busy
@@ -256,24 +251,21 @@ class FixTrader:
             if was_busy:
                 self._on_change()
 
-    async def _execute(self, commands: Sequence[pb.Command]) -> list[pb.Report]:
-        """Let the exchange execute the commands for the messages that :meth:`trade` has taken."""
+    async def _submit(self, commands: Sequence[pb.Command], *, is_for_messages: bool = True) -> list[pb.Report]:
+        """Execute commands, usually for the messages that :meth:`trade` has taken, and store the numbers with them."""
         async with self._in_order:
-            # Not before: a change of the numbers that is in progress must not count them.
-            self._executing = self._taken
-            return await self._submit(commands)
-
-    async def _submit(self, commands: Sequence[pb.Command]) -> list[pb.Report]:
-        """Let the exchange execute commands, and store the numbers with them."""
-        numbering, numbers = self.session.numbering, self._numbers()
-        commands[0].session.CopyFrom(numbers)
-        commands[0].session_commands = len(commands)
-        if trader := self._reader.trader:
-            for command in commands:
-                command.trader = trader
-        self._reserved = min(self._reserved, numbers.next_out)
-        answer = await self._exchange.send(commands)
-        if any(report.reason == _NOT_GRANTED for report in answer) and not await self._log.store(numbers):
-            raise SessionLostError
-        self._note_stored(numbers, numbering)
-        return answer
+            if is_for_messages:
+                # Not before: a change of the numbers that is in progress must not count them.
+                self._executing = self._taken
+            numbering, numbers = self.session.numbering, self._numbers()
+            commands[0].session.CopyFrom(numbers)
+            commands[0].session_commands = len(commands)
+            if trader := self._reader.trader:
+                for command in commands:
+                    command.trader = trader
+            self._reserved, self._is_trading = min(self._reserved, numbers.next_out), True
+            answer = await self._exchange.send(commands)
+            if answer and _NOT_GRANTED in (report.reason for report in answer) and not await self._log.store(numbers):
+                raise SessionLostError
+            self._note_stored(numbers, numbering)
+            return answer

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.codec import REPORT_BYTES, ReportRecord, exec_types, shortfall, unpack_report
 from matchengine.exchange.full_reports import MIN_FULL_BYTES, FullReport, unpack_full_report
-from matchengine.exchange.types import ExecType, Side
+from matchengine.exchange.types import ExecType, Reason, Side
 from matchengine.replication.admission.caller import CALLER
 from matchengine.util.answers import Answer, pieces
 from matchengine.venue.journal import cursors
@@ -76,6 +76,14 @@ class AnswerReports:
                 add_fee(typed, full, instrument, self._asset)
             if report.reason and (lacking := shortfall(report)) and (asset := self._paid_with(report)):
                 typed.text = shortfall_text(asset, *lacking)
+
+    def add_sequences(self, response: pb.SubmitResponse) -> None:
+        """Give each report of a brief answer the sequence at which the feed of its account ends now."""
+        engine, caller = self._engine, CALLER.get()
+        for report in response.reports:
+            # A gateway may read all accounts, but the trader for whom it acts may get no further reports.
+            if report.reason != Reason.ACCOUNT_NOT_GRANTED.name and engine.grants.allow(caller, report.account):
+                report.sequence = engine.account_sequence(report.account)
 
     async def _batches(self, journal: Journal) -> Sequence[ExecutedBatch]:
         """Those from the beginning of the entry up to the place of this batch."""

@@ -188,6 +188,8 @@ class _Batches:
         ):
             response = self._typed_response(request, reply, position=position, more=more)
             await reports.add(response, data)
+            if request.brief and request.full:
+                reports.add_sequences(response)
             yield response
 
     async def whole(self, request: pb.SubmitRequest, outcome: Outcome, limit: int) -> pb.SubmitResponse:
