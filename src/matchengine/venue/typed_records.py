@@ -21,7 +21,10 @@ from matchengine.exchange.decimals import (
     format_trail,
     format_units,
 )
+from matchengine.exchange.full_reports import REJECTIONS as REJECTIONS  # noqa: PLC0414 - for the web gateway
 from matchengine.exchange.full_reports import WAITS, FullReport, unpack_full_reports
+from matchengine.exchange.full_reports import ReportStatus as ReportStatus  # noqa: PLC0414
+from matchengine.exchange.full_reports import ReportType as ReportType  # noqa: PLC0414
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import TRADE
 from matchengine.exchange.types import FLOATING, AttributeFlag, ExecType, Reason, Trail
@@ -164,6 +167,16 @@ _ROW_FIELDS: Final = ReportRow.__struct_fields__
 
 #: Both have the fields of a row.
 AnyReport: TypeAlias = ReportRow | pb.Report
+
+
+def client_id(order: AnyReport | pb.OrderResponse) -> str:
+    """The client order id as its owner wrote it."""
+    return order.text_id or str(order.cl_ord_id)
+
+
+def is_open(report: AnyReport) -> bool:
+    """Whether the order can still trade after this report."""
+    return bool(report.leaves_qty.strip("0."))
 
 
 def as_row(report: pb.Report) -> ReportRow:

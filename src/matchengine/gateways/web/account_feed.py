@@ -6,7 +6,6 @@ from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from typing import Any
 
-from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.web.balances import balance_events
 from matchengine.gateways.web.market_feeds import now_ms
 from matchengine.gateways.web.order_answers import OrderList, execution_report, list_status
@@ -14,7 +13,7 @@ from matchengine.gateways.web.order_lists import read_lists
 from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed
 from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.client.reader import ExchangeReader
-from matchengine.venue.typed_records import AnyReport
+from matchengine.venue.typed_records import AnyReport, ReportType
 
 #: The only stream.
 EVENTS = "events"

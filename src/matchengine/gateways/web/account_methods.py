@@ -8,7 +8,6 @@ from functools import partial
 from itertools import pairwise
 from typing import Any
 
-from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.web import commissions
 from matchengine.gateways.web import order_answers as answers
 from matchengine.gateways.web import order_requests as requests
@@ -26,6 +25,7 @@ from matchengine.venue.client.order_checks import find_order
 from matchengine.venue.client.order_tracker import client_id, report_of
 from matchengine.venue.client.packed_pages import open_rows, page_rows
 from matchengine.venue.client.reader import ExchangeReader
+from matchengine.venue.typed_records import ReportType
 
 
 async def _known_order(reader: ExchangeReader, target: Target) -> pb.OrderResponse:

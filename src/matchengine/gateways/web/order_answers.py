@@ -6,14 +6,12 @@ from collections.abc import Iterable
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
-from matchengine.exchange.full_reports import ReportStatus, ReportType
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.markets import assets_of
 from matchengine.gateways.web.numbers import amount, milliseconds, plain, total
 from matchengine.gateways.web.order_requests import PEGS, SELF_TRADES, TIMES_IN_FORCE
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.order_tracker import client_id, is_open
-from matchengine.venue.typed_records import AnyReport
+from matchengine.venue.typed_records import AnyReport, ReportStatus, ReportType, client_id, is_open
 
 _SIDES: Final[dict[int, str]] = {pb.SIDE_BUY: "BUY", pb.SIDE_SELL: "SELL"}
 _TYPES: Final[dict[int, str]] = {

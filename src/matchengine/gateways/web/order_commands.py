@@ -14,7 +14,6 @@ from functools import partial
 from typing import Final
 
 from matchengine.errors import MatchEngineError
-from matchengine.exchange.full_reports import REJECTIONS
 from matchengine.gateways.web.api_errors import ApiError, rejection
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
@@ -25,6 +24,7 @@ from matchengine.venue.client import older_levels
 from matchengine.venue.client.exchange import KeyedBatch
 from matchengine.venue.client.gateway_client import second_key
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, known_text, read_facts
+from matchengine.venue.typed_records import REJECTIONS
 
 logger = logging.getLogger(__name__)
 

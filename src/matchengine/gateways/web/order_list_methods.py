@@ -9,8 +9,6 @@ from decimal import Decimal
 from typing import Any, Final
 
 from matchengine.errors import MatchEngineError
-from matchengine.exchange.client_ids import number_of
-from matchengine.exchange.full_reports import REJECTIONS, ReportType
 from matchengine.gateways.web import order_answers as answers
 from matchengine.gateways.web import order_requests as requests
 from matchengine.gateways.web.api_errors import NO_SUCH_ORDER, UNKNOWN_ORDER, ApiError, rejection
@@ -26,10 +24,11 @@ from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feeds import oco_leg_number
 from matchengine.venue.client.journal_queries import no_longer_kept
-from matchengine.venue.client.order_checks import find_order, read_status
+from matchengine.venue.client.order_checks import find_order, has_valid_id, read_status
 from matchengine.venue.client.order_tracker import is_open, report_of
 from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
+from matchengine.venue.typed_records import REJECTIONS, ReportType
 
 #: A request with one of these can be told from an equal one.
 _CLIENT_IDS: Final = tuple(f"{owner}ClientOrderId" for owner in ("list", "above", "below", "limit", "stop"))
@@ -91,7 +90,7 @@ async def _send_legs(
 async def _refusal(reader: ExchangeReader, name: str, stop: pb.NewOrder, limit: pb.NewOrder) -> ApiError | None:
     """What the exchange would find only after it has entered the stop, or not at all.  A usual list needs no read."""
     is_usual = limit.time_in_force == pb.TIME_IN_FORCE_GTC and not (limit.display_quantity or limit.peg)
-    if not (is_usual and number_of(stop.text_id) and number_of(limit.text_id)):
+    if not (is_usual and has_valid_id(stop) and has_valid_id(limit)):
         market = await read_status(reader, stop.symbol)
         if market and (failure := filter_failure(stop, market) or filter_failure(limit, market)):
             return failure

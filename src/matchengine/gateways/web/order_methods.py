@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Sequence
 from typing import Any, Final
 
-from matchengine.exchange.full_reports import REJECTIONS, ReportType
 from matchengine.gateways.web import order_answers as answers
 from matchengine.gateways.web import order_requests as requests
 from matchengine.gateways.web.api_errors import BAD_SYMBOL, UNKNOWN_ORDER, ApiError, rejection, unsupported, wrong
@@ -20,6 +19,7 @@ from matchengine.gateways.web.outcome import api_error_of
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_checks import broken_rule, is_reached, read_status
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, known_text
+from matchengine.venue.typed_records import REJECTIONS, ReportType
 
 _MOST_COUNTDOWN_MS: Final = 86_400_000
 #: Whether the new order is sent although the cancellation has failed.

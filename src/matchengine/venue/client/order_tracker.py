@@ -9,6 +9,8 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import ATTRIBUTES, STATE, inherit
 from matchengine.venue.client.complete_reports import report_of as report_of  # noqa: PLC0414
 from matchengine.venue.typed_records import AnyReport
+from matchengine.venue.typed_records import client_id as client_id  # noqa: PLC0414
+from matchengine.venue.typed_records import is_open as is_open  # noqa: PLC0414
 
 #: A rejected request, the end of a mass cancellation, a bust and a movement of money change no order.
 _NO_CHANGE: Final = frozenset(
@@ -16,19 +18,9 @@ _NO_CHANGE: Final = frozenset(
 )
 
 
-def client_id(order: AnyReport | pb.OrderResponse) -> str:
-    """The client order id as its owner wrote it."""
-    return order.text_id or str(order.cl_ord_id)
-
-
 def changes_order(report: AnyReport) -> bool:
     """Whether a report tells how an order stands."""
     return report.exec_type not in _NO_CHANGE
-
-
-def is_open(report: AnyReport) -> bool:
-    """Whether the order can still trade after this report."""
-    return bool(report.leaves_qty.strip("0."))
 
 
 class OrderTracker:
