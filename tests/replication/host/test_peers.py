@@ -55,7 +55,7 @@ async def test_many_reads_cost_the_leader_few_calls_and_end_with_the_reader():
     reader = LeaderReader(30)
     leader.gate.set()
     assert await asyncio.gather(*(reader.read_index(leader.address) for _ in range(700))) == [1] * 700
-    assert leader.questions == 2
+    assert leader.questions == 1
     leader.gate.clear()
     leader.asked.clear()
     waiting = asyncio.gather(*(reader.read_index(leader.address) for _ in range(3)), return_exceptions=True)

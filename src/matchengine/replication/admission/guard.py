@@ -212,8 +212,8 @@ class _Call:
         self.context = context
         self.identity = identity
         #: Its stream has brought its request, and has counted it against the client's rate.
-        self.is_carried = isinstance(context, CarriedCall)
-        self.request = context.request if isinstance(context, CarriedCall) else request
+        self.is_carried = isinstance(cast("object", context), CarriedCall)
+        self.request = cast("CarriedCall", context).request if self.is_carried else request
         self.is_node = identity is not None and identity.role is AccessRole.NODE
         #: Both are ``""`` if there are no limits for them.
         self.connection = "" if self.is_node else _connection(context)

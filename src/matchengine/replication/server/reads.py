@@ -156,6 +156,6 @@ def add_reads(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
         return ()
     service = ReadsService(node, guard)
     node.run_until_stopped(service.end_at_stop())
-    stream = grpc.stream_stream_rpc_method_handler(service.stream, None, ReadsResponse.SerializeToString)
+    stream: Any = grpc.stream_stream_rpc_method_handler(service.stream, None, ReadsResponse.SerializeToString)
     server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(SERVICE, {"Stream": stream}),))
     return (SERVICE,)
