@@ -16,6 +16,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.venue.client.exchange import BUY, IOC, SELL, ExchangeClient, ExchangeReader, KeyedBatch, OrderWire
 from matchengine.venue.client.gateway_client import GatewayClient
+from matchengine.venue.client.journal_queries import JournalQueries
 from matchengine.venue.server import answer_reports, exchange_services
 
 BUYER, SELLER = 1, 2
@@ -136,7 +137,7 @@ async def test_a_brief_answer_says_where_the_feed_ends_to_those_who_may_read_it(
 async def test_the_client_completes_new_orders_from_their_commands(venue, monkeypatch):
     async with venue() as (buyer, reader, _):
         with monkeypatch.context() as patch:
-            patch.delattr(ExchangeReader, "past_reports")
+            patch.delattr(JournalQueries, "reports")
             reports = await buyer.new_order("ACME", BUY, "10", "10.00", cl_ord_id="a", time_in_force=IOC)
             reports += await buyer.new_order("ACME", BUY, "2", "12.00", cl_ord_id="stop", stop_price="11.00")
             reports += await buyer.new_order("ACME", BUY, "2", "9.00", cl_ord_id=5, post_only=True, partner="stop")

@@ -10,18 +10,15 @@ import asyncio
 import logging
 from collections import defaultdict
 from collections.abc import Sequence
-from contextlib import aclosing
 from decimal import Decimal, localcontext
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.full_reports import REJECTIONS, ReportStatus, ReportType
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.journal_queries import JournalQueries, next_after
 from matchengine.venue.typed_records import AnyReport
-
-if TYPE_CHECKING:
-    from matchengine.venue.client.reader import ExchangeReader
 
 logger = logging.getLogger(__name__)
 
@@ -81,7 +78,7 @@ def is_short(report: pb.Report) -> bool:
 
 
 async def complete(
-    reports: Sequence[pb.Report], commands: Sequence[pb.Command], reader: ExchangeReader, leader: str, timeout_s: float
+    reports: Sequence[pb.Report], commands: Sequence[pb.Command], journal: JournalQueries, deadline_s: float
 ) -> None:
     """Complete the reports of the commands' accounts: from the commands if they have entered the order, else by a read.
 
@@ -100,9 +97,9 @@ async def complete(
         if not previous or report.exec_type == ReportType.REPLACED or (report.trade_id and not report.liquidity):
             unknown[report.account, report.index].append(report)
     try:
-        async with asyncio.timeout(timeout_s):
+        async with asyncio.timeout_at(deadline_s):
             for (account, _), some in unknown.items():
-                await _read_journal(reader.for_account(account, first=leader), some)
+                await _read_journal(journal, account, some)
     except (MatchEngineError, TimeoutError) as error:
         logger.warning("an answer lacks what only the journal has: %(why)s", {"why": str(error) or "no answer"})
 
@@ -120,16 +117,20 @@ def _as_entered(report: pb.Report, commands: Sequence[pb.Command]) -> pb.Report 
     return order
 
 
-async def _read_journal(reader: ExchangeReader, reports: Sequence[pb.Report]) -> None:
-    """Replace reports of the reader's account and of one log entry by those of the journal."""
+async def _read_journal(journal: JournalQueries, account: int, reports: Sequence[pb.Report]) -> None:
+    """Replace reports of one account and log entry by those of the journal."""
     wanted, index, time = {_event_of(report): report for report in reports}, reports[0].index, reports[0].exchange_time
     order_id = reports[0].order_id if all(report.order_id == reports[0].order_id for report in reports) else 0
-    query = reader.pages(reader.past_reports, order_id=order_id, since=time, until=time + 1)
-    async with aclosing(query) as pages:
-        async for full in (full async for page in pages for full in page.reports if full.index == index):
-            if report := wanted.get(_event_of(full)):
+    after = b""
+    while True:
+        page = await journal.reports(account, "", order_id=order_id, since=time, until=time + 1, after=after)
+        for full in page.reports:
+            if full.index == index and (report := wanted.get(_event_of(full))):
                 full.command = report.command
                 report.CopyFrom(full)
+        if not page.more:
+            return
+        after = next_after(after, page)
 
 
 def _event_of(report: pb.Report) -> object:

@@ -38,11 +38,14 @@ from matchengine.venue.client.arguments import (
 )
 from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
 from matchengine.venue.client.gathering import MOST_COMMANDS, Gathering
+from matchengine.venue.client.journal_queries import JournalQueries
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
 from matchengine.venue.client.order_wire import Batch as Batch  # noqa: PLC0414
 from matchengine.venue.client.order_wire import GatewayBatch, OrderWire
 from matchengine.venue.client.order_wire import KeyedBatch as KeyedBatch  # noqa: PLC0414
+from matchengine.venue.client.read_nodes import ReadNodes
 from matchengine.venue.client.reader import ExchangeReader as ExchangeReader  # noqa: PLC0414 - programs import it here
+from matchengine.venue.client.reads_in_turn import ReadsInTurn
 from matchengine.venue.order_attributes import ATTRIBUTES
 
 logger = logging.getLogger(__name__)
@@ -123,21 +126,12 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         self._is_packed_only = order_entry
         self._has_checked_level = False
         self._gathering = Gathering(self.session, is_full=full)
-        #: With ``full``: reads what an answer lacks.  It connects only then.
-        self._journal_reader = (
-            ExchangeReader(addresses, tls=tls, cluster=self.channels.cluster, prefer_nonvoters=False) if full else None
-        )
-
-    async def close(self) -> None:
-        """End the session and the connections."""
-        await super().close()
-        if self._journal_reader is not None:
-            await self._journal_reader.close()
+        self._is_full = full
 
     async def apply(self, command: Batch) -> pb.SubmitResponse:
         """One batch, and its answer; see :meth:`SessionClient.apply`."""
         response = await super().apply(command)
-        if self._journal_reader is not None and not isinstance(command, bytes | GatewayBatch):
+        if self._is_full and not isinstance(command, bytes | GatewayBatch):
             add_log_position(response)
             commands = command.commands if isinstance(command, KeyedBatch) else command
             await self._complete(response.reports, commands)
@@ -146,9 +140,11 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     async def _complete(
         self, reports: Sequence[pb.Report], commands: Sequence[pb.Command], deadline_s: float = 0
     ) -> None:
-        if self._journal_reader is not None and any(map(is_short, reports)):
-            timeout_s = deadline_s - asyncio.get_running_loop().time() if deadline_s else self.timeout_s
-            await complete(reports, commands, self._journal_reader, self.session.leader, timeout_s)
+        """With ``full``, complete the reports that are not; by default within ``timeout_s``."""
+        if self._is_full and any(map(is_short, reports)):
+            reads = ReadsInTurn(ReadNodes(self.addresses, self.channels, prefer_nonvoters=False), self.timeout_s)
+            deadline_s = deadline_s or asyncio.get_running_loop().time() + self.timeout_s
+            await complete(reports, commands, JournalQueries(reads.beginning_at(self.session.leader)), deadline_s)
 
     def check(self, command: Batch) -> None:
         """RefusedError for a batch that is too large or empty, TypeError for anything that is not a batch."""
