@@ -9,7 +9,10 @@ from exchange_tools import BUY, SELL, batch, instrument_batch, market, new, repo
 from implementations import needs_kernel
 from random_batches import random_batch
 
-from matchengine.exchange.layout import BATCH_HEADER, few_orders
+from matchengine.exchange.client_ids import number_of, pack_text
+from matchengine.exchange.codec import pack_batch
+from matchengine.exchange.grants import pack_traders
+from matchengine.exchange.layout import BATCH_HEADER, KIND_TEXT_ORDERS, few_orders
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.types import A_DAY, MAX_INT64, Reason
 from matchengine.replication.contracts.state_machine import finish
@@ -77,6 +80,14 @@ def test_a_trader_needs_its_grant_all_the_same():
     pair = Pair()
     (report,) = reports(pair.put(batch(new(1, BUY, 1, 100)), client="trader tom"))
     assert (report.reason, pair.at_once) == (Reason.ACCOUNT_NOT_GRANTED, 1)
+
+
+def test_the_batch_of_a_gateway_is_answered_at_once_unless_it_is_malformed():
+    pair = Pair()
+    orders = pack_batch(new(number_of("a"), BUY, 1, 100), KIND_TEXT_ORDERS) + pack_text(1, "a")
+    (accepted,) = reports(pair.put(pack_traders([("", 1)], orders)))
+    (malformed,) = reports(pair.put(pack_traders([("", 1)], orders[:-1])))
+    assert (accepted.reason, malformed.reason, pair.at_once) == (Reason.NONE, Reason.MALFORMED_BATCH, 1)
 
 
 def test_a_stamp_beyond_what_a_snapshot_holds_is_cut():

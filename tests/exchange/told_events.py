@@ -9,7 +9,7 @@ from random_histories import Batch, Look, Restore, Rise
 
 from matchengine.exchange.codec import unpack_batch, unpack_reports
 from matchengine.exchange.full_reports import unpack_full_reports
-from matchengine.exchange.layout import ANSWER_HEADER, BOOK_UPDATE, REPORT, few_orders
+from matchengine.exchange.layout import ANSWER_HEADER, BOOK_UPDATE, REPORT
 from matchengine.exchange.types import MAX_INT64, Limit, Rule, Side
 
 
@@ -38,7 +38,7 @@ def play(engine, event, index, is_few=False):
 
 
 def _answer(engine, event, index, is_few):
-    begin = engine.begin_few if is_few and few_orders(event.packed) else engine.begin
+    begin = engine.begin_few if is_few else engine.begin
     execution = begin(event.packed, event.time, event.granted, index)
     if isinstance(execution, bytes):
         return execution

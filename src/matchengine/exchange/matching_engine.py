@@ -74,6 +74,7 @@ _ACCOUNTS_AT_ONCE: Final = 8192
 #: The types of the records in batches of rules.
 _SETTINGS: Final = bytes([CommandType.SET_RULE, CommandType.SET_LIMIT])
 _SETTINGS_AND_CANCEL: Final = _SETTINGS + bytes([CommandType.CANCEL_ALL])
+_ORDER_KINDS: Final = (layout.KIND_ORDERS, layout.KIND_TEXT_ORDERS, layout.KIND_SESSION_ORDERS)
 _REPAIR: Final = pack_batch(b"", layout.KIND_TIME)
 _NOT_SOUND: Final = "the books are not sound: a batch ended in the middle"
 
@@ -178,15 +179,17 @@ class MatchingEngine(EngineQueries):
     def begin_few(
         self, batch: bytes, time_ns: int, granted: list[AccountRange] | None, index: int = 0
     ) -> bytes | BatchExecution:
-        """As :meth:`begin`, for a batch of :func:`~.layout.few_orders`; the answer itself if it needs little work."""
-        due = self.calendars.due
-        if self._is_changing or self._must_change_over or (time_ns >= due and due != NEVER):
+        """As :meth:`begin`, for a small batch; the answer itself if it has orders that need little work."""
+        due, (kind, count) = self.calendars.due, _kind_and_count(batch)
+        if kind not in _ORDER_KINDS or self._is_changing or self._must_change_over or (time_ns >= due and due != NEVER):
             return self.begin(batch, time_ns, granted, index)
         if time_ns > self._time:
             self._time = min(time_ns, MAX_INT64)
         books, self._is_changing = self._books, True
         try:
-            books.begin(batch, self._time, index)
+            if (orders := self._orders_in(batch, kind, count)) is None:
+                return BatchExecution(self._steps(batch, time_ns, granted, index), self._lose_books)
+            books.begin(orders, self._time, index)
             if not books.step(_LITTLE_WORK):
                 return BatchExecution(self._match(granted, is_screened=True), self._lose_books)
             self._outcome = books.finish()

@@ -8,7 +8,7 @@ from typing import Final, final
 from matchengine import compat
 from matchengine.errors import NewerVersionError
 from matchengine.exchange.grants import first_account
-from matchengine.exchange.layout import NewerLayoutError, few_orders
+from matchengine.exchange.layout import VERSION, NewerLayoutError
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import BatchExecution, MatchingEngine
 from matchengine.replication.contracts.state_machine import Execution, finish
@@ -19,6 +19,10 @@ from matchengine.venue.journal.journal import MEMORY_BYTES, Journal
 from matchengine.venue.journal.records import ExecutedBatch, pack_marks
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.journal_keeper import JournalKeeper
+
+#: A batch of this size has about 20 orders, for which an execution in steps would cost more than the matching.
+_SMALL_BYTES: Final = 1024
+_KNOWN_LAYOUT: Final = bytes([VERSION])
 
 
 class ExchangeStateMachine:
@@ -126,7 +130,7 @@ class RecordedExchange(ExchangeStateMachine):
     def begin_or_answer(self, entry: Entry) -> bytes | Execution:
         """See :class:`matchengine.replication.contracts.state_machine.Prompt`."""
         engine = self.engine
-        if not few_orders(entry.data) or entry.level != engine.level:
+        if len(entry.data) > _SMALL_BYTES or entry.level != engine.level or not entry.data.startswith(_KNOWN_LAYOUT):
             return self.begin(entry)
         self.phases.reach(entry.index - 1)
         granted = engine.grants.visible_to(entry.data, entry.client, entry.level)
