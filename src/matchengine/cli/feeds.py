@@ -45,10 +45,10 @@ from matchengine.cli.show import (
 from matchengine.cli.times import OptionalTime
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import duration_ns
+from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
-from matchengine.venue.client.order_tracker import report_of
 
 #: Title, header and borders of a book.
 _LINES_AROUND: Final = 6

@@ -15,7 +15,7 @@ from rich.text import Text
 
 from matchengine.util.printable import json_line, printable
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.order_tracker import report_of
+from matchengine.venue.client.complete_reports import report_of
 
 _EXEC_TYPES: Final = {
     "0": "new",

@@ -3,7 +3,8 @@
 import pytest
 
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.order_tracker import OrderTracker, report_of
+from matchengine.venue.client.complete_reports import report_of
+from matchengine.venue.client.order_tracker import OrderTracker
 
 
 def report(exec_type, order_id, text_id, leaves_qty, **fields):

@@ -13,8 +13,9 @@ from matchengine.errors import GapError
 from matchengine.exchange.full_reports import ReportStatus
 from matchengine.gateways.fix.reports import exec_id
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.exchange import ExchangeReader
-from matchengine.venue.client.order_tracker import changes_order, client_id, report_of
+from matchengine.venue.client.order_tracker import changes_order, client_id
 from matchengine.venue.typed_records import AnyReport
 
 _OF_THE_BUST: Final = (

@@ -30,9 +30,10 @@ from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import parse_time
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.journal_queries import no_longer_kept
-from matchengine.venue.client.order_tracker import client_id, is_open, report_of
+from matchengine.venue.client.order_tracker import client_id, is_open
 from matchengine.venue.typed_records import AnyReport
 
 #: How much later than it was sent a message may be processed, at most.

@@ -20,9 +20,10 @@ from matchengine.gateways.web.order_lists import read_lists, read_open_lists
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, read_rows
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.order_checks import find_order
-from matchengine.venue.client.order_tracker import client_id, report_of
+from matchengine.venue.client.order_tracker import client_id
 from matchengine.venue.client.packed_pages import open_rows, page_rows
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import ReportType

@@ -22,10 +22,11 @@ from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.feeds import oco_leg_number
 from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.order_checks import find_order, has_valid_id, read_status
-from matchengine.venue.client.order_tracker import is_open, report_of
+from matchengine.venue.client.order_tracker import is_open
 from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import REJECTIONS, ReportType

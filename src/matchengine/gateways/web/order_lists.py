@@ -11,7 +11,8 @@ from collections.abc import Iterable, Sequence
 
 from matchengine.errors import ForbiddenError, GapError
 from matchengine.gateways.web.order_answers import OrderList, is_stop
-from matchengine.venue.client.order_tracker import client_id, report_of
+from matchengine.venue.client.complete_reports import report_of
+from matchengine.venue.client.order_tracker import client_id
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import AnyReport
 

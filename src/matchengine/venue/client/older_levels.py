@@ -18,8 +18,9 @@ from typing import TypeAlias
 from matchengine.exchange.full_reports import ReportType
 from matchengine.exchange.levels import CONDITIONS
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.order_checks import broken_rule, find_order, is_reached, read_status
-from matchengine.venue.client.order_tracker import client_id, report_of
+from matchengine.venue.client.order_tracker import client_id
 from matchengine.venue.client.reader import ExchangeReader
 
 #: Sends commands under the idempotency key of one step, and returns the reports of the first answer to that key.

@@ -6,8 +6,7 @@ from typing import Final
 
 from matchengine.exchange.full_reports import ReportType
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.complete_reports import ATTRIBUTES, STATE, inherit
-from matchengine.venue.client.complete_reports import report_of as report_of  # noqa: PLC0414
+from matchengine.venue.client.complete_reports import ATTRIBUTES, STATE, inherit, report_of
 from matchengine.venue.typed_records import AnyReport
 from matchengine.venue.typed_records import client_id as client_id  # noqa: PLC0414
 from matchengine.venue.typed_records import is_open as is_open  # noqa: PLC0414

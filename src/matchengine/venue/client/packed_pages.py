@@ -16,8 +16,8 @@ from matchengine.exchange.full_reports import unpack_full_report
 from matchengine.exchange.instruments import Instrument
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import ReportPage
+from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.feed_batches import instrument_of
-from matchengine.venue.client.order_tracker import report_of
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.typed_records import AnyReport, Assets, ReportRow, full_row
 
