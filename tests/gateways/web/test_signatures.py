@@ -1,7 +1,7 @@
 """Signed requests: Binance's own example, and everything that is wrong with others."""
 
 from contextlib import nullcontext
-from urllib.parse import quote
+from urllib.parse import parse_qsl, quote
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed448 import Ed448PrivateKey
@@ -24,6 +24,17 @@ KEY = ApiKey("name", SECRET, 7)
 
 def account_of(form, key=KEY, now_ms=NOW_MS):
     return authenticate(key, [unsigned(form)], Parameters(parse_form(form)), now_ms).account
+
+
+@pytest.mark.parametrize("form", ["", "&&a&", "a=&=b", "a=b=c;d", "a+b=c+d&%41=%2B%26", "a=%ff%zz%&é=%C3%A9"])
+def test_a_form_is_read_as_the_standard_library_reads_it(form):
+    assert parse_form(form) == dict(parse_qsl(form, keep_blank_values=True))
+
+
+def test_a_form_has_at_most_64_parameters():
+    assert len(parse_form("&".join(map(str, range(64))))) == 64
+    with pytest.raises(ApiError, match="at most 64"):
+        parse_form("&".join(map(str, range(65))))
 
 
 def test_the_documented_examples_are_right():

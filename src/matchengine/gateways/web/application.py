@@ -15,6 +15,7 @@ from urllib.parse import urljoin
 from aiohttp import web
 
 from matchengine.gateways.web.api_errors import ApiError, unsupported
+from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.cluster_watch import ClusterStream
 from matchengine.gateways.web.connection import RESTART, WebConnection
 from matchengine.gateways.web.connection_limits import HttpConnection
@@ -36,6 +37,9 @@ _BODY_TIMEOUT_S: Final = 10.0
 MOST_SOCKETS: Final = 800
 #: Of the wallet, of margin trading, and of markets that are to be delisted.
 _LISTS: Final = ("capital/config/getall", "margin/allPairs", "margin/isolated/allPairs", "spot/delist-schedule")
+#: Plain market streams.  ccxt takes an address for that of a spot market only if "/stream" is in it.
+_PLAIN_STREAMS: Final = ("/ws", "/ws/{names:path}", "/stream/ws", "/stream/ws/{names:path}")
+_SOCKETS: Final = (*_PLAIN_STREAMS, "/stream", "/ws-api/v3", "/cluster", "/{path:path}")
 _GET: Final = ("GET", "HEAD")
 
 
@@ -119,7 +123,7 @@ async def _body_of(request: web.BaseRequest) -> str:
 
 
 async def _operate(gateway: WebGateway, operation: ApiOperation, request: web.BaseRequest, client: str) -> web.Response:
-    call = public_call(client, {})
+    call: Call | None = None
 
     async def handle() -> Any:
         nonlocal call
@@ -137,71 +141,46 @@ async def _operate(gateway: WebGateway, operation: ApiOperation, request: web.Ba
     status, body = await outcome_of(handle())
     # After 408 and 413, the rest of the body is not read.
     response = body if isinstance(body, web.Response) else json_response(body, status, must_close=status in (408, 413))
-    headers = response.headers
-    headers["X-MBX-USED-WEIGHT"] = headers["X-MBX-USED-WEIGHT-1M"] = str(gateway.limiter.used_weight(call.client))
-    if call.key is not None and not call.key.operator and operation.method != "GET":
+    headers, weight = response.headers, gateway.limiter.used_weight(call.client if call else client)
+    headers["X-MBX-USED-WEIGHT"] = headers["X-MBX-USED-WEIGHT-1M"] = str(weight)
+    if call and call.key and not call.key.operator and operation.method != "GET":
         headers["X-MBX-ORDER-COUNT-1S"] = str(gateway.orders.counts.present()[call.account])
     return response
 
 
-def _streams(gateway: WebGateway) -> list[Route]:
-    def plain(client: str, path: str, _options: Parameters) -> WebConnection:
-        return MarketStreams(client, gateway, names_in(path.partition("/ws/")[2]), is_combined=False)
-
-    def combined(client: str, _path: str, options: Parameters) -> WebConnection:
-        return MarketStreams(client, gateway, names_in(options.optional("streams")), is_combined=True)
-
-    def requests(client: str, _path: str, options: Parameters) -> WebConnection:
-        return RequestConnection(client, gateway, tells_limits=options.flag("returnRateLimits", default=True))
-
-    def nodes(client: str, _path: str, _options: Parameters) -> WebConnection:
-        return ClusterStream(client, gateway.backlog, gateway.cluster)
-
-    def no_such_path(_client: str, path: str, _options: Parameters) -> WebConnection:
-        raise unsupported(f"there is no WebSocket at {path[:100]}", HTTPStatus.NOT_FOUND)
-
-    def route(path: str, connection_of: Callable[[str, str, Parameters], WebConnection]) -> Route:
-        async def answer(request: web.BaseRequest, client: str) -> WebConnection:
-            options = Parameters({name: value for name, value in request.query.items() if value})
-            require_milliseconds("timeUnit", options.optional("timeUnit"))
-            connection = connection_of(client, request.path, options)
-            options.require_all_read()
-            return connection
-
-        return Route(path, (), answer)
-
-    return [
-        route("/ws", plain),
-        route("/ws/{names:path}", plain),
-        # ccxt takes an address for that of a spot market only if "/stream" is in it.
-        route("/stream/ws", plain),
-        route("/stream/ws/{names:path}", plain),
-        route("/stream", combined),
-        route("/ws-api/v3", requests),
-        route("/cluster", nodes),
-        route("/{path:path}", no_such_path),
-    ]
+async def _connect(gateway: WebGateway, route: str, request: web.BaseRequest, client: str) -> WebConnection:
+    options = Parameters({name: value for name, value in request.query.items() if value})
+    require_milliseconds("timeUnit", options.optional("timeUnit"))
+    connection: WebConnection
+    if route in _PLAIN_STREAMS:
+        connection = MarketStreams(client, gateway, names_in(request.path.partition("/ws/")[2]), is_combined=False)
+    elif route == "/stream":
+        connection = MarketStreams(client, gateway, names_in(options.optional("streams")), is_combined=True)
+    elif route == "/ws-api/v3":
+        connection = RequestConnection(client, gateway, tells_limits=options.flag("returnRateLimits", default=True))
+    elif route == "/cluster":
+        connection = ClusterStream(client, gateway.backlog, gateway.cluster)
+    else:
+        raise unsupported(f"there is no WebSocket at {request.path[:100]}", HTTPStatus.NOT_FOUND)
+    options.require_all_read()
+    return connection
 
 
-def _other_markets() -> list[Route]:
-    """Clients that know Binance's other markets ask for them at their start; there are none."""
-
-    async def answer(body: object, _request: web.BaseRequest, _client: str) -> web.Response:
-        return json_response(body)
-
-    return [
-        *(Route(f"/{market}/v1/exchangeInfo", _GET, partial(answer, {"symbols": []})) for market in ("fapi", "dapi")),
-        *(Route(f"/sapi/v1/{path}", _GET, partial(answer, [])) for path in _LISTS),
-    ]
+async def _constant(body: object, _request: web.BaseRequest, _client: str) -> web.Response:
+    return json_response(body)
 
 
 def make_application(gateway: WebGateway) -> Application:
     """All routes of a gateway."""
-    routes = []
+    routes = page_routes()
     for each in (*OPERATIONS, *PAGE_OPERATIONS, *OPERATOR_OPERATIONS):
         methods = _GET if each.method == "GET" else (each.method,)
         routes.append(Route(urljoin("/api/v3/", each.path), methods, partial(_operate, gateway, each)))
-    return Application([*routes, *_other_markets(), *_streams(gateway), *page_routes()])
+    # Clients that know Binance's other markets ask for them at their start; there are none.
+    routes += [Route(f"/{api}/v1/exchangeInfo", _GET, partial(_constant, {"symbols": []})) for api in ("fapi", "dapi")]
+    routes += [Route(f"/sapi/v1/{path}", _GET, partial(_constant, [])) for path in _LISTS]
+    routes += [Route(path, (), partial(_connect, gateway, path)) for path in _SOCKETS]
+    return Application(routes)
 
 
 # --- page files ----------------------------------------------------------------------------

@@ -75,7 +75,7 @@ class RequestLimiter:
         self._limits = limits
         self._most_weight = limits.max_client_weight * _MINUTE_S
         self._weights = IntervalCounts(_MINUTE_S, clock)
-        self._in_flight = Counter[str]()
+        self._in_flight: dict[str, int] = {}
 
     def used_weight(self, client: str) -> int:
         """The weight of a client's requests in this minute."""
@@ -100,16 +100,18 @@ class RequestLimiter:
     def admitted(self, client: str, weight: int, *, is_signed: bool = False) -> Iterator[None]:
         """Charge a request, and count it as in flight during the block."""
         self.charge(client, weight)
-        most = self._limits.max_requests
+        most, in_flight = self._limits.max_requests, self._in_flight
         groups = {client: most // CLIENT_SHARE, "all clients": most}
         if not is_signed:
             groups["clients without a key"] = most // 2
         for group, limit in groups.items():
-            if self._in_flight[group] >= limit:
+            if in_flight.get(group, 0) >= limit:
                 raise too_many(-1003, f"Too many requests queued; current limit is {limit} for {group}.")
-        places = Counter(groups.keys())
-        self._in_flight += places
+        for group in groups:
+            in_flight[group] = in_flight.get(group, 0) + 1
         try:
             yield
         finally:
-            self._in_flight -= places
+            for group in groups:
+                if left := in_flight.pop(group) - 1:
+                    in_flight[group] = left

@@ -115,7 +115,7 @@ def signed_call(keys: KeyFile, key: str, payloads: Sequence[str], values: Mappin
     found = authenticate(keys.find(key), payloads, parameters, now_ms())
     signature = parameters.text("signature")
     name = base64.b64decode(signature) if found.public_key else bytes.fromhex(signature)
-    return _call_of(found, parameters, name)._replace(is_name_shared=keys.is_shared(found))
+    return _call_of(found, parameters, name, keys.is_shared(found))
 
 
 def logged_on_call(key: ApiKey, values: Mapping[str, str]) -> Call:
@@ -124,9 +124,9 @@ def logged_on_call(key: ApiKey, values: Mapping[str, str]) -> Call:
     return _call_of(key, parameters, blake2b(msgspec.json.encode([key.key, values], order="sorted")).digest())
 
 
-def _call_of(key: ApiKey, parameters: Parameters, name: bytes) -> Call:
+def _call_of(key: ApiKey, parameters: Parameters, name: bytes, is_name_shared: bool = False) -> Call:
     deadline_s = asyncio.get_running_loop().time() + TIMEOUT_S
-    return Call(parameters, key.account, deadline_s, key.owner, key, name, parameters.flag("explain"))
+    return Call(parameters, key.account, deadline_s, key.owner, key, name, parameters.flag("explain"), is_name_shared)
 
 
 def require_milliseconds(name: str, unit: str) -> None:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from decimal import Decimal
 from typing import Final, TypeVar
-from urllib.parse import parse_qsl
+from urllib.parse import unquote_plus
 
 from matchengine.gateways.web.api_errors import ApiError, missing, wrong
 from matchengine.gateways.web.numbers import NS_IN_MS
@@ -24,14 +24,17 @@ T = TypeVar("T")
 def parse_form(*texts: str) -> dict[str, str]:
     """The parameters in a query and a body; ApiError if one comes twice, or if there are too many."""
     found: dict[str, str] = {}
-    try:
-        pairs = [pair for text in texts for pair in parse_qsl(text, keep_blank_values=True, max_num_fields=_MOST)]
-    except ValueError:
-        raise ApiError(-1101, f"Too many parameters; expected at most {_MOST}.") from None
-    for name, value in pairs:
-        if name in found:
-            raise ApiError(-1101, f"Duplicate values for parameter '{name[:40]}' detected.")
-        found[name] = value
+    for text in filter(None, texts):
+        if text.count("&") >= _MOST:
+            raise ApiError(-1101, f"Too many parameters; expected at most {_MOST}.")
+        # As parse_qsl reads it, but a part without escapes is not decoded.
+        for pair in filter(None, text.split("&")):
+            name, _, value = pair.partition("=")
+            if "%" in pair or "+" in pair:
+                name, value = unquote_plus(name), unquote_plus(value)
+            if name in found:
+                raise ApiError(-1101, f"Duplicate values for parameter '{name[:40]}' detected.")
+            found[name] = value
     return found
 
 
@@ -63,8 +66,7 @@ class Parameters:
 
     def number(self, name: str, default: int | None = None, *, low: int = 0, high: int = 2**63 - 1) -> int:
         """A whole number; a missing one is ``default``, unless that is None."""
-        text = self.optional(name)
-        if not text and default is not None:
+        if default is not None and name not in self._values:
             return default
         text = self.text(name)
         if not (text.isascii() and text.isdigit() and len(text) <= _MOST_DIGITS and low <= int(text) <= high):
@@ -85,7 +87,9 @@ class Parameters:
 
     def flag(self, name: str, *, default: bool = False) -> bool:
         """A Boolean.  Clients in Python write ``True``."""
-        text = self.optional(name) or str(default)
+        if name not in self._values:
+            return default
+        text = self.optional(name)
         if text.lower() not in ("true", "false"):
             detail = wrong(name, text, "is neither true nor false")
             raise ApiError(-1100, f"Illegal characters found in parameter '{name}'.", detail=detail)

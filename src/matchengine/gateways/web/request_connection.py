@@ -98,8 +98,10 @@ class RequestConnection(WebConnection):
             name, method = request.get("id"), str(request.get("method")).removeprefix("v3/")
             if not isinstance(values := request.get("params") or {}, dict):
                 raise ApiError(-1000, "Invalid request: params is not an object.")
-            tells_limits = Parameters(texts_of(values)).flag("returnRateLimits", default=tells_limits)
-            call = self._call_of(method, values)
+            texts = texts_of(values)
+            tells_limits = Parameters(texts).flag("returnRateLimits", default=tells_limits)
+            texts.pop("returnRateLimits", None)
+            call = self._call_of(method, values, texts)
             client = call.client
             if method in _OPERATIONS:
                 return await _OPERATIONS[method].answer(self._gateway, call)
@@ -111,7 +113,7 @@ class RequestConnection(WebConnection):
         limits = {"rateLimits": self._gateway.limiter.rate_limits(client)} if tells_limits else {}
         self.tell({"id": name, "status": status, "result" if status == 200 else "error": body, **limits})
 
-    def _call_of(self, method: str, values: Mapping[str, Any]) -> Call:
+    def _call_of(self, method: str, values: Mapping[str, Any], texts: dict[str, str]) -> Call:
         """The call of a request: by its own signature, or else by the key of the session if it needs one."""
         if method not in _OPERATIONS and method not in self._own:
             raise ApiError(-1000, f"Unknown method {method[:40]!r}.", 404)
@@ -119,8 +121,6 @@ class RequestConnection(WebConnection):
             self._end_session()
             if method != _LOGON:
                 raise ApiError(*NOT_PERMITTED, detail="the key of this session has been revoked")
-        texts = texts_of(values)
-        texts.pop("returnRateLimits", None)
         is_signed = method in _OPERATIONS and _OPERATIONS[method].is_signed
         if is_signed and self._key is not None and "signature" not in texts:
             if texts.pop("apiKey", self._key.key) != self._key.key:

@@ -11,9 +11,11 @@ from __future__ import annotations
 import base64
 import hashlib
 import hmac
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from decimal import Decimal
+from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 from urllib.parse import urlencode
 
@@ -29,6 +31,8 @@ if TYPE_CHECKING:
 _DEFAULT_WINDOW_MS: Final = Decimal(5000)
 _MAX_WINDOW_MS: Final = 60_000
 _MAX_AHEAD_MS: Final = 1000
+#: Text that percent-encoding leaves as it is.
+_UNESCAPED: Final = re.compile(r"[\w.~-]*", re.ASCII)
 
 
 class ApiKey(msgspec.Struct, frozen=True):
@@ -62,6 +66,7 @@ def parse_public_key(pem: str) -> str:
     return _load(pem).public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
 
 
+@lru_cache(maxsize=4096)
 def _load(pem: str) -> Ed25519PublicKey:
     from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415 - optional
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey  # noqa: PLC0415 - optional
@@ -78,7 +83,7 @@ def _load(pem: str) -> Ed25519PublicKey:
 
 def unsigned(text: str) -> str:
     """A query or a body without its signature."""
-    return "&".join(part for part in text.split("&") if not part.startswith("signature="))
+    return "&".join([part for part in text.split("&") if not part.startswith("signature=")])
 
 
 def payloads_of(values: Mapping[str, object]) -> list[str]:
@@ -86,15 +91,16 @@ def payloads_of(values: Mapping[str, object]) -> list[str]:
 
     python-binance signs them percent-encoded, ccxt as they are.
     """
-    pairs = sorted((name, _text(value)) for name, value in values.items() if name != "signature")
-    plain = [f"{name}={value}" for name, value in pairs]
-    # Otherwise the same text could stand for other parameters.
-    is_clear = not any("&" in pair for pair in plain)
-    return [urlencode(pairs), *(["&".join(plain)] if is_clear else [])]
-
-
-def _text(value: object) -> str:
-    return str(value).lower() if isinstance(value, bool) else str(value)
+    pairs = sorted(
+        (name, str(value).lower() if isinstance(value, bool) else str(value))
+        for name, value in values.items()
+        if name != "signature"
+    )
+    plain, characters = "&".join(map("=".join, pairs)), "".join(map("".join, pairs))
+    if _UNESCAPED.fullmatch(characters):
+        return [plain]
+    # With "&" in a parameter, the plain text could stand for other parameters.
+    return [urlencode(pairs)] if "&" in characters else [urlencode(pairs), plain]
 
 
 def sign(secret: str, payload: str) -> str:
