@@ -14,7 +14,7 @@ from websockets.exceptions import ConnectionClosedError
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web import server
-from matchengine.gateways.web.account_feed import AccountFeed
+from matchengine.gateways.web.account_feed import AccountFeed, AllReports
 from matchengine.gateways.web.market_history import MarketHistory
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feed_batches import ReportBatch
@@ -74,8 +74,8 @@ async def test_a_stream_of_candles_is_refused_if_the_present_one_is_not_kept_who
 @pytest.mark.parametrize("in_flight", [0, 1])
 async def test_a_user_data_stream_is_closed_at_a_gap_after_the_answers_in_flight(tmp_path, in_flight):
     batches = batches_of(accepted(1), ReportBatch(pb.ReportsResponse(**GAP)), accepted(9))
-    reader = SimpleNamespace(account=7, report_batches=batches, last_report=lambda: asyncio.sleep(0, 0))
-    feed = AccountFeed(reader, "USD")
+    reader = SimpleNamespace(account=7, trader="", last_report=lambda: asyncio.sleep(0, 0))
+    feed = AccountFeed(reader, lambda: AllReports(SimpleNamespace(batches=batches)), "USD")
     feed.advance(0)
     client, _ = await subscribing(tmp_path, feed)
     await finish(client)

@@ -1,8 +1,8 @@
-"""Follows the reports of an account for the user data stream."""
+"""Follows the reports of accounts for their user data streams, all through one stream of a node."""
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from typing import Any
 
@@ -10,7 +10,8 @@ from matchengine.gateways.web.balances import balance_events
 from matchengine.gateways.web.market_feeds import now_ms
 from matchengine.gateways.web.order_answers import OrderList, execution_report, list_status
 from matchengine.gateways.web.order_lists import read_lists
-from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed
+from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed, StreamEvents
+from matchengine.venue.client.feeds import SharedReports
 from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import AnyReport, ReportType
@@ -19,12 +20,28 @@ from matchengine.venue.typed_records import AnyReport, ReportType
 EVENTS = "events"
 
 
+class AllReports(SharedFeed):
+    """The stream that the feeds of all accounts share.  Its subscribers hear only that a node has refused it."""
+
+    def __init__(self, reports: SharedReports) -> None:
+        super().__init__()
+        self.reports = reports
+
+    def __str__(self) -> str:
+        return "feed of all accounts"
+
+    async def follow(self) -> None:
+        """See :class:`SharedFeed`."""
+        await self.reports.run()
+
+
 class AccountFeed(SharedFeed):
     """The reports of ``reader``'s account from now on.  For ``quote``, see :func:`markets.market_of`."""
 
-    def __init__(self, reader: ExchangeReader, quote: str) -> None:
+    def __init__(self, reader: ExchangeReader, all_reports: Callable[[], AllReports], quote: str) -> None:
         super().__init__(NOT_BEGUN)
         self._reader = reader
+        self._all_reports = all_reports
         self._quote = quote
 
     def __str__(self) -> str:
@@ -36,14 +53,25 @@ class AccountFeed(SharedFeed):
 
     async def follow(self) -> None:
         """See :class:`SharedFeed`."""
+        # A node ends the shared stream for one account that is not granted to the gateway.  Each feed then begins
+        # again, and this read keeps that account out.
+        newest = await self.newest()
         if self.sequence == NOT_BEGUN:
-            self.advance(await self.newest())
-        async with aclosing(self._reader.report_batches(after=self.sequence)) as batches:
-            async for batch in batches:
-                if batch.gap:
-                    self.tell_gap(batch.complete_since)
-                self.publish_all(EVENTS, await self._events([*batch.rows()]))
-                self.advance(batch.sequence)
+            self.advance(newest)
+        shared, reader = self._all_reports(), self._reader
+        shared.subscribe(EVENTS, self._on_refusal)
+        try:
+            async with aclosing(shared.reports.batches(reader.account, self.sequence, reader.trader)) as batches:
+                async for batch in batches:
+                    if batch.gap:
+                        self.tell_gap(batch.complete_since)
+                    self.publish_all(EVENTS, await self._events([*batch.rows()]))
+                    self.advance(batch.sequence)
+        finally:
+            shared.unsubscribe(EVENTS, self._on_refusal)
+
+    def _on_refusal(self, _events: StreamEvents) -> None:
+        self.follow_again()
 
     async def _events(self, reports: Sequence[AnyReport]) -> Iterator[dict[str, Any]]:
         changes = [*filter(changes_order, reports)]

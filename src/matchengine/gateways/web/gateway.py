@@ -9,7 +9,7 @@ from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
 from matchengine.errors import MatchEngineError, RefusedError
-from matchengine.gateways.web.account_feed import AccountFeed
+from matchengine.gateways.web.account_feed import AccountFeed, AllReports
 from matchengine.gateways.web.api_errors import BAD_SYMBOL, ApiError, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.cluster_watch import ClusterWatch
@@ -29,8 +29,10 @@ from matchengine.venue.client.reader import ExchangeReader
 
 logger = logging.getLogger(__name__)
 
-#: Feeds of each kind.  Each is one of the calls that a node allows a connection.
+#: Feeds of books, and of trades.  Each is one of the calls that a node allows a connection.
 _MOST_FEEDS: Final = 256
+#: They share one call, but each counts for the 5,000 subscriptions that a node allows a client by default.
+_MAX_ACCOUNTS: Final = 2000
 #: An instrument that is not known is looked for again, but not more often than this.
 _LOOK_AGAIN_S: Final = 1.0
 #: How old the fee rates in ``account`` may be.  Bots ask for that all the time, and it takes a read for each market.
@@ -74,7 +76,8 @@ class WebGateway:
         self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
         self.trades = SharedFeeds(self._trade_feed, _MOST_FEEDS)
         self.books = SharedFeeds(self._book_feed, _MOST_FEEDS)
-        self.accounts = SharedFeeds(self._account_feed, _MOST_FEEDS)
+        self.accounts = SharedFeeds(self._account_feed, _MAX_ACCOUNTS)
+        self._all_reports = SharedFeeds(self._feed_of_all_accounts, 1)
         self.profits = Profits()
         self.contest = Contest(self.reader, settings.ranking, settings.ranking_asset, settings.quote)
         self.backlog = Backlog()
@@ -92,7 +95,11 @@ class WebGateway:
         return BookFeed(self.reader, symbol)
 
     def _account_feed(self, owner: tuple[int, str]) -> AccountFeed:
-        return AccountFeed(self._accounts_reader.for_account(*owner), self.settings.quote)
+        reader = self._accounts_reader.for_account(*owner)
+        return AccountFeed(reader, partial(self._all_reports.get, None), self.settings.quote)
+
+    def _feed_of_all_accounts(self, _key: None) -> AllReports:
+        return AllReports(self._accounts_reader.shared_reports(lambda: self.orders.leader))
 
     def reader_of(self, call: Call, first: str = "") -> ExchangeReader:
         """The reader of a signed call's account; for ``first``, see :meth:`ExchangeReader.for_account`."""
@@ -109,7 +116,7 @@ class WebGateway:
 
     async def _leave_cluster(self, reason: str) -> None:
         await asyncio.gather(self.trades.close(reason), self.books.close(reason), self.accounts.close(reason))
-        await self.orders.close()
+        await asyncio.gather(self._all_reports.close(reason), self.orders.close())
 
     async def keep_to_cluster(self) -> None:
         """Keep to the cluster that answers first, and then to each that replaces it, until cancelled."""

@@ -124,7 +124,7 @@ class SharedFeed(ABC):
                 async with asyncio.timeout(None) as self._attempt:
                     return await self.follow()
             except TimeoutError:
-                logger.info("%(feed)s does not advance, and goes on at another node", {"feed": self})
+                logger.info("%(feed)s subscribes again", {"feed": self})
             except ForbiddenError:
                 self.interrupt(f"{self} is not granted")
                 raise
@@ -134,15 +134,21 @@ class SharedFeed(ABC):
             finally:
                 self._attempt = None
 
+    def follow_again(self) -> None:
+        """Give up the present attempt to follow, and begin another one."""
+        if self._attempt is not None:
+            self._attempt.reschedule(0)
+            self._attempt = None
+
     @abstractmethod
     async def follow(self) -> None:
         """Follow behind ``sequence`` until the cluster fails."""
 
     # --- how far it is ---------------------------------------------------------------------
 
-    @abstractmethod
     async def newest(self) -> int:
-        """The sequence that the exchange has now."""
+        """The sequence that the exchange has now; a feed without sequences stays at its first."""
+        return self.sequence
 
     def advance(self, sequence: int) -> None:
         """Note the sequence that the feed has reached, and wake the callers that wait for it."""
@@ -205,8 +211,7 @@ class SharedFeed(ABC):
                 await self._advanced.wait()
         except TimeoutError:
             if attempt is not None and attempt is self._attempt:
-                self._attempt = None
-                attempt.reschedule(0)
+                self.follow_again()
                 # Nodes that are only slow have to get enough time in the end.
                 self._stalled_s *= 2
 
