@@ -322,6 +322,11 @@ class ExchangeReader(_Blocking[exchange.ExchangeReader]):
         """See :attr:`matchengine.ExchangeReader.cluster`."""
         return self._client.cluster
 
+    @property
+    def read_index(self) -> int:
+        """See :attr:`matchengine.ExchangeReader.read_index`."""
+        return self._client.read_index
+
     def for_account(self, account: int, trader: str = "", *, first: str = "") -> Self:
         """See :meth:`matchengine.ExchangeReader.for_account`."""
         reader = copy(self)

@@ -1056,18 +1056,20 @@ class Level(_message.Message):
     def __init__(self, price: _Optional[str] = ..., quantity: _Optional[str] = ..., orders: _Optional[int] = ..., price_ticks: _Optional[int] = ..., quantity_lots: _Optional[int] = ...) -> None: ...
 
 class DepthResponse(_message.Message):
-    __slots__ = ("bids", "asks", "index", "exchange_time", "sequence")
+    __slots__ = ("bids", "asks", "index", "exchange_time", "sequence", "last_price")
     BIDS_FIELD_NUMBER: _ClassVar[int]
     ASKS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
     EXCHANGE_TIME_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
+    LAST_PRICE_FIELD_NUMBER: _ClassVar[int]
     bids: _containers.RepeatedCompositeFieldContainer[Level]
     asks: _containers.RepeatedCompositeFieldContainer[Level]
     index: int
     exchange_time: int
     sequence: int
-    def __init__(self, bids: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., asks: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., sequence: _Optional[int] = ...) -> None: ...
+    last_price: str
+    def __init__(self, bids: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., asks: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., sequence: _Optional[int] = ..., last_price: _Optional[str] = ...) -> None: ...
 
 class OrderRequest(_message.Message):
     __slots__ = ("order_id", "account", "cl_ord_id", "text_id", "trader")
@@ -1196,7 +1198,7 @@ class BookRequest(_message.Message):
     def __init__(self, symbol: _Optional[str] = ..., after: _Optional[int] = ...) -> None: ...
 
 class BookResponse(_message.Message):
-    __slots__ = ("previous", "sequence", "whole", "more", "bids", "asks", "checksum", "exchange_time")
+    __slots__ = ("previous", "sequence", "whole", "more", "bids", "asks", "checksum", "exchange_time", "index", "last_price")
     PREVIOUS_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     WHOLE_FIELD_NUMBER: _ClassVar[int]
@@ -1205,6 +1207,8 @@ class BookResponse(_message.Message):
     ASKS_FIELD_NUMBER: _ClassVar[int]
     CHECKSUM_FIELD_NUMBER: _ClassVar[int]
     EXCHANGE_TIME_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    LAST_PRICE_FIELD_NUMBER: _ClassVar[int]
     previous: int
     sequence: int
     whole: bool
@@ -1213,7 +1217,9 @@ class BookResponse(_message.Message):
     asks: _containers.RepeatedCompositeFieldContainer[Level]
     checksum: int
     exchange_time: int
-    def __init__(self, previous: _Optional[int] = ..., sequence: _Optional[int] = ..., whole: _Optional[bool] = ..., more: _Optional[bool] = ..., bids: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., asks: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., checksum: _Optional[int] = ..., exchange_time: _Optional[int] = ...) -> None: ...
+    index: int
+    last_price: str
+    def __init__(self, previous: _Optional[int] = ..., sequence: _Optional[int] = ..., whole: _Optional[bool] = ..., more: _Optional[bool] = ..., bids: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., asks: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., checksum: _Optional[int] = ..., exchange_time: _Optional[int] = ..., index: _Optional[int] = ..., last_price: _Optional[str] = ...) -> None: ...
 
 class BookByOrderRequest(_message.Message):
     __slots__ = ("symbol", "after", "every_change")

@@ -29,6 +29,9 @@ class Market(KeptTrades):
     async def market(self, symbol):
         return SimpleNamespace(symbol=symbol)
 
+    async def depth(self, symbol, levels=1):
+        return await super().depth(symbol, levels)
+
     async def read_each(self, markets, read):
         return [await read(market.symbol) for market in markets]
 

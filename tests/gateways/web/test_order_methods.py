@@ -33,6 +33,9 @@ class Gateway:
     async def market(self, symbol):
         return SimpleNamespace(symbol=symbol)
 
+    def note_changes(self, _reports):
+        pass
+
     async def send(self, batch, _deadline_s):
         self.steps += [command.WhichOneof("command") for command in batch.commands]
         return pb.SubmitResponse(reports=next(self._answers))

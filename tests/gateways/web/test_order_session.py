@@ -68,7 +68,7 @@ async def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
     async def send(_batch, _deadline_s):
         return pb.SubmitResponse(reports=reports)
 
-    gateway = SimpleNamespace(orders=SimpleNamespace(send=send))
+    gateway = SimpleNamespace(orders=SimpleNamespace(send=send), note_changes=lambda _reports: None)
     with pytest.raises(ApiError) as caught:
         await cancel_all(gateway, Call(Parameters({"symbol": "ACME"}), 7))
     assert caught.value.code == code

@@ -73,9 +73,12 @@ async def test_a_stream_of_candles_is_refused_if_the_present_one_is_not_kept_who
 
 @pytest.mark.parametrize("in_flight", [0, 1])
 async def test_a_user_data_stream_is_closed_at_a_gap_after_the_answers_in_flight(tmp_path, in_flight):
+    async def last_report():
+        return 0
+
     batches = batches_of(accepted(1), ReportBatch(pb.ReportsResponse(**GAP)), accepted(9))
-    reader = SimpleNamespace(account=7, trader="", last_report=lambda: asyncio.sleep(0, 0))
-    feed = AccountFeed(reader, lambda: AllReports(SimpleNamespace(batches=batches)), "USD")
+    reader = SimpleNamespace(account=7, trader="", last_report=last_report)
+    feed = AccountFeed(reader, lambda: AllReports(SimpleNamespace(batches=batches)), lambda _reports: None, "USD")
     feed.advance(0)
     client, _ = await subscribing(tmp_path, feed)
     await finish(client)

@@ -75,7 +75,7 @@ async def test_many_markets_are_read_a_few_at_a_time_and_each_has_a_weight(reque
         return pb.DepthResponse()
 
     gateway = gateway_of(*(f"M{number}" for number in range(50)))
-    gateway.reader.depth = depth
+    gateway.depth = lambda symbol: depth(symbol, 1)
     gateway.limiter = RequestLimiter(WebLimits(max_client_weight=1), lambda: 0)
     calls = [Call(Parameters({}), client=f"127.0.0.{number + 1}") for number in range(requests)]
     await asyncio.gather(*(best_prices(gateway, call) for call in calls))

@@ -105,7 +105,7 @@ NOT_PERMITTED = -2015
 
 class WebClient:
     def __init__(self, gateway, address, socket):
-        self.gateway, self.socket, self._http = gateway, socket, WebCaller(None, address)
+        self.gateway, self.address, self.socket, self._http = gateway, address, socket, WebCaller(None, address)
 
     def key(self, trader=""):
         return issue_key(self.gateway.settings.keys.path, TOMS, trader)
@@ -201,6 +201,20 @@ async def test_a_quiet_user_data_stream_ends_with_the_grant(certificates, tmp_pa
             await web.socket.recv()
         for name in ("order.place", "myTrades"):
             assert code_of(await web.by_rest(name, key, SIGNED[name])) == NOT_PERMITTED
+
+
+async def test_a_user_data_stream_outlasts_the_gateways_grant_for_another_account(certificates, tmp_path):
+    other = TOMS + 100
+    async with secret_market(certificates, tmp_path) as market:
+        await market.ada.grant("tom", [(other, other)])
+        async with web_client(market, tmp_path, "tom") as web, connect(f"ws://{web.address}/ws-api/v3") as socket:
+            second = WebClient(web.gateway, web.address, socket)
+            for client, key in ((web, web.key()), (second, issue_key(tmp_path / "keys", other))):
+                assert await client.by_socket("userDataStream.subscribe.signature", key, {}) == {"subscriptionId": 0}
+            await market.ada.revoke("tom", [(other, other)])
+            await rest_order(market)
+            assert json.loads(await socket.recv())["event"]["e"] == "eventStreamTerminated"
+            assert json.loads(await web.socket.recv())["event"]["c"] == "open"
 
 
 async def test_operators_need_a_gateway_with_the_certificate_of_an_administrator(certificates, tmp_path):

@@ -36,12 +36,22 @@ class AllReports(SharedFeed):
 
 
 class AccountFeed(SharedFeed):
-    """The reports of ``reader``'s account from now on.  For ``quote``, see :func:`markets.market_of`."""
+    """The reports of ``reader``'s account from now on, which ``on_reports`` gets before the subscribers do.
 
-    def __init__(self, reader: ExchangeReader, all_reports: Callable[[], AllReports], quote: str) -> None:
+    For ``quote``, see :func:`markets.market_of`.
+    """
+
+    def __init__(
+        self,
+        reader: ExchangeReader,
+        all_reports: Callable[[], AllReports],
+        on_reports: Callable[[Sequence[AnyReport]], None],
+        quote: str,
+    ) -> None:
         super().__init__(NOT_BEGUN)
         self._reader = reader
         self._all_reports = all_reports
+        self._on_reports = on_reports
         self._quote = quote
 
     def __str__(self) -> str:
@@ -76,6 +86,7 @@ class AccountFeed(SharedFeed):
     async def _events(self, reports: Sequence[AnyReport]) -> Iterator[dict[str, Any]]:
         changes = [*filter(changes_order, reports)]
         lists = await read_lists(self._reader, changes)
+        self._on_reports(changes)
         return _events(reports, lists, _fold(changes, lists), self._quote)
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+import math
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
@@ -16,7 +17,7 @@ from matchengine.gateways.web.cluster_watch import ClusterWatch
 from matchengine.gateways.web.connection import Backlog
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.limits import DEFAULT_LIMITS, RequestLimiter, WebLimits
-from matchengine.gateways.web.market_feeds import BookFeed, TradeFeed
+from matchengine.gateways.web.market_feeds import CONFIRMED_S, BookFeed, TradeFeed
 from matchengine.gateways.web.market_history import MarketHistory
 from matchengine.gateways.web.markets import Market, market_of
 from matchengine.gateways.web.order_session import OrderSession
@@ -25,12 +26,16 @@ from matchengine.gateways.web.shared_feed import ANOTHER_CLUSTER, SharedFeeds
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
+from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.client.reader import ExchangeReader
+from matchengine.venue.typed_records import AnyReport, ReportType
 
 logger = logging.getLogger(__name__)
 
 #: Feeds of books, and of trades.  Each is one of the calls that a node allows a connection.
 _MOST_FEEDS: Final = 256
+#: With so many books, requests start no more feeds, and leave the others to streams.
+_MAX_POLLED: Final = 32
 #: They share one call, but each counts for the 5,000 subscriptions that a node allows a client by default.
 _MAX_ACCOUNTS: Final = 2000
 #: An instrument that is not known is looked for again, but not more often than this.
@@ -85,6 +90,7 @@ class WebGateway:
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
         self._markets: dict[str, Market] = {}
         self._looked_s = -_LOOK_AGAIN_S
+        self._polled_s: dict[str, float] = {}
         self._recent: list[pb.InstrumentStatusResponse] = []
         self._recent_s = -_RECENT_S
 
@@ -96,14 +102,14 @@ class WebGateway:
 
     def _account_feed(self, owner: tuple[int, str]) -> AccountFeed:
         reader = self._accounts_reader.for_account(*owner)
-        return AccountFeed(reader, partial(self._all_reports.get, None), self.settings.quote)
+        return AccountFeed(reader, partial(self._all_reports.get, None), self.note_changes, self.settings.quote)
 
     def _feed_of_all_accounts(self, _key: None) -> AllReports:
         return AllReports(self._accounts_reader.shared_reports(lambda: self.orders.leader))
 
-    def reader_of(self, call: Call, first: str = "") -> ExchangeReader:
-        """The reader of a signed call's account; for ``first``, see :meth:`ExchangeReader.for_account`."""
-        return self._accounts_reader.for_account(call.account, call.trader, first=first)
+    def reader_of(self, call: Call) -> ExchangeReader:
+        """The reader of a signed call's account."""
+        return self._accounts_reader.for_account(call.account, call.trader)
 
     def feed_of(self, call: Call) -> AccountFeed:
         """The feed of a signed call's account.  Each trader has its own, which the nodes end with its grant."""
@@ -172,6 +178,23 @@ class WebGateway:
         if found is None:
             raise _not_listed(name)
         return found
+
+    def note_changes(self, reports: Iterable[AnyReport]) -> None:
+        """Call this before a client is told of reports, so that :meth:`depth` includes them from then on."""
+        for report in reports:
+            feed = self.books.find(report.symbol)
+            if feed is not None and changes_order(report) and report.exec_type != ReportType.REJECTED:
+                feed.due_index = max(feed.due_index, report.index)
+
+    async def depth(self, symbol: str, levels: int = 1) -> pb.DepthResponse:
+        """The best levels of a book, which include all that the gateway has told any account."""
+        if self.books.find(symbol) is None:
+            before_s = self._polled_s.get(symbol, -math.inf)
+            self._polled_s[symbol] = now_s = asyncio.get_running_loop().time()
+            # A feed would save no read for a book that is asked for so seldom.
+            if now_s - before_s > CONFIRMED_S or len(self.books) >= _MAX_POLLED:
+                return await self.reader.depth(symbol, levels)
+        return await self.books.get(symbol).depth(levels, self._accounts_reader.read_index)
 
     async def statuses(self, markets: Sequence[Market]) -> list[pb.InstrumentStatusResponse]:
         """Phase and rules of each market."""

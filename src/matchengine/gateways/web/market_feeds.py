@@ -1,8 +1,13 @@
-"""The trades and the book of a market, followed for streams."""
+"""The trades and the book of a market, followed for streams and for requests.
+
+Rules of this file.  A request gets the followed book only if that includes everything that the gateway has told its
+clients, and a linearizable read that began at most CONFIRMED_S before the request.  Otherwise it gets such a read.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from bisect import bisect_right
 from collections import deque
@@ -26,6 +31,10 @@ from matchengine.venue.typed_records import TradeRow
 _LAST_TRADES: Final = 30
 #: Streams of books and ``lastTrades`` have at most one event in this time; what changes meanwhile comes with the next.
 _PAUSE_S: Final = 0.1
+#: For so long, a read vouches for the followed book.  No request gets an older one, also if the cluster is lost.
+CONFIRMED_S: Final = 1.0
+#: How long a request waits for a change of the book that is on its way, before it reads the cluster instead.
+_DUE_S: Final = 0.1
 _TICK_S: Final = 1.0
 _SECOND_NS: Final = 1_000_000_000
 #: After an interruption, the candles that have ended in this time are still told.
@@ -237,6 +246,11 @@ class BookFeed(SharedFeed):
         self._asks: dict[int, pb.Level] = {}
         self._told = 0
         self._best: dict[str, Any] = {}
+        #: The log index of the newest change of this book that a client has been told of.
+        self.due_index = 0
+        #: The highest index and sequence that reads of the book have had, and when the latest of them began.
+        self._read_index = self._read_sequence = 0
+        self._read_s = -math.inf
         self._news = asyncio.Event()
 
     def __str__(self) -> str:
@@ -248,7 +262,29 @@ class BookFeed(SharedFeed):
 
     async def newest(self) -> int:
         """See :class:`SharedFeed`."""
-        return (await self._reader.depth(self.symbol, 1)).sequence
+        return (await self._read_depth(1)).sequence
+
+    async def depth(self, levels: int, min_index: int) -> pb.DepthResponse:
+        """The best levels after the log entry ``min_index`` and after ``due_index``, usually without a read."""
+        book, due, sequence = self._book, self.due_index, self._read_sequence
+        # What a read has seen is included as soon as the feed has come to the sequence of that read.
+        read_index, is_confirmed = self._read_index, time.monotonic() < self._read_s + CONFIRMED_S
+        if is_confirmed and self.sequence != NOT_BEGUN:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_DUE_S):
+                    while book.sequence < sequence or (0 < book.index < due and read_index < due):
+                        await self._advanced.wait()
+                if book.is_whole and max(book.index, read_index) >= max(due, min_index):
+                    bids, asks = book.best(levels)
+                    return pb.DepthResponse(bids=bids, asks=asks, sequence=book.sequence, last_price=book.last_price)
+        return await self._read_depth(levels)
+
+    async def _read_depth(self, levels: int) -> pb.DepthResponse:
+        began_s = time.monotonic()
+        found = await self._reader.depth(self.symbol, levels)
+        self._read_s, self._read_index = max(self._read_s, began_s), max(self._read_index, found.index)
+        self._read_sequence = max(self._read_sequence, found.sequence)
+        return found
 
     async def follow(self) -> None:
         """See :class:`SharedFeed`."""

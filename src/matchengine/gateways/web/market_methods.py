@@ -126,7 +126,7 @@ async def depth(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The best levels of a book."""
     market = await gateway.market(call.parameters.text("symbol"))
     await _with_status(gateway, call.parameters, [market])
-    return answers.book(await gateway.reader.depth(market.symbol, call.parameters.limit(100, _MOST_LEVELS)))
+    return answers.book(await gateway.depth(market.symbol, call.parameters.limit(100, _MOST_LEVELS)))
 
 
 # --- trades --------------------------------------------------------------------------------
@@ -187,7 +187,7 @@ async def day(gateway: WebGateway, call: Call) -> Any:
 
     async def read(symbol: str) -> dict[str, Any]:
         window = await gateway.history.window(symbol, start_of_day(now_ms()))
-        row = answers.day_row(symbol, window, await gateway.reader.depth(symbol, 1), now_ms())
+        row = answers.day_row(symbol, window, await gateway.depth(symbol), now_ms())
         return answers.short_day_row(row) if is_short else row
 
     error = ApiError(-1139, "Invalid ticker type.")
@@ -199,16 +199,21 @@ async def day(gateway: WebGateway, call: Call) -> Any:
 
 async def last_price(gateway: WebGateway, call: Call) -> Any:
     """The price of the last trade."""
+
+    async def read(symbol: str) -> dict[str, str]:
+        # The books of older nodes lack the price.
+        price = (await gateway.depth(symbol)).last_price or (await gateway.reader.instrument_status(symbol)).last_price
+        return {"symbol": symbol, "price": price or "0"}
+
     chosen, is_single = await _chosen(gateway, call)
-    statuses = await gateway.statuses(chosen)
-    rows = [{"symbol": m.symbol, "price": s.last_price or "0"} for m, s in zip(chosen, statuses, strict=True)]
+    rows = await gateway.read_each(chosen, read)
     return rows[0] if is_single else rows
 
 
 async def best_prices(gateway: WebGateway, call: Call) -> Any:
     """The best prices of the books."""
     chosen, is_single = await _chosen(gateway, call)
-    books = await gateway.read_each(chosen, lambda symbol: gateway.reader.depth(symbol, 1))
+    books = await gateway.read_each(chosen, gateway.depth)
     rows = [
         answers.best_prices(market.symbol, answers.pairs(found.bids), answers.pairs(found.asks))
         for market, found in zip(chosen, books, strict=True)

@@ -40,11 +40,14 @@ async def first_answer(
     key = call.idempotency_key(step)
     reports = (await gateway.orders.send(KeyedBatch(commands, key), call.deadline_s)).reports
     # The answer to a batch without commands does not say whose it is.
-    if any(each.account == call.account for each in reports) if reports else not call.is_name_shared:
-        return reports
-    # An account with the same secret may have used the key first.  The cluster itself tells the two apart only from
-    # library level 5 on, and only if both batches have commands.
-    return (await gateway.orders.send(KeyedBatch(commands, second_key(key, call.account)), call.deadline_s)).reports
+    is_own = any(each.account == call.account for each in reports) if reports else not call.is_name_shared
+    if not is_own:
+        # An account with the same secret may have used the key first.  The cluster itself tells the two apart only
+        # from library level 5 on, and only if both batches have commands.
+        second = KeyedBatch(commands, second_key(key, call.account))
+        reports = (await gateway.orders.send(second, call.deadline_s)).reports
+    gateway.note_changes(reports)
+    return reports
 
 
 async def _level(gateway: WebGateway, call: Call) -> int:

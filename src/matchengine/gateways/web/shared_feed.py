@@ -271,6 +271,13 @@ class SharedFeeds(Generic[K, F]):
         self._feeds: dict[K, F] = {}
         self._stopping: set[asyncio.Task[None]] = set()
 
+    def __len__(self) -> int:
+        return len(self._feeds)
+
+    def find(self, key: K) -> F | None:
+        """The feed for ``key`` if it is running; this does not count as a use."""
+        return self._feeds.get(key)
+
     def get(self, key: K) -> F:
         """The running feed for ``key``; ApiError if there is no room for it."""
         loop, feed = asyncio.get_running_loop(), self._feeds.get(key)

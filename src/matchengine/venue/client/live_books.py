@@ -102,6 +102,9 @@ class LiveBook(_Live[pb.BookResponse, pb.Level]):
 
     def __init__(self, nodes: FeedNodes, symbol: str) -> None:
         super().__init__(nodes, symbol)
+        #: The last log entry that the book includes, and the price of the last trade; 0 and "" from older nodes.
+        self.index = 0
+        self.last_price = ""
         #: The last level that was known at each price.  It may be gone.
         self._changed_bids: dict[int, pb.Level] = {}
         self._changed_asks: dict[int, pb.Level] = {}
@@ -148,6 +151,7 @@ class LiveBook(_Live[pb.BookResponse, pb.Level]):
         super()._forget()
 
     def _apply(self, response: pb.BookResponse) -> None:
+        self.index, self.last_price = response.index, response.last_price
         bids = (self._bids, self._changed_bids, response.bids)
         asks = (self._asks, self._changed_asks, response.asks)
         for levels, changed, updates in (bids, asks):

@@ -12,6 +12,7 @@ import contextlib
 import math
 import os
 import time
+from collections import Counter
 from collections.abc import Container, Sequence
 from hashlib import blake2b
 from typing import Final
@@ -37,6 +38,8 @@ class ReadNodes:
         self.channels = channels
         #: How many surveys have ended.
         self.surveys = 0
+        #: The highest log index that a response to a read has had, by the id of its cluster.
+        self.indexes = Counter[str]()
         #: Whether each is current.  One that was not given and has never answered may be out of reach, and is left out.
         self._nonvoters: dict[str, bool] = {}
         #: The nodes at which a read has failed since the last survey.
@@ -86,8 +89,10 @@ class ReadNodes:
 
     # --- surveys ---------------------------------------------------------------------------
 
-    def answered(self) -> None:
+    def answered(self, index: int = 0) -> None:
         """A node has served a read, so the cluster's identity is known: begin a survey if one is due."""
+        if index > self.indexes[cluster := self.channels.cluster.id]:
+            self.indexes[cluster] = index
         if time.monotonic() >= self._due_s:
             self._due_s = math.inf
             self._survey = asyncio.create_task(self._take_survey())

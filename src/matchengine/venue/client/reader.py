@@ -95,6 +95,11 @@ class ExchangeReader:
         """The cluster to which this client keeps.  Store its ``id`` with a position in a feed or in the journal."""
         return self._channels.cluster
 
+    @property
+    def read_index(self) -> int:
+        """The newest log entry that a read on these connections has seen, also one of :meth:`for_account`."""
+        return self._read_nodes.indexes[self.cluster.id]
+
     def for_account(self, account: int, trader: str = "", *, first: str = "") -> Self:
         """A reader of another account on the same connections.  It ends with this one, and is not to be closed.
 

@@ -133,5 +133,5 @@ class ReadsInTurn:
         answer = await read_any(nodes.given, nodes.channels, ask, self._timeout_s, order=order, on_failure=move_on)
         if not nodes.channels.is_leader(order[0]):
             move_on()
-        nodes.answered()
+        nodes.answered(getattr(answer, "index", 0))
         return answer

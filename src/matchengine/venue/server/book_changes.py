@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, Generic, NamedTuple, TypeVar
 from matchengine.exchange.types import MAX_INT64
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.feeds.feeds import FeedGap, next_steps
+from matchengine.venue.server.market_data import last_price_of
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
@@ -33,6 +34,8 @@ class Reading(NamedTuple, Generic[C]):
     time: int
     content: C
     checksum: int | None
+    log_index: int = 0
+    last_price: str = ""
 
 
 class _Published(NamedTuple, Generic[R]):
@@ -97,8 +100,9 @@ class BookChanges(ABC, Generic[C, S, R]):
 
     def _read(self, engine: MatchingEngine, instrument: Instrument, content: C) -> Reading[C]:
         """Say where the book stands now."""
-        checksum = self._checksum(engine, instrument)
-        return Reading(engine.book_sequence(instrument.number), engine.time, content, checksum)
+        sequence, checksum = engine.book_sequence(instrument.number), self._checksum(engine, instrument)
+        index, last_price = self._subscribers.node.applied, last_price_of(engine, instrument)
+        return Reading(sequence, engine.time, content, checksum, index, last_price)
 
     def _responses(self, instrument: Instrument, previous: int, book: Reading[C], *, whole: bool) -> Iterator[R]:
         """The content in several messages, of which only the last has a checksum."""
@@ -109,6 +113,8 @@ class BookChanges(ABC, Generic[C, S, R]):
                 response = self._message(instrument, part, whole=whole)
             response.previous, response.sequence, response.exchange_time = previous, book.sequence, book.time
             response.whole, response.more = whole and is_first, following is not None
+            if isinstance(response, pb.BookResponse):
+                response.index, response.last_price = book.log_index, book.last_price
             if book.checksum is not None and not response.more:
                 response.checksum = book.checksum
             yield response

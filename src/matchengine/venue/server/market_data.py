@@ -77,6 +77,7 @@ class MarketDataService(MarketDataServicer):
         response = pb.DepthResponse(
             index=index, exchange_time=engine.time, sequence=engine.book_sequence(instrument.number)
         )
+        response.last_price = last_price_of(engine, instrument)
         if len(bids) + len(asks) <= _FEW_LEVELS:
             add_levels(response, instrument, bids, asks)
         else:
@@ -323,6 +324,11 @@ def find_instrument(engine: MatchingEngine, symbol: str) -> Instrument:
     if engine.is_delisted(instrument.number):
         raise NotFoundError(f"symbol: {symbol!r} was delisted")
     return instrument
+
+
+def last_price_of(engine: MatchingEngine, instrument: Instrument) -> str:
+    """The ``last_price`` of a book."""
+    return format_price(instrument, price) if (price := engine.last_price(instrument.number)) else "0"
 
 
 def add_levels(
