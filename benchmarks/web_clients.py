@@ -60,6 +60,7 @@ class Stream(asyncio.Protocol):
         self._path = path
         self._mark = mark
         self._rest = b""
+        self._unread = b""
         self._waiting = asyncio.Event()
 
     def connection_made(self, transport: asyncio.Transport) -> None:
@@ -69,8 +70,10 @@ class Stream(asyncio.Protocol):
         transport.write(f"GET {self._path} HTTP/1.1\r\nHost: 127.0.0.1\r\n{upgrade}{key}\r\n".encode())
 
     def data_received(self, data: bytes) -> None:
+        if not self._waiting.is_set():
+            self._unread = data
         # A read may end in the middle of the mark.
-        self._last, data = data, self._rest + data
+        data = self._rest + data
         self._rest = data[1 - len(self._mark) :]
         self.count += data.count(self._mark)
         self._waiting.set()
@@ -78,11 +81,14 @@ class Stream(asyncio.Protocol):
     async def expect(self, text: bytes) -> None:
         """Wait for the response to the handshake or to a request, which must have this text."""
         await self._waiting.wait()
-        if text not in self._last:
-            raise UnsupportedError(f"{self._path} was refused: {self._last!r}")
+        while text not in self._unread:
+            if self._mark not in self._unread:
+                raise UnsupportedError(f"{self._path} was refused: {self._unread!r}")
+            self._waiting.clear()  # an event has overtaken the response
+            await self._waiting.wait()
 
     async def request(self, method: str, parameters: object, success: bytes) -> None:
-        """Send a request while no events arrive yet."""
+        """Send a request, and wait for its response."""
         text = json.dumps({"id": 1, "method": method, "params": parameters}).encode().ljust(126)
         self._waiting.clear()
         # One text frame with a length of 16 bits.  Its mask of zeros leaves the text as it is.

@@ -139,8 +139,10 @@ def commands(group=app, words="matchengine"):
             name = (place + flags)[0]
             yield words, [*flags, *place, *(f"${variable}" for variable in argument.parameter.env_var or ())]
             yield words, [f"{name}:{choice}" for choice in argument.get_choices() or ()]
+            # An optional key of a TypedDict has no default.  Like None, its absence means that it was not given.
+            default = None if (given := argument.field_info.default) is argument.field_info.empty else given
             for each in place + flags:
-                yield words, [f"!{each}"] if argument.required else constant(each, argument.field_info.default)
+                yield words, [f"!{each}"] if argument.required else constant(each, default)
     for name in group:
         if not name.startswith("-"):
             yield from commands(group[name], f"{words} {name}")

@@ -1,4 +1,4 @@
-"""Each usual signed request is one round trip to the cluster."""
+"""Each usual signed request is one round trip to the cluster, and public market data is none."""
 
 import pytest
 from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, STOP, A, code_of, open_market, sign
@@ -26,6 +26,7 @@ SIGNED = {
     "the cancellation of all orders": ("DELETE openOrders", ACME),
     "the account": ("GET account", {}),
 }
+PUBLIC = ("depth", "ticker/bookTicker", "ticker/price", "trades")
 
 
 @pytest.fixture
@@ -63,3 +64,10 @@ async def test_a_signed_request_is_one_round_trip(trips):
         await open_market(trader.node)
         requests = {name: lambda it=it: sign(trader, it[0], **it[1])() for name, it in SIGNED.items()}
         assert await least_trips(trips, requests) == dict.fromkeys(SIGNED, 1)
+
+
+async def test_public_market_data_needs_no_round_trip(trips):
+    async with acme_trader() as trader:
+        await open_market(trader.node)
+        requests = {path: lambda path=path: trader.ask(path) for path in PUBLIC}
+        assert await least_trips(trips, requests) == dict.fromkeys(PUBLIC, 0)
