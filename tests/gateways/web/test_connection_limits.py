@@ -55,7 +55,9 @@ def gateway(request, tmp_path, monkeypatch, caplog):
                 yield connect
 
     yield serving
-    assert not [record for record in caplog.get_records("call") if record.exc_info]
+    # gRPC reports here when a call of the previous test ends after that test has closed its event loop.
+    failures = [record.getMessage() for record in caplog.get_records("call") if record.exc_info]
+    assert not [message for message in failures if "PollerCompletionQueue" not in message]
 
 
 async def is_closed(reader):

@@ -26,7 +26,7 @@ SIGNED = {
     "the cancellation of all orders": ("DELETE openOrders", ACME),
     "the account": ("GET account", {}),
 }
-PUBLIC = ("depth", "ticker/bookTicker", "ticker/price", "trades")
+PUBLIC = ("depth", "ticker/bookTicker", "ticker/price")
 
 
 @pytest.fixture

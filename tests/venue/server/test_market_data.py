@@ -65,6 +65,7 @@ async def test_long_answers_are_written_one_in_a_turn_of_the_event_loop(
 ):
     """A book of 1,000 levels takes 7 ms: a hundred readers at the same time would cost a leader its place."""
     monkeypatch.setattr(market_data, "_FEW_LEVELS", 0)
+    monkeypatch.setattr(market_data, "_FEW_INSTRUMENTS", 0)
     engine, write = exchange_node.machine.inner.engine, getattr(market_data, writer)
     engine.execute(pack_instrument("GOOG", "0.01", "1"), 1_000)
     rest(engine, [(1, Side.BUY, 10, 100)])
