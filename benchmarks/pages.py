@@ -16,6 +16,11 @@ Samples = dict[str, list[Result]]
 
 #: What the README states: its words, the part and the column of the figures, and their rows for the two backends.
 HEADLINES = {
+    "30 REST bots that quote, replace, trade and poll, with their streams": (
+        "bots",
+        "requests/s",
+        ("30 bots", "30 bots, HashiCorp backend"),
+    ),
     "a venue's orders in batches: 1,000 accounts, balances, limits, fees": (
         "batches",
         "messages/s",

@@ -107,6 +107,7 @@ def test_the_parts_run():
     command = [sys.executable, "-m", "benchmarks", "--quick", "--beside", ROOT, *parts]
     printed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
     assert re.findall(r"^(\w+)\n\| ", printed, re.MULTILINE) == parts
-    assert printed.count(f"| {ROOT.name} | % of that |") == printed.count("| % of the time without balances |") == 2
+    assert printed.count(f"| {ROOT.name} | % of that |") == 5
+    assert printed.count("| % of the time without balances |") == 2
     for _, _, (row, _) in pages.HEADLINES.values():
         assert re.search(rf"^\| {row} \| [1-9]", printed, re.MULTILINE)
