@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 import pytest
 
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
+from matchengine.testing.simulator.context import USUAL_WORK
 from matchengine.testing.simulator.faults import Fault
 from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.testing.simulator.world import World
@@ -167,6 +168,15 @@ def short_logs(world: World) -> None:
 def tiny_logs(world: World) -> None:
     short_logs(world)
     world.policy = SnapshotPolicy(entries=1)
+
+
+def overtaken_snapshots(world: World) -> None:
+    """So many appends are in flight that they can take a follower beyond a snapshot that is sent after them."""
+    short_logs(world)
+    world.policy = SnapshotPolicy(entries=4)
+    world.limits |= dict.fromkeys(("max_inflight_requests", "max_partial_requests", "max_uncommitted_entries"), 256)
+    world.limits["max_inflight_bytes"] = 8 * 1024 * 1024
+    world.fault_gap_us, world.think_us, world.work_latency, world.learners = 400 * MS, 200 * MS, USUAL_WORK, 0
 
 
 def long_logs(world: World) -> None:
