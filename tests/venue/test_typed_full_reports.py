@@ -33,8 +33,9 @@ def message(report):
     return page.reports[0]
 
 
-def test_a_row_has_every_field_of_the_message():
-    assert set(ReportRow.__struct_fields__) == set(pb.Report.DESCRIPTOR.fields_by_name)
+def test_an_empty_row_is_an_empty_message_and_shares_no_list():
+    ReportRow().balances.append(pb.Balance(asset="USD"))
+    assert ReportRow().message() == pb.Report()
 
 
 def test_every_field_is_translated():

@@ -13,6 +13,12 @@ HIGHEST_LIMITS: Final[dict[int, int]] = {
     Limit.BLOCKED: 1,
     Limit.GROUP: 2**32 - 1,
 }
+#: The units of the other limits, which hold for one instrument.
+LIMIT_UNITS: Final = {
+    Limit.MAX_ORDER_QUANTITY: Unit.LOTS,
+    Limit.MAX_ORDER_AMOUNT: Unit.AMOUNT,
+    Limit.MAX_POSITION: Unit.LOTS,
+}
 
 
 class RuleValues(NamedTuple):

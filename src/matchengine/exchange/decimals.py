@@ -11,7 +11,7 @@ from functools import lru_cache
 from typing import Final
 
 from matchengine.exchange.instruments import Instrument
-from matchengine.exchange.types import MAX_INT64, Reason
+from matchengine.exchange.types import MAX_INT64, Reason, Unit
 
 #: The longest string that is parsed; any 64-bit number with 18 decimals is shorter.
 MAX_TEXT: Final = 64
@@ -82,6 +82,11 @@ def format_amount(instrument: Instrument, amount: int) -> str:
     """A price times a quantity, given in ticks times lots, with the decimals of both."""
     units = amount * instrument.tick_size * instrument.lot_size
     return format_units(units, instrument.price_decimals + instrument.quantity_decimals)
+
+
+#: For the numbers whose unit a table declares, such as rules and limits.
+PARSERS: Final = {Unit.TICKS: parse_price, Unit.LOTS: parse_quantity, Unit.AMOUNT: parse_amount}
+FORMATTERS: Final = {Unit.TICKS: format_price, Unit.LOTS: format_quantity, Unit.AMOUNT: format_amount}
 
 
 def format_fee(instrument: Instrument, millionths: int) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from itertools import compress
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
 
 import msgspec
 
@@ -27,6 +27,7 @@ from matchengine.exchange.full_reports import ReportStatus as ReportStatus  # no
 from matchengine.exchange.full_reports import ReportType as ReportType  # noqa: PLC0414
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import TRADE
+from matchengine.exchange.queries import Asset
 from matchengine.exchange.types import FLOATING, AttributeFlag, ExecType, Reason, Trail
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -39,20 +40,13 @@ if TYPE_CHECKING:
 _ALL_CANCELED: Final = int(ExecType.ALL_CANCELED)
 _MOVEMENT: Final = int(ExecType.MOVEMENT)
 _REASONS: Final = {int(reason): reason.name if reason else "" for reason in Reason}
+#: The fields of an order's state that an ``OrderResponse`` and a ``Report`` share.
+ORDER_STATE: Final = (
+    *("order_id", "account", "cl_ord_id", "text_id", "symbol", "side"),
+    *("price", "leaves_qty", "cum_qty", "ord_status", "reason", "index"),
+)
 
-
-class NamedAsset(Protocol):
-    """An asset of the exchange, or its message."""
-
-    @property
-    def symbol(self) -> str:
-        """What users call it."""
-
-    @property
-    def decimals(self) -> int:
-        """Its smallest unit is ten to the minus this."""
-
-
+NamedAsset: TypeAlias = Asset | pb.Asset
 #: By their numbers.
 Assets: TypeAlias = Mapping[int, NamedAsset]
 NO_ASSETS: Final[Assets] = MappingProxyType({})
@@ -98,60 +92,21 @@ def add_trades(response: pb.TradesResponse | TradePage, trades: Iterable[TradeRo
         add(**msgspec.structs.asdict(trade))
 
 
-class ReportRow(msgspec.Struct, gc=False):
-    """The fields of the message ``Report``, in an object that is many times quicker to make and to read."""
+# The protocol declares the fields.  A type checker knows them only from the message, as in ``AnyReport``.
+if TYPE_CHECKING:
 
-    exec_type: str = ""
-    ord_status: str = ""
-    side: int = 0
-    reason: str = ""
-    symbol: str = ""
-    account: int = 0
-    order_id: int = 0
-    cl_ord_id: int = 0
-    orig_cl_ord_id: int = 0
-    text_id: str = ""
-    orig_text_id: str = ""
-    trade_id: int = 0
-    price: str = ""
-    last_px: str = ""
-    last_qty: str = ""
-    leaves_qty: str = ""
-    cum_qty: str = ""
-    exchange_time: int = 0
-    index: int = 0
-    command: int = 0
-    canceled_orders: int = 0
-    sequence: int = 0
-    position: str = ""
-    order_qty: str = ""
-    entry_time: int = 0
-    cum_notional: str = ""
-    avg_px: str = ""
-    fee: str = ""
-    liquidity: int = 0
-    ord_type: int = 0
-    time_in_force: int = 0
-    post_only: bool = False
-    self_trade: int = 0
-    stop_price: str = ""
-    display_quantity: str = ""
-    min_quantity: str = ""
-    expire_time: int = 0
-    trail: str = ""
-    peg: int = 0
-    peg_offset: str = ""
-    floating: bool = False
-    partner: int = 0
-    waiting: bool = False
-    take_profit: bool = False
-    activation_price: str = ""
-    by_amount: bool = False
-    busted: bool = False
-    fee_asset: str = ""
-    text: str = ""
-    balances: list[pb.Balance] = []
-    change: pb.BalanceChange | None = None
+    class _ReportFields(msgspec.Struct):
+        def __getattr__(self, field: str) -> Any: ...
+        def __setattr__(self, field: str, value: Any) -> None: ...
+
+else:
+    _ReportFields = msgspec.defstruct(
+        "_ReportFields", [(field.name, Any, field.default_value) for field in pb.Report.DESCRIPTOR.fields], gc=False
+    )
+
+
+class ReportRow(_ReportFields):
+    """The fields of the message ``Report``, in an object that is many times quicker to make and to read."""
 
     def message(self) -> pb.Report:
         """The same as a message."""
@@ -189,7 +144,8 @@ def brief_rows(packed: pb.PackedReports, instruments: Iterable[Instrument]) -> l
     find, texts, rows = {each.number: each for each in instruments}.get, dict(packed.texts), []
     for part in packed.parts:
         for report in unpack_reports(part.records):
-            rows.append(row := ReportRow(index=part.index, exchange_time=part.exchange_time))
+            rows.append(row := ReportRow())
+            row.index, row.exchange_time = part.index, part.exchange_time
             translate(row, report, instrument_in(report, find), NO_ASSETS.__getitem__)
             if row.cl_ord_id >= FIRST_TEXT or row.orig_cl_ord_id >= FIRST_TEXT:
                 row.text_id, row.orig_text_id = texts[row.cl_ord_id], texts[row.orig_cl_ord_id]

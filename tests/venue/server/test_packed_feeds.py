@@ -64,7 +64,7 @@ def rows_in(told, fields=PLAIN):
 
 
 #: What records of 88 bytes tell.
-BRIEF = ReportRow.__struct_fields__[: ReportRow.__struct_fields__.index("canceled_orders")]
+BRIEF = [*PLAIN[: PLAIN.index("canceled_orders")], "text_id", "orig_text_id"]
 
 
 def trades_in(told):

@@ -219,7 +219,7 @@ class ReportFeed:
     async def _trade_cancel(self, bust: AnyReport) -> str:
         report, canceled = await read_bust(self._reader, bust)
         if (order := self.orders.find(bust.order_id)) is not None:
-            report.side = order.side  # type: ignore[assignment]
+            report.side = order.side
         return reports.execution_report(report, f"{client_id(report)}\x0119={canceled}", self.account)
 
     def _flush(self, bodies: list[str]) -> None:

@@ -22,7 +22,7 @@ from matchengine.venue.client import fundings
 from matchengine.venue.server import funding
 from matchengine.venue.server.accounts import pack_limits, wire_account
 from matchengine.venue.server.instrument_rules import check_fees, pack_instrument, pack_rules, wire_rules
-from matchengine.venue.server.typed_values import refusal
+from matchengine.venue.server.translation import refusal
 
 
 def rule_of(rules: pb.InstrumentRules, name: str) -> Any:

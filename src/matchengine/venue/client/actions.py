@@ -13,32 +13,15 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from matchengine.exchange import layout, money_codec
-from matchengine.exchange.bounds import RULE_UNITS
+from matchengine.exchange import codec, layout, money_codec
+from matchengine.exchange.bounds import LIMIT_UNITS, RULE_UNITS
 from matchengine.exchange.calendars import CalendarAction
-from matchengine.exchange.codec import (
-    BATCH_HEADER_BYTES,
-    COMMAND_BYTES,
-    CommandRecord,
-    batch_header,
-    unpack_commands,
-    unpack_definition,
-)
-from matchengine.exchange.decimals import format_amount, format_price, format_quantity, format_units
+from matchengine.exchange.decimals import FORMATTERS, format_units
 from matchengine.exchange.full_reports import FullReport, unpack_full_reports
 from matchengine.exchange.grants import unpack_grants
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.movements import movements
-from matchengine.exchange.types import (
-    CommandType,
-    ExecType,
-    Limit,
-    Listing,
-    MovementKind,
-    Phase,
-    Rule,
-    Unit,
-)
+from matchengine.exchange.types import CommandType, ExecType, Limit, Listing, MovementKind, Phase, Rule, Unit
 from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import Assets
@@ -53,12 +36,6 @@ _OF_TRADERS: Final = (
     layout.KIND_SESSION_ORDERS,
     layout.KIND_TRADERS,
 )
-_FORMATS: Final = {Unit.TICKS: format_price, Unit.LOTS: format_quantity, Unit.AMOUNT: format_amount}
-_LIMIT_UNITS: Final = {
-    Limit.MAX_ORDER_QUANTITY: Unit.LOTS,
-    Limit.MAX_ORDER_AMOUNT: Unit.AMOUNT,
-    Limit.MAX_POSITION: Unit.LOTS,
-}
 #: A search reads so many entries at a time, until it has found so many actions or has read so many bytes.
 _STEP_ENTRIES: Final = 256
 _ENOUGH_ACTIONS: Final = 100
@@ -132,18 +109,18 @@ class CommandWords:
     def of(self, command: bytes) -> list[str]:
         """A text for each request; none for orders, for what leaders send by themselves, and for malformed bytes."""
         with suppress(ValueError):
-            header = batch_header(command)
+            header = codec.batch_header(command)
             if header.version == layout.VERSION and not header.reserved and header.kind not in _OF_TRADERS:
                 return [*self._texts(header.kind, header.count, command)]
         return []
 
     def _texts(self, kind: int, count: int, command: bytes) -> Iterator[str]:
-        body = command[BATCH_HEADER_BYTES:]
+        body = command[codec.BATCH_HEADER_BYTES :]
         match kind:
             case layout.KIND_INSTRUMENT:
                 yield _listing(command)
-            case layout.KIND_RULES if len(body) == count * COMMAND_BYTES:
-                yield from self._settings([*unpack_commands(body)])
+            case layout.KIND_RULES if len(body) == count * codec.COMMAND_BYTES:
+                yield from self._settings([*codec.unpack_commands(body)])
             case layout.KIND_GRANTS if grants := unpack_grants(command, count):
                 trader, ranges, is_grant = grants
                 accounts = " ".join(str(first) if first == last else f"{first}-{last}" for first, last in ranges)
@@ -182,26 +159,26 @@ class CommandWords:
 
     def _value(self, instrument: int, unit: Unit | None, value: int) -> str:
         if unit and instrument in self._instruments and value > 0:
-            return _FORMATS[unit](self._instruments[instrument], value)
+            return FORMATTERS[unit](self._instruments[instrument], value)
         return str(value)
 
     # --- rules and limits ------------------------------------------------------------------
 
-    def _settings(self, records: Sequence[CommandRecord]) -> Iterator[str]:
+    def _settings(self, records: Sequence[codec.CommandRecord]) -> Iterator[str]:
         """One text for the neighbours that concern one instrument or account."""
         refused = {each.command for each in self._told() if each.exec_type == ExecType.REJECTED}
         worded = [(*self._setting(record), place not in refused) for place, record in enumerate(records)]
         for (start, has_effect), group in groupby(worded, lambda each: (each[0], each[2])):
             yield self._marked(start + ", ".join(rest for _, rest, _ in group), has_effect=has_effect)
 
-    def _setting(self, record: CommandRecord) -> tuple[str, str]:
+    def _setting(self, record: codec.CommandRecord) -> tuple[str, str]:
         """The beginning of a text, which others may share, and its rest."""
         number, value, account = record.instrument, record.price, f"account {record.account}"
         symbol = self._symbol(number)
         if record.type == CommandType.SET_LIMIT:
             if (limit := Limit(record.side)) == Limit.BLOCKED:
                 return "block " if value else "unblock ", account
-            where, shown = f" in {symbol}" if number else "", self._value(number, _LIMIT_UNITS.get(limit), value)
+            where, shown = f" in {symbol}" if number else "", self._value(number, LIMIT_UNITS.get(limit), value)
             return f"set limits of {account}{where}: ", f"{_words(limit)} {shown}"
         if record.type != CommandType.SET_RULE:
             return "cancel all orders in ", symbol
@@ -248,7 +225,7 @@ def _words(member: Rule | Limit | Phase) -> str:
 
 
 def _listing(command: bytes) -> str:
-    found = unpack_definition(command)
+    found = codec.unpack_definition(command)
     name = f"instrument {found.symbol.decode(errors='replace')}"
     tick, lot = (
         format_units(found.tick_size, found.price_decimals),

@@ -18,18 +18,14 @@ from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.full_reports import REJECTIONS, ReportStatus, ReportType
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.journal_queries import JournalQueries, next_after
-from matchengine.venue.typed_records import AnyReport
+from matchengine.venue.typed_records import ORDER_STATE, AnyReport
 
 logger = logging.getLogger(__name__)
 
 #: Digits of a sum of quantities or notionals; Decimal would round to 28.
 _DIGITS: Final = 100
 
-#: The fields that an ``OrderResponse`` and a ``Report`` share, of the order's state and of its attributes.
-STATE: Final = (
-    *("order_id", "account", "cl_ord_id", "text_id", "symbol", "side"),
-    *("price", "leaves_qty", "cum_qty", "ord_status", "reason", "index"),
-)
+#: The attributes that an ``OrderResponse`` and a ``Report`` share.
 ATTRIBUTES: Final = (
     *("time_in_force", "expire_time", "display_quantity", "peg", "peg_offset"),
     *("stop_price", "trail", "take_profit", "activation_price"),
@@ -46,7 +42,7 @@ def report_of(order: pb.OrderResponse) -> pb.Report:
     """
     if order.HasField("last_report"):
         return order.last_report
-    report = _copy(order, (*STATE, *ATTRIBUTES, "self_trade"))
+    report = _copy(order, (*ORDER_STATE, *ATTRIBUTES, "self_trade"))
     report.waiting = bool(order.stop_price or order.trail)
     if order.found and order.leaves_qty:
         report.order_qty = _sum(order.leaves_qty, order.cum_qty)

@@ -3,28 +3,25 @@
 from __future__ import annotations
 
 from decimal import Decimal
-from typing import Final
 
 from msgspec.structs import replace
 
 from matchengine.errors import BusyError, ForbiddenError, RefusedError
 from matchengine.exchange.bounds import RULE_UNITS
 from matchengine.exchange.client_ids import number_of
-from matchengine.exchange.decimals import parse_amount, parse_price, parse_quantity
+from matchengine.exchange.decimals import PARSERS, parse_price
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.reference.checks import Checks
 from matchengine.exchange.reference.commands import decode
 from matchengine.exchange.reference.rules import Rules
 from matchengine.exchange.reference.state import State
-from matchengine.exchange.types import Rule, Unit
+from matchengine.exchange.types import Rule
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_commands import pack_commands
 from matchengine.venue.typed_records import reason_name
-
-_PARSERS: Final = {Unit.TICKS: parse_price, Unit.LOTS: parse_quantity, Unit.AMOUNT: parse_amount}
 
 
 async def find_order(reader: ExchangeReader, symbol: str, order_id: int, client_id: str) -> pb.OrderResponse:
@@ -87,6 +84,6 @@ def _set_rules(rules: Rules, typed: pb.InstrumentRules, instrument: Instrument) 
     rules[Rule.PHASE], rules[Rule.PRICE_DIGITS] = typed.phase, typed.price_digits
     for field, value in typed.ListFields():
         if field.number in RULE_UNITS:
-            rules[field.number] = _PARSERS[RULE_UNITS[Rule(field.number)]](instrument, value)[0]
+            rules[field.number] = PARSERS[RULE_UNITS[Rule(field.number)]](instrument, value)[0]
     for entry in typed.price_steps.split():
         rules.add_step(*(parse_price(instrument, text)[0] for text in entry.split(":")))

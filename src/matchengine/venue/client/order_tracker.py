@@ -6,8 +6,8 @@ from typing import Final
 
 from matchengine.exchange.full_reports import ReportType
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.complete_reports import ATTRIBUTES, STATE, inherit, report_of
-from matchengine.venue.typed_records import AnyReport
+from matchengine.venue.client.complete_reports import ATTRIBUTES, inherit, report_of
+from matchengine.venue.typed_records import ORDER_STATE, AnyReport
 from matchengine.venue.typed_records import client_id as client_id  # noqa: PLC0414
 from matchengine.venue.typed_records import is_open as is_open  # noqa: PLC0414
 
@@ -59,7 +59,7 @@ class OrderTracker:
         if not is_full and (before := self.open.get(report.order_id)) is not None:
             inherit(report, before)
         self.update(report)
-        fields = {field: getattr(report, field) for field in (*STATE, *ATTRIBUTES)}
+        fields = {field: getattr(report, field) for field in (*ORDER_STATE, *ATTRIBUTES)}
         order = pb.OrderResponse(found=is_open(report), last_report=report if is_full else None, **fields)
         if not report.waiting:
             order.stop_price = order.trail = order.activation_price = ""

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import ForbiddenError
+from matchengine.exchange.bounds import LIMIT_UNITS
 from matchengine.exchange.codec import COMMAND_BYTES, pack_batch, pack_setting
 from matchengine.exchange.decimals import format_amount, format_average, format_millionths, format_quantity
 from matchengine.exchange.grants import MAX_TRADER_BYTES, TRADER, pack_grants
@@ -18,7 +19,7 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.batches import check_size
 from matchengine.venue.server.node_exchange import engine_of, level_of
-from matchengine.venue.server.typed_values import AMOUNT, QUANTITY, TypedValues
+from matchengine.venue.server.typed_values import TypedValues
 
 if TYPE_CHECKING:
     from matchengine.exchange.grants import Grants
@@ -27,11 +28,7 @@ if TYPE_CHECKING:
     from matchengine.exchange.queries import Asset, Position
     from matchengine.replication.host.raft_node import RaftNode
 
-_LIMITS: Final = TypedValues(
-    pb.AccountLimits,
-    Limit,
-    {Limit.MAX_ORDER_QUANTITY: QUANTITY, Limit.MAX_ORDER_AMOUNT: AMOUNT, Limit.MAX_POSITION: QUANTITY},
-)
+_LIMITS: Final = TypedValues(pb.AccountLimits, Limit, LIMIT_UNITS)
 
 
 def pack_limits(account: int, instrument: Instrument | None, limits: pb.AccountLimits) -> bytes:
@@ -62,7 +59,7 @@ def _limit_records(account: int, instrument: Instrument | None, limits: pb.Accou
     for limit, value in values.items():
         if value < 0:
             raise InvalidArgumentError(f"{_LIMITS.fields[limit]}: {value} is below 0")
-        if instrument is not None and limit < Limit.MAX_ORDER_QUANTITY:
+        if instrument is not None and limit not in LIMIT_UNITS:
             raise InvalidArgumentError(f"{_LIMITS.fields[limit]}: this holds for all instruments; leave out the symbol")
     number = 0 if instrument is None else instrument.number
     return b"".join(pack_setting(CommandType.SET_LIMIT, *each, number, account) for each in values.items())
@@ -71,7 +68,7 @@ def _limit_records(account: int, instrument: Instrument | None, limits: pb.Accou
 def wire_account(engine: MatchingEngine, account: int) -> pb.AccountResponse:
     """All limits and positions of an account."""
     response = pb.AccountResponse(limits=pb.AccountLimits(), frozen=engine.is_frozen(account))
-    wide = [limit for limit in _LIMITS.fields if limit < Limit.MAX_ORDER_QUANTITY]
+    wide = [limit for limit in _LIMITS.fields if limit not in LIMIT_UNITS]
     _LIMITS.fill(response.limits, {limit: engine.limit(account, limit) for limit in wide}, None)
     for instrument in engine.instruments:
         position = engine.position(account, instrument.number)
@@ -105,12 +102,7 @@ def _wire_position(instrument: Instrument, position: Position, quote: Asset | No
         sold_avg_px=format_average(instrument, position.sold_amount, position.sold),
         limits=pb.AccountLimits(),
     )
-    limits = {
-        Limit.MAX_ORDER_QUANTITY: position.max_order_quantity,
-        Limit.MAX_ORDER_AMOUNT: position.max_order_amount,
-        Limit.MAX_POSITION: position.max_position,
-    }
-    _LIMITS.fill(wire.limits, limits, instrument)
+    _LIMITS.fill(wire.limits, {limit: getattr(position, _LIMITS.fields[limit]) for limit in LIMIT_UNITS}, instrument)
     return wire
 
 

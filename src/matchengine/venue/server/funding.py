@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange import levels, money_codec
-from matchengine.exchange.codec import answer_header, batch_header
 from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_quantity, format_units, parse_units
 from matchengine.exchange.freezes import MAX_FREEZES
 from matchengine.exchange.full_reports import FullReport, unpack_full_report
@@ -71,15 +70,6 @@ _RULES: Final = {
     Reason.ACCOUNT_FROZEN: "account {account} is frozen; `matchengine account unfreeze {account}` lifts that",
     Reason.TOO_MANY_FREEZES: f"{MAX_FREEZES} accounts are frozen, which is the maximum",
 }
-
-
-def outcomes_of(sequence: int, batch: bytes, answer: bytes) -> list[MoneyOutcome]:
-    """Those in the answer to ``batch``; InvalidArgumentError if it is that to something else."""
-    asked = batch_header(batch)
-    found = money_codec.unpack_outcomes(answer) if answer_header(answer).kind == asked.kind else []
-    if len(found) != asked.count:
-        raise InvalidArgumentError(f"sequence: {sequence} was used for another command, which took effect")
-    return found
 
 
 def explain(engine: MatchingEngine, outcome: MoneyOutcome, **words: object) -> tuple[str, str]:

@@ -5,61 +5,29 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, cast
 
 from matchengine.exchange.bounds import RULE_UNITS, RULES
-from matchengine.exchange.codec import (
-    CommandRecord,
-    Definition,
-    answer_header,
-    pack_batch,
-    pack_definition,
-    pack_setting,
-    unpack_listed,
-)
+from matchengine.exchange.codec import CommandRecord, Definition, pack_batch, pack_definition, pack_setting
 from matchengine.exchange.decimals import MAX_TEXT, format_price, parse_price
-from matchengine.exchange.layout import (
-    KIND_INSTRUMENT,
-    KIND_RULES,
-    MAX_DECIMALS,
-    MAX_SYMBOL_BYTES,
-)
+from matchengine.exchange.layout import KIND_RULES, MAX_DECIMALS, MAX_SYMBOL_BYTES
 from matchengine.exchange.levels import BALANCES
-from matchengine.exchange.types import (
-    MAX_INT64,
-    MAX_RANGES,
-    WHOLE_RATE,
-    CommandType,
-    Listing,
-    Phase,
-    Reason,
-    Rule,
-    Unit,
-)
+from matchengine.exchange.types import MAX_INT64, MAX_RANGES, WHOLE_RATE, CommandType, Listing, Phase, Reason, Rule
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.server.typed_values import AMOUNT, PRICE, QUANTITY, Text, TypedValues
-from matchengine.venue.typed_records import reason_name
+from matchengine.venue.server.typed_values import TypedValues
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.exchange.queries import InstrumentAssets
 
-
-_TEXTS: Final = {Unit.TICKS: PRICE, Unit.LOTS: QUANTITY, Unit.AMOUNT: AMOUNT}
-#: It stands for several numbers, so :func:`_steps` parses it.
-_PARSED_APART: Final[Text] = (lambda _instrument, _text: (0, Reason.NONE), lambda _instrument, _value: "")
-_RULES: Final = TypedValues(
-    pb.InstrumentRules,
-    Rule,
-    {rule: _TEXTS[unit] for rule, unit in RULE_UNITS.items()} | {Rule.PRICE_STEP: _PARSED_APART},
-    but_for="maker_rebate",
-)
+#: A rebate is a maker fee below 0, and the steps of prices are several numbers.
+_RULES: Final = TypedValues(pb.InstrumentRules, Rule, RULE_UNITS, but_for=("maker_rebate", "price_steps"))
 
 
 def needed_levels(rules: pb.InstrumentRules) -> list[tuple[str, int]]:
     """The name of each given rule, and the machine level that it needs."""
-    levels = {field: RULES[rule].level for rule, field in _RULES.fields.items()}
-    levels["maker_rebate"] = BALANCES if rules.maker_rebate else 0
-    return [(field.name, levels[field.name]) for field, _ in rules.ListFields()]
+    rebate = BALANCES if rules.maker_rebate else 0
+    given = (field for field, _ in rules.ListFields())
+    return [(field.name, rebate if field.name == "maker_rebate" else RULES[field.number].level) for field in given]
 
 
 def pack_rules(instrument: Instrument, rules: pb.InstrumentRules, *, cancels_orders: bool = False) -> bytes:
@@ -68,7 +36,7 @@ def pack_rules(instrument: Instrument, rules: pb.InstrumentRules, *, cancels_ord
     Raises InvalidArgumentError for an invalid value.
     """
     values = {} if cancels_orders and not rules.ListFields() else _RULES.parse(rules, instrument)
-    steps = _steps(instrument, rules.price_steps) if values.pop(Rule.PRICE_STEP, None) is not None else []
+    steps = _steps(instrument, rules.price_steps) if rules.HasField("price_steps") else []
     for rule, value in values.items():
         _check(rule, value)
     if rules.HasField("maker_rebate"):
@@ -183,14 +151,6 @@ def parse_step(field: str, text: str) -> tuple[int, int]:
     if int(digits) == 0:
         raise InvalidArgumentError(f"{field}: {text} is not above 0")
     return int(digits), len(fraction)
-
-
-def instrument_answer(sequence: int, payload: bytes) -> tuple[int, str]:
-    """The new instrument's number (0: refused) and the reason's name (empty: none)."""
-    if answer_header(payload).kind != KIND_INSTRUMENT:
-        raise InvalidArgumentError(f"sequence: {sequence} was used for another command, which took effect")
-    number, reason = unpack_listed(payload)
-    return number, reason_name(reason)
 
 
 def _symbol_bytes(symbol: str) -> bytes:

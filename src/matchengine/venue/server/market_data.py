@@ -10,11 +10,19 @@ from typing import TYPE_CHECKING, Final, cast
 
 import grpc
 
-from matchengine.exchange.client_ids import number_of
-from matchengine.exchange.decimals import MAX_TEXT, format_amount, format_price, format_quantity, parse_quantity
+from matchengine.exchange.client_ids import FIRST_TEXT, number_of
+from matchengine.exchange.decimals import (
+    MAX_TEXT,
+    format_amount,
+    format_offset,
+    format_price,
+    format_quantity,
+    format_trail,
+    parse_quantity,
+)
 from matchengine.exchange.full_reports import FullReport
 from matchengine.exchange.layout import MAX_SYMBOL_BYTES
-from matchengine.exchange.types import MAX_INT64, OrdStatus, Reason
+from matchengine.exchange.types import FLOATING, MAX_INT64, OrdStatus, Reason
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.server.errors import unary
@@ -30,9 +38,9 @@ from matchengine.venue.server.gateway_sessions import wire_sessions
 from matchengine.venue.server.instrument_status import InstrumentStatuses, wire_instrument
 from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_of
 from matchengine.venue.server.packed_reports import named_in, set_packed
-from matchengine.venue.server.translation import REPORTS_AT_ONCE, wire_order
+from matchengine.venue.server.translation import REPORTS_AT_ONCE
 from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
-from matchengine.venue.typed_records import full_row, full_rows
+from matchengine.venue.typed_records import ORDER_STATE, full_row, full_rows, wire_time_in_force
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
@@ -78,11 +86,8 @@ class MarketDataService(MarketDataServicer):
             index=index, exchange_time=engine.time, sequence=engine.book_sequence(instrument.number)
         )
         response.last_price = last_price_of(engine, instrument)
-        if len(bids) + len(asks) <= _FEW_LEVELS:
+        async with self._turns.next() if len(bids) + len(asks) > _FEW_LEVELS else nullcontext():
             add_levels(response, instrument, bids, asks)
-        else:
-            async with self._turns.next():
-                add_levels(response, instrument, bids, asks)
         return response
 
     @unary
@@ -137,21 +142,8 @@ class MarketDataService(MarketDataServicer):
         if report.ord_status in _OPEN and not request.order_id:
             # The order has got another name, which a client that repeats a command must not take for unknown.
             return await self._order(pb.OrderRequest(order_id=report.order_id, trader=request.trader))
-        return pb.OrderResponse(
-            order_id=report.order_id,
-            account=report.account,
-            cl_ord_id=report.cl_ord_id,
-            symbol=report.symbol,
-            side=cast("pb.Side", report.side),
-            price=report.price,
-            leaves_qty=report.leaves_qty,
-            cum_qty=report.cum_qty,
-            index=index,
-            ord_status=report.ord_status,
-            reason=report.reason,
-            text_id=report.text_id,
-            last_report=report.message(),
-        )
+        state = {field: getattr(report, field) for field in ORDER_STATE} | {"index": index}
+        return pb.OrderResponse(last_report=report.message(), **state)
 
     @unary
     async def OpenOrders(self, request: pb.OpenOrdersRequest) -> pb.OpenOrdersResponse:
@@ -308,6 +300,36 @@ def _open_order(engine: MatchingEngine, order: OpenOrder, status: FullReport | N
     if status is not None:
         response.last_report.CopyFrom(full_row(status, engine.instrument(order.instrument)).message())
     return response
+
+
+def wire_order(engine: MatchingEngine, order: OpenOrder, index: int) -> pb.OrderResponse:
+    """The order as it is at the entry ``index``."""
+    instrument = engine.instruments[order.instrument - 1]
+    return pb.OrderResponse(
+        found=True,
+        order_id=order.order_id,
+        account=order.account,
+        cl_ord_id=order.cl_ord_id,
+        text_id=engine.text_id(order.account, order.cl_ord_id) if order.cl_ord_id >= FIRST_TEXT else "",
+        symbol=instrument.symbol,
+        side=cast("pb.Side", order.side),
+        price=format_price(instrument, order.price) if order.price else "",
+        stop_price=format_price(instrument, order.stop_price) if order.stop_price else "",
+        leaves_qty=format_quantity(instrument, order.leaves_qty),
+        cum_qty=format_quantity(instrument, order.cum_qty),
+        index=index,
+        ord_status=chr(OrdStatus.PARTIALLY_FILLED if order.cum_qty else OrdStatus.NEW),
+        peg=cast("pb.Peg", order.peg % FLOATING),
+        peg_offset=format_offset(instrument, order.peg_offset),
+        time_in_force=cast("pb.TimeInForce", wire_time_in_force(order.time_in_force)),
+        expire_time=order.expire_time,
+        display_quantity=format_quantity(instrument, order.display) if order.display else "",
+        trail=format_trail(instrument, order.trail),
+        self_trade=cast("pb.SelfTrade", order.self_trade),
+        partner_order_id=order.partner,
+        take_profit=order.is_take_profit,
+        activation_price=format_price(instrument, order.activation_price) if order.activation_price else "",
+    )
 
 
 def find_definition(engine: MatchingEngine, symbol: str) -> Instrument:

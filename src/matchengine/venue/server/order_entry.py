@@ -10,9 +10,9 @@ answer tells every later leader the same.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import grpc
 import msgspec
@@ -24,13 +24,15 @@ from matchengine.exchange.codec import (
     COMMAND_BYTES,
     REPORT_BYTES,
     answer_header,
+    batch_header,
     pack_batch,
+    unpack_listed,
     unpack_reports,
 )
 from matchengine.exchange.decimals import format_price, format_quantity
-from matchengine.exchange.layout import KIND_SESSIONS
-from matchengine.exchange.levels import BALANCES, FREEZES
-from matchengine.exchange.money_codec import pack_freeze, pack_funding
+from matchengine.exchange.layout import KIND_INSTRUMENT, KIND_SESSIONS
+from matchengine.exchange.levels import BALANCES, FREEZES, OPERATOR_CANCEL, RELISTING, RULES_AND_LIMITS
+from matchengine.exchange.money_codec import MoneyOutcome, pack_freeze, pack_funding, unpack_outcomes
 from matchengine.exchange.types import ExecType, Listing
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.auth.identity import AccessRole
@@ -47,7 +49,6 @@ from matchengine.replication.sessions import SESSION_OK, SessionAnswer, decode_a
 from matchengine.replication.sessions.keyed import KEY_BYTES, IdempotencyKey
 from matchengine.util.answers import behind, head, size_of, whole
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1 import machine_pb2
 from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
 from matchengine.venue.server import funding
 from matchengine.venue.server.accounts import pack_limits, pack_many_limits, pack_request
@@ -58,7 +59,6 @@ from matchengine.venue.server.gateway_sessions import pack_request as pack_chang
 from matchengine.venue.server.instrument_rules import (
     check_daily_times,
     check_fees,
-    instrument_answer,
     needed_levels,
     pack_instrument,
     pack_rules,
@@ -67,13 +67,11 @@ from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.market_data import find_definition, find_instrument
 from matchengine.venue.server.node_exchange import end_orders, engine_of, level_of, recorded_exchange_of
 from matchengine.venue.server.order_entry_port import OrderEntryPort
-from matchengine.venue.server.translation import brief, require_reports
-from matchengine.venue.server.typed_values import refusal
+from matchengine.venue.server.translation import brief, execute, refusal, require_reports, used_sequence
 from matchengine.venue.typed_commands import PACKING_GATEWAYS, pack_commands
 from matchengine.venue.typed_records import reason_name
 
 if TYPE_CHECKING:
-    from matchengine.exchange import money_codec
     from matchengine.replication.contracts.backend import Outcome
     from matchengine.replication.host.raft_node import RaftNode
 
@@ -88,8 +86,8 @@ _OUTDATED: Final = pack_batch(b"", KIND_SESSIONS)
 #: How the identity of a funder begins.
 _FUNDER: Final = f"{AccessRole.FUNDER.name.lower()} "
 
-_Definition: TypeAlias = pb.AddInstrumentRequest | pb.DelistInstrumentRequest
-_Setting: TypeAlias = pb.SetRulesRequest | pb.SetLimitsRequest | pb.SetGrantsRequest
+_Setting = TypeVar("_Setting", pb.SetRulesResponse, pb.SetLimitsResponse, pb.SetGrantsResponse)
+_Change = TypeVar("_Change", pb.AssetsChangeResponse, pb.BustResponse)
 
 
 class _Batches:
@@ -287,7 +285,7 @@ class OrderEntryService(OrderEntryServicer):
     @unary
     async def ChangeInstrument(self, request: pb.AddInstrumentRequest) -> pb.AddInstrumentResponse:
         """Give an instrument another tick and lot size."""
-        await self._prepare(request, "changes of instruments", machine=3)
+        await self._prepare(request, "changes of instruments", machine=RELISTING)
         listed = find_instrument(engine_of(self._node), request.symbol)
         tick, lot = request.tick_size or format_price(listed, 1), request.lot_size or format_quantity(listed, 1)
         return await self._define(request, pack_instrument(request.symbol, tick, lot, Listing.CHANGE))
@@ -295,16 +293,16 @@ class OrderEntryService(OrderEntryServicer):
     @unary
     async def DelistInstrument(self, request: pb.DelistInstrumentRequest) -> pb.AddInstrumentResponse:
         """Accept nothing more in an instrument."""
-        await self._prepare(request, "the end of instruments", machine=3)
+        await self._prepare(request, "the end of instruments", machine=RELISTING)
         # A delisted one will do: a request that is repeated because its answer was lost has to get that answer.
         find_definition(engine_of(self._node), request.symbol)
         return await self._define(request, pack_instrument(request.symbol, "1", "1", Listing.DELIST))
 
-    async def _define(self, request: _Definition, packed: bytes) -> pb.AddInstrumentResponse:
-        reply = decode_answer((await (await self._requests.propose(request, packed))).result)
-        response = pb.AddInstrumentResponse(sequence=request.sequence, status=wire_status(reply.status))
-        if reply.status is SESSION_OK:
-            response.instrument, response.reason = instrument_answer(request.sequence, whole(reply.payload))
+    async def _define(self, request: NumberedRequest, packed: bytes) -> pb.AddInstrumentResponse:
+        response = pb.AddInstrumentResponse()
+        if listed := await execute(self._requests, request, packed, response, KIND_INSTRUMENT):
+            response.instrument, reason = unpack_listed(whole(listed))
+            response.reason = reason_name(reason)
         return response
 
     @unary
@@ -314,84 +312,73 @@ class OrderEntryService(OrderEntryServicer):
         for field, level in needed_levels(request.rules):
             await require_level(self._node, field, machine=level)
         if request.cancel_orders:
-            await require_level(self._node, "cancelling the orders of an instrument", machine=3)
+            await require_level(self._node, "cancelling the orders of an instrument", machine=OPERATOR_CANCEL)
         instrument = find_instrument(engine_of(self._node), request.symbol)
         check_fees(engine_of(self._node).instrument_assets(instrument.number), request.rules)
         check_daily_times(engine_of(self._node), instrument, request.rules)
         packed = pack_rules(instrument, request.rules, cancels_orders=request.cancel_orders)
-        status, reason = await self._set(request, packed)
-        return pb.SetRulesResponse(sequence=request.sequence, status=status, reason=reason)
+        return await self._set(request, packed, pb.SetRulesResponse())
 
     @unary
     async def SetLimits(self, request: pb.SetLimitsRequest) -> pb.SetLimitsResponse:
         """Set limits of an account."""
         await self._prepare(request, "limits of accounts")
         instrument = find_instrument(engine_of(self._node), request.symbol) if request.symbol else None
-        status, reason = await self._set(request, pack_limits(request.account, instrument, request.limits))
-        return pb.SetLimitsResponse(sequence=request.sequence, status=status, reason=reason)
+        return await self._set(
+            request, pack_limits(request.account, instrument, request.limits), pb.SetLimitsResponse()
+        )
 
     @unary
     async def SetManyLimits(self, request: pb.SetManyLimitsRequest) -> pb.SetManyLimitsResponse:
         """Set limits of many accounts."""
         await self._prepare(request, "limits of accounts")
-        engine = engine_of(self._node)
-        packed, positions = pack_many_limits(partial(find_instrument, engine), request.changes)
-        reply = decode_answer((await (await self._requests.propose(request, packed))).result)
-        response = pb.SetManyLimitsResponse(sequence=request.sequence, status=wire_status(reply.status))
-        if reply.status is SESSION_OK:
-            require_reports(request.sequence, reply.payload)
-            # Between the refusals are the cancellations of blocked accounts, which may be very many.
-            for report in unpack_reports((await brief(reply.payload))[ANSWER_HEADER_BYTES:]):
-                if report.exec_type == ExecType.REJECTED and report.command < len(positions):
-                    response.reasons[positions[report.command]] = reason_name(report.reason)
+        packed, positions = pack_many_limits(partial(find_instrument, engine_of(self._node)), request.changes)
+        response = pb.SetManyLimitsResponse()
+        # Between the refusals are the cancellations of blocked accounts, which may be very many.
+        outcomes = await brief(await execute(self._requests, request, packed, response))
+        for report in unpack_reports(outcomes[ANSWER_HEADER_BYTES:]):
+            if report.exec_type == ExecType.REJECTED and report.command < len(positions):
+                response.reasons[positions[report.command]] = reason_name(report.reason)
         return response
 
     @unary
     async def SetGrants(self, request: pb.SetGrantsRequest) -> pb.SetGrantsResponse:
         """Grant accounts to a trader, or revoke them."""
         await self._prepare(request, "grants of accounts")
-        status, reason = await self._set(request, pack_request(request))
-        return pb.SetGrantsResponse(sequence=request.sequence, status=status, reason=reason)
+        return await self._set(request, pack_request(request), pb.SetGrantsResponse())
 
     @unary
     async def ChangeGatewaySessions(self, request: pb.ChangeGatewaySessionsRequest) -> pb.ChangeGatewaySessionsResponse:
         """Claim sessions between gateways and their clients, and store their numbers."""
         what, level = needed_level(change.session for change in request.changes)
         await self._prepare(request, what, machine=level)
-        reply = decode_answer((await (await self._requests.propose(request, pack_changes(request)))).result)
-        response = pb.ChangeGatewaySessionsResponse(sequence=request.sequence, status=wire_status(reply.status))
-        if reply.status is SESSION_OK:
-            response.sessions.extend(answered_sessions(request, whole(reply.payload)))
+        response = pb.ChangeGatewaySessionsResponse()
+        if changed := await execute(self._requests, request, pack_changes(request), response, KIND_SESSIONS):
+            response.sessions.extend(answered_sessions(request, whole(changed)))
         return response
 
     @unary
     async def AddAsset(self, request: pb.AddAssetRequest) -> pb.AssetsChangeResponse:
         """Add an asset."""
         await self._prepare(request, "assets", machine=BALANCES)
-        response = pb.AssetsChangeResponse(sequence=request.sequence)
-        response.status, outcomes = await self._move(request, funding.pack_asset(request))
-        for outcome in outcomes:
-            response.reason, response.text = funding.explain_asset(engine_of(self._node), request, outcome)
-        return response
+        explain = partial(funding.explain_asset, engine_of(self._node), request)
+        return await self._change(request, funding.pack_asset(request), pb.AssetsChangeResponse(), explain)
 
     @unary
     async def SetAssets(self, request: pb.SetAssetsRequest) -> pb.AssetsChangeResponse:
         """Name the assets of an instrument."""
         await self._prepare(request, "assets", machine=BALANCES)
-        engine, response = engine_of(self._node), pb.AssetsChangeResponse(sequence=request.sequence)
-        instrument = find_definition(engine, request.symbol)
-        response.status, outcomes = await self._move(request, funding.pack_naming(engine, instrument, request.assets))
-        for outcome in outcomes:
-            response.reason, response.text = funding.explain_naming(engine, instrument, request.assets, outcome)
-        return response
+        naming = (engine := engine_of(self._node)), find_definition(engine, request.symbol), request.assets
+        explain = partial(funding.explain_naming, *naming)
+        return await self._change(request, funding.pack_naming(*naming), pb.AssetsChangeResponse(), explain)
 
     @unary
     async def Fund(self, request: pb.FundRequest) -> pb.FundResponse:
         """Deposit, transfer and withdraw."""
         await self._prepare(request, "deposits, transfers and withdrawals", machine=BALANCES)
-        engine, response = engine_of(self._node), pb.FundResponse(sequence=request.sequence)
+        engine, response = engine_of(self._node), pb.FundResponse()
         requests = funding.parse_fundings(engine, request.fundings)
-        response.status, outcomes = await self._move(request, pack_funding(requests))
+        outcomes = await self._move(request, pack_funding(requests), response)
         response.outcomes.extend(map(partial(funding.wire_outcome, engine), requests, outcomes))
         return response
 
@@ -399,44 +386,47 @@ class OrderEntryService(OrderEntryServicer):
     async def Bust(self, request: pb.BustRequest) -> pb.BustResponse:
         """Book the opposite of a trade."""
         await self._prepare(request, "busts", machine=BALANCES)
-        response = pb.BustResponse(sequence=request.sequence)
-        response.status, outcomes = await self._move(request, await funding.pack_bust(self._node, request))
-        for outcome in outcomes:
-            response.reason, response.text = funding.explain_bust(engine_of(self._node), request, outcome)
-        return response
+        explain = partial(funding.explain_bust, engine_of(self._node), request)
+        return await self._change(request, await funding.pack_bust(self._node, request), pb.BustResponse(), explain)
 
     @unary
     async def SetFrozen(self, request: pb.SetFrozenRequest) -> pb.AssetsChangeResponse:
         """Freeze the money of an account, or unfreeze it."""
         await self._prepare(request, "frozen accounts", machine=FREEZES)
-        response = pb.AssetsChangeResponse(sequence=request.sequence)
-        response.status, outcomes = await self._move(request, pack_freeze(request.account, is_frozen=request.frozen))
-        for outcome in outcomes:
-            response.reason, response.text = funding.explain(engine_of(self._node), outcome)
+        packed, engine = pack_freeze(request.account, is_frozen=request.frozen), engine_of(self._node)
+        return await self._change(request, packed, pb.AssetsChangeResponse(), partial(funding.explain, engine))
+
+    async def _change(
+        self,
+        request: NumberedRequest,
+        packed: bytes,
+        response: _Change,
+        explain: Callable[[MoneyOutcome], tuple[str, str]],
+    ) -> _Change:
+        """Propose one change about money; ``explain`` gives the reason and the text of its outcome."""
+        for outcome in await self._move(request, packed, response):
+            response.reason, response.text = explain(outcome)
         return response
 
-    async def _move(
-        self, request: NumberedRequest, packed: bytes
-    ) -> tuple[machine_pb2.SessionStatus, list[money_codec.MoneyOutcome]]:
+    async def _move(self, request: NumberedRequest, packed: bytes, response: object) -> list[MoneyOutcome]:
         """Propose a batch about money; it has no outcomes unless the session's status is OK."""
-        reply = decode_answer((await (await self._requests.propose(request, packed))).result)
-        is_done = reply.status is SESSION_OK
-        outcomes = funding.outcomes_of(request.sequence, packed, whole(reply.payload)) if is_done else []
-        return wire_status(reply.status), outcomes
+        asked = batch_header(packed)
+        moved = await execute(self._requests, request, packed, response, asked.kind)
+        outcomes = unpack_outcomes(whole(moved)) if moved else []
+        if moved and len(outcomes) != asked.count:
+            raise used_sequence(request.sequence)
+        return outcomes
 
-    async def _prepare(self, request: NumberedRequest, what: str, *, machine: int = 2) -> None:
+    async def _prepare(self, request: NumberedRequest, what: str, *, machine: int = RULES_AND_LIMITS) -> None:
         """Check what all settings have in common, and wait until this leader knows all instruments."""
         check_numbering(request.session_id, request.sequence, request.acknowledged)
         await require_level(self._node, what, machine=machine)
         await self._batches.caught_up()
 
-    async def _set(self, request: _Setting, packed: bytes) -> tuple[machine_pb2.SessionStatus, str]:
-        """Propose settings; returns the session's status and the reason of a refusal."""
-        reply = decode_answer((await (await self._requests.propose(request, packed))).result)
-        if reply.status is not SESSION_OK:
-            return wire_status(reply.status), ""
-        require_reports(request.sequence, reply.payload)
-        return wire_status(reply.status), refusal(head(reply.payload, ANSWER_HEADER_BYTES + REPORT_BYTES))
+    async def _set(self, request: NumberedRequest, packed: bytes, response: _Setting) -> _Setting:
+        """Propose settings; the response gets the reason of a refusal."""
+        response.reason = refusal(await execute(self._requests, request, packed, response))
+        return response
 
 
 def add_order_entry(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:

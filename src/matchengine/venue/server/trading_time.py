@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from matchengine.exchange.calendars import MAX_CALENDARS, MAX_NAME_BYTES, CalendarAction, is_name, pack_change
-from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES, pack_batch
+from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.layout import KIND_TIME, MAX_INSTRUMENTS
 from matchengine.exchange.levels import SPECIAL_DAYS, TRADING_DAYS
 from matchengine.exchange.types import Reason, Rule
@@ -19,16 +19,13 @@ from matchengine.replication.ingress.session_requests import NumberedRequest, Se
 from matchengine.replication.replica.clock_comparison import MAX_OFFSET_NS, offset_text
 from matchengine.replication.server.checks import check_numbering, require_at_most, require_level
 from matchengine.replication.server.errors import unary
-from matchengine.replication.server.sessions import sessions_of, wire_status
-from matchengine.replication.sessions import SESSION_OK, SessionAnswer, decode_answer
+from matchengine.replication.server.sessions import sessions_of
 from matchengine.replication.sessions.envelopes import repair_time_envelope
-from matchengine.util.answers import head
 from matchengine.v1 import trading_time_pb2 as pb
 from matchengine.v1.trading_time_pb2_grpc import TradingTimeServicer, add_TradingTimeServicer_to_server
 from matchengine.venue.server.market_data import find_instrument
 from matchengine.venue.server.node_exchange import engine_of
-from matchengine.venue.server.translation import require_reports
-from matchengine.venue.server.typed_values import refusal
+from matchengine.venue.server.translation import execute, refusal
 from matchengine.venue.trading_days import EVENT_NAMES, TradingDays, stored_fields
 
 if TYPE_CHECKING:
@@ -109,10 +106,11 @@ class TradingTimeService(TradingTimeServicer):
         if ahead:
             await self._requests.ask(repair_time_envelope())
         # The sequence is used in any case.
-        reply = await self._execute(request, pack_batch(b"", KIND_TIME) if ahead else pack_batch(b""))
-        if ahead and reply.status is SESSION_OK:
+        response = pb.RepairTimeResponse(set_back=ahead)
+        packed = pack_batch(b"", KIND_TIME) if ahead else pack_batch(b"")
+        if await execute(self._requests, request, packed, response) and ahead:
             logger.warning("the exchange's time was set back; it was %(offset)s", {"offset": offset_text(ahead)})
-        return pb.RepairTimeResponse(sequence=request.sequence, status=wire_status(reply.status), set_back=ahead)
+        return response
 
     async def _prepare(self, request: NumberedRequest, what: str, library: int = 0) -> MatchingEngine:
         """Check what all changes have in common; returns the engine with all that was committed."""
@@ -121,17 +119,11 @@ class TradingTimeService(TradingTimeServicer):
         await self._node.read_index()
         return engine_of(self._node)
 
-    async def _execute(self, request: NumberedRequest, packed: bytes) -> SessionAnswer:
-        return decode_answer((await (await self._requests.propose(request, packed))).result)
-
     async def _change(self, request: NumberedRequest, packed: bytes, if_invalid: str) -> pb.CalendarChange:
         """Propose a change; ``if_invalid`` is what INVALID_RULE means for it."""
-        reply = await self._execute(request, packed)
-        response = pb.CalendarChange(sequence=request.sequence, status=wire_status(reply.status))
-        if reply.status is SESSION_OK:
-            require_reports(request.sequence, reply.payload)
-            reason = refusal(head(reply.payload, ANSWER_HEADER_BYTES + REPORT_BYTES))
-            response.refusal = if_invalid if reason == Reason.INVALID_RULE.name else reason
+        response = pb.CalendarChange()
+        reason = refusal(await execute(self._requests, request, packed, response))
+        response.refusal = if_invalid if reason == Reason.INVALID_RULE.name else reason
         return response
 
 
