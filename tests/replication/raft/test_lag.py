@@ -5,8 +5,9 @@ from __future__ import annotations
 from solo import Bench
 
 from matchengine.replication.raft.log import APPLY_ENTRIES
-from matchengine.replication.raft.messages import AppendEntries
-from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership, Command, TransferLeadership
+from matchengine.replication.raft.messages import AppendEntries, AppendEntriesResponse
+from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership, Command, Read, TransferLeadership
+from matchengine.replication.raft.ready import ReadReady
 from matchengine.replication.raft.types import Entry
 
 LAG = 3
@@ -164,3 +165,29 @@ def test_entries_of_several_batches_wait_for_one_lag_together() -> None:
 
 def test_large_entries_are_applied_at_once() -> None:
     assert len(writing(bytes(201)).applied) == 2
+
+
+def confirm(bench: Bench, peer: str) -> None:
+    """Answer the one heartbeat that ``peer`` has got."""
+    (heartbeat,) = bench.take(AppendEntries, peer)
+    bench.answer(peer, heartbeat, AppendEntriesResponse(heartbeat.term, 0, success=True))
+
+
+def test_only_the_followers_that_a_majority_needs_are_asked_to_confirm_a_read() -> None:
+    bench = leader()
+    for _ in range(2):
+        assert bench.propose(Read()) is None
+        assert not bench.take(AppendEntries, "n3")
+        confirm(bench, "n2")
+        assert isinstance(bench.outcomes[bench.keys], ReadReady)
+
+
+def test_another_follower_confirms_reads_in_the_place_of_a_silent_one() -> None:
+    bench = Bench(max_lag_ticks=1).lead()
+    bench.tick()
+    bench.accept("n2", "n3")
+    for ticks in (1, 0):
+        assert bench.propose(Read()) is None
+        bench.tick(ticks)
+        confirm(bench, "n3")
+        assert isinstance(bench.outcomes[bench.keys], ReadReady)

@@ -34,7 +34,14 @@ from matchengine.replication.raft.quorum import committable, is_quorum, majority
 from matchengine.replication.raft.reads import ReadRounds
 from matchengine.replication.raft.ready import Accepted, Finished, ReadReady
 from matchengine.replication.raft.removed_servers import RemovedServers
-from matchengine.replication.raft.replication import asks_anew, is_due, mark_spares, replicate, send_heartbeat
+from matchengine.replication.raft.replication import (
+    ask_for_confirmation,
+    asks_anew,
+    is_due,
+    mark_spares,
+    replicate,
+    send_heartbeat,
+)
 from matchengine.replication.raft.transfer import Transfer, best_target
 from matchengine.replication.raft.types import Entry, EntryType, Index, Server, ServerId
 
@@ -194,10 +201,15 @@ class Leadership:
             progress.is_spare = not progress.is_voter
 
     def _mark_spares(self) -> None:
-        voters = self._core.membership.voters
         # Commands are refused until the target of a transfer has all entries.
         if self.transfer is None:
-            mark_spares(self._voters, majority(len(voters)) - (self._core.id in voters))
+            mark_spares(self._voters, self._followers_needed)
+
+    @property
+    def _followers_needed(self) -> int:
+        """How many of the other voters make a majority with this leader."""
+        voters = self._core.membership.voters
+        return majority(len(voters)) - (self._core.id in voters)
 
     def _session_with(self, server: Server, known: Progress | None, grace_until: int) -> Progress:
         # At another address another process answers, whose log may be empty: what is known of the old one is void.
@@ -380,9 +392,8 @@ class Leadership:
     def _begin_reads(self) -> None:
         # The round begins now: answers to older requests would not prove that we still lead (thesis section 6.4).
         self.reads.begin(self._core.log.commit)
-        for progress in self.peers.values():
-            if progress.is_voter:
-                send_heartbeat(self._core, progress, self.reads.newest)
+        voters = [progress for progress in self.peers.values() if progress.is_voter]
+        ask_for_confirmation(self._core, voters, self._followers_needed, self.reads.newest)
         self._confirm_reads()  # a single voter needs no answer
 
     def _confirm_reads(self) -> None:

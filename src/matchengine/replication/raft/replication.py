@@ -152,6 +152,7 @@ def send_heartbeat(core: Core, progress: Progress, read_round: int) -> None:
 # answer cost the same for one entry as for many.  So:
 #
 # * non-voters, and voters that a majority does not need, get their entries together;
+# * voters that a majority does not need get one heartbeat for many rounds of reads;
 # * a new commit index waits for the next entries, which carry it;
 # * a follower acknowledges new entries before it applies older ones.
 #
@@ -168,6 +169,20 @@ def mark_spares(voters: list[Progress], needed: int) -> None:
     voters.sort(key=lambda progress: -progress.match)
     for place, progress in enumerate(voters):
         progress.is_spare = place >= needed
+
+
+def ask_for_confirmation(core: Core, voters: list[Progress], needed: int, read_round: int) -> None:
+    """Send a heartbeat to the ``needed`` voters that have confirmed the latest rounds, and soon to the others.
+
+    If one of the first is slow or silent, the heartbeat of another confirms the round, and that one takes its place.
+    """
+    lag = core.config.max_lag_ticks
+    quickest = sorted(voters, key=lambda progress: (-progress.acked_round, progress.is_spare))[:needed]
+    for progress in voters:
+        if progress in quickest or not lag:
+            send_heartbeat(core, progress, read_round)
+        else:
+            progress.heartbeat_at = min(progress.heartbeat_at, core.now + lag)
 
 
 def entries_can_wait(core: Core, progress: Progress) -> bool:
