@@ -32,9 +32,8 @@ async def read_index(node: ReadSource) -> Index:
 
 async def wait_readable(node: ReadSource, index: Index) -> Index:
     """Wait until ``node`` has applied ``index`` and its state machine may be read; returns the applied index."""
-    await node.reach(index)
-    while not node.machine_is_readable:
-        # A later command was begun, or a snapshot has come, between the event and this coroutine's turn.
+    # A loop, because a later command may begin, or a snapshot may come, between the event and this coroutine's turn.
+    while node.applied < index or not node.machine_is_readable:
         await node.reach(index)
     return node.applied
 

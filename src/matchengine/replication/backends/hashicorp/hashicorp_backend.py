@@ -466,11 +466,12 @@ class HashicorpBackend:
     def read_index(self, done: Done) -> None:
         """Confirm the leadership with a barrier, because HashiCorp's VerifyLeader also counts non-voters.
 
-        All reads that arrive during one barrier share the next one.
+        The reads of one turn of the event loop share a barrier, and so do all that arrive during the one before.
         """
         self._readers.append(done)
         if not self._barrier_in_flight:
-            self._begin_barrier()
+            self._barrier_in_flight = True
+            self._loop.call_soon(self._begin_barrier)
 
     def _begin_barrier(self) -> None:
         readers, self._readers = self._readers, []
