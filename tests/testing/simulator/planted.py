@@ -11,13 +11,21 @@ from planted_market import MARKET
 from planted_money import MONEY
 from planted_node import NODE
 from planted_raft import RAFT
+from planted_reads import READS
 from planting import Planted, like, with_habits
 
 from matchengine.testing.simulator.simulation import Plan, Result, run
 
-PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY)
-#: Most bugs are found sooner without binary order entry, delays that only save work, journals on disk, and money.
-plain = like(lambda world: world.limits.update(max_lag_ticks=0), order_entry=0.0, retention=None, has_money=False)
+PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *READS)
+#: Most bugs are found sooner without binary order entry, delays that only save work, journals on disk, money, and
+#: shared reads.
+plain = like(
+    lambda world: world.limits.update(max_lag_ticks=0),
+    order_entry=0.0,
+    retention=None,
+    has_money=False,
+    shares_reads=False,
+)
 
 
 def find(planted: Planted) -> Result:

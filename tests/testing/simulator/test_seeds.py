@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 
 from matchengine.replication.replica.replica import Replica
+from matchengine.testing.simulator import context
 from matchengine.testing.simulator.report import command
 from matchengine.testing.simulator.simulation import Plan, run
 from tiers import ci, nightly
@@ -42,8 +43,9 @@ def test_every_rule_holds(seed: int, nodes: int) -> None:
 
 @pytest.mark.ci
 @pytest.mark.parametrize("plan", ONCE_FAILED.values(), ids=ONCE_FAILED)
-def test_a_seed_that_has_failed_holds(plan: Plan) -> None:
+def test_a_seed_that_has_failed_holds(plan: Plan, monkeypatch: pytest.MonkeyPatch) -> None:
     """A change of the simulator changes what a seed does, so each cause has a direct test as well."""
+    monkeypatch.setattr(context, "_SHARED_READS", 0)  # these seeds have failed with a call for each read
     assert run(plan).failure is None, command(plan)
 
 

@@ -75,6 +75,13 @@ def test_commands_of_many_sessions_share_entries_at_level_2_only(
         assert counts["gathered"] == 0
 
 
+def test_shared_reads_are_answered_and_refused_under_faults(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(context, "_SHARED_READS", 1)
+    result = run(Plan(1, 4000))
+    assert result.failure is None
+    assert 0 < result.counts["reads without a grant"] < result.counts["shared reads"]
+
+
 def test_a_restored_state_is_not_compared_half_way_through_the_next_command() -> None:
     """In this run a node begins a long command before the checkers look at what it has restored."""
     assert run(Plan(257832305573, 5600)).failure is None

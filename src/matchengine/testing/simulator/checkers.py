@@ -20,6 +20,7 @@ from matchengine.testing.simulator.context import Context, Moment
 from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.invariants import COMMITTED_IN_ORDER, Claims, InvariantError, Seen, View
 from matchengine.testing.simulator.oracle import Oracle
+from matchengine.testing.simulator.shared_reads import Question
 from matchengine.testing.simulator.simulated_process import ProcessHost, SimulatedProcess
 
 _HOOKS: Final = (
@@ -37,6 +38,7 @@ _HOOKS: Final = (
     "restored",
     "acknowledged",
     "read",
+    "judged",
     "stopped",
     "refused",
     "sent",
@@ -276,6 +278,15 @@ class Checkers:
         self.context.count("reads")
         self._notify("read", client, node, query, known, index, answer)
         self._acknowledged = max(self._acknowledged, index)
+
+    def judged(
+        self, client: SimulatedClient, node: str, question: Question, known: Index, index: Index, *, is_refused: bool
+    ) -> None:
+        """A shared read was answered, or refused for lack of a grant; ``known`` as above."""
+        self.context.count("shared reads")
+        self.context.count("reads without a grant", is_refused)
+        for hook in self._hooks["judged"]:
+            hook(client, node, question, known, index, is_refused=is_refused)
 
     def confirmed(self, process: SimulatedProcess, begun: tuple[Term, int]) -> None:
         """A leader gives an index for a read; ``begun``: its term and the number of requests when the read began."""

@@ -48,6 +48,11 @@ class Connection:
         if self.services is None:
             self.context.timeline.after(0, failed, CallFailure("connection refused"))
 
+    @property
+    def is_lost(self) -> bool:
+        """Whether no further message can arrive.  A real client learns that from its keep-alive pings."""
+        return self._is_cut or self.services is None or self.services.process.ended
+
     def to_server(self, action: Callable[..., None], *args: object) -> None:
         """Call ``action`` in the node's process."""
         assert self._host is not None

@@ -7,11 +7,12 @@ moves, and reads at any node.  What it was told is handed to the checkers.
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Final, Protocol
 
 import msgspec
 
-from matchengine.errors import MatchEngineError, RefusedError, SessionRefusedError
+from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError, SessionRefusedError
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, MovedError
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, NodeStatus, Opened
@@ -23,15 +24,17 @@ from matchengine.testing.simulator.client_streams import SimulatedCommandStream,
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.invariants import PROGRESS
-from matchengine.testing.simulator.market_operator import is_administrator, trader_of
+from matchengine.testing.simulator.market_operator import ACCOUNTS, TRADERS, is_administrator, trader_of
 from matchengine.testing.simulator.services import (
     Reply,
     SimulatedRequest,
     SimulatedResponse,
     SimulatedServices,
 )
+from matchengine.testing.simulator.shared_reads import Question, ReadResult, SimulatedReadStream
 from matchengine.testing.simulator.simulated_network import SimulatedNetwork
 from matchengine.testing.simulator.timeline import MS, SECOND
+from matchengine.testing.simulator.workloads import ExchangeWorkload
 from matchengine.util.answers import whole
 
 #: How often a command is sent by a call of its own when nothing else is in flight, and how often the client gives up
@@ -44,6 +47,9 @@ _PAUSE_S: Final = 0.01
 _SLEEP_US: Final = (1 * SECOND, 30 * SECOND)
 #: What a client that sends commands in long bursts may have in flight.
 _LONG_WINDOW: Final = 32
+#: The most reads in one message, and how many of them are reads of an account.
+_MAX_READS: Final = 5
+_OF_ACCOUNTS: Final = 0.6
 
 
 class Ticket:
@@ -71,6 +77,12 @@ class ClientObserver(Protocol):
 
     def read(self, client: SimulatedClient, node: str, query: int, known: Index, index: Index, answer: object) -> None:
         """A client has the answer to a read that began when ``known`` was the newest index of which a client knew."""
+        ...
+
+    def judged(
+        self, client: SimulatedClient, node: str, question: Question, known: Index, index: Index, *, is_refused: bool
+    ) -> None:
+        """A shared read was answered, or refused for lack of a grant; ``known`` as above."""
         ...
 
     def over(self, client: SimulatedClient, error: MatchEngineError) -> None:
@@ -103,6 +115,7 @@ class SimulatedClient:
         self._chance = context.stream("client", number)
         self._window = self._chance.randrange(1, 9) if context.burst < _LONG_WINDOW else _LONG_WINDOW
         self._think_us = context.think_us
+        self._read_streams: dict[str, SimulatedReadStream] = {}
         self._session = self._new_session()
         context.timeline.after(self._chance.randrange(0, 500 * MS), self._session.begin)
         context.timeline.after(self._chance.randrange(0, SECOND), self._think)
@@ -182,8 +195,11 @@ class SimulatedClient:
         self.context.timeline.after(self._rest() // 2, self._read)
 
     def read_at(self, host: SimulatedHost) -> None:
-        """A linearizable read at this node."""
+        """A linearizable read at this node, or a message with several."""
         context = self.context
+        if context.shares_reads:
+            self._share_reads(host)
+            return
         query = self._chance.randrange(0, context.workload.queries)
         known = self._observer.known()
 
@@ -195,6 +211,34 @@ class SimulatedClient:
         self.network.call(
             self.id, host.address, round(ATTEMPT_S * SECOND), lambda services, reply: services.read(query, reply), done
         )
+
+    def _share_reads(self, host: SimulatedHost) -> None:
+        stream = self._read_streams.get(host.id)
+        if stream is None or stream.connection.is_lost:
+            stream = self._read_streams[host.id] = SimulatedReadStream(
+                self.network, self.id, self.identity, host.address
+            )
+        for _ in range(self._chance.randrange(1, _MAX_READS + 1)):
+            question = self._question()
+            stream.add(question, partial(self._take_result, host.id, question, self._observer.known()))
+        stream.send()
+
+    def _question(self) -> Question:
+        """Any query, often with any account.  An administrator mostly reads for a trader, as a gateway does."""
+        chance, workload = self._chance, self.context.workload
+        query = chance.randrange(0, workload.queries)
+        if type(workload) is not ExchangeWorkload or not chance.happens(_OF_ACCOUNTS):
+            return Question(query)
+        trader = chance.choice(("", *TRADERS)) if is_administrator(self.number) else ""
+        return Question(query, chance.randrange(ACCOUNTS[0], ACCOUNTS[1] + 1), trader)
+
+    def _take_result(self, node: str, question: Question, known: Index, result: ReadResult) -> None:
+        if result.error is None:
+            self._known = result.answer
+            self._observer.read(self, node, question.query, known, result.index, result.answer)
+            self._observer.judged(self, node, question, known, result.index, is_refused=False)
+        elif isinstance(result.error, ForbiddenError):
+            self._observer.judged(self, node, question, known, result.index, is_refused=True)
 
 
 class SimulatedSession:

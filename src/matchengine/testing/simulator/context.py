@@ -59,6 +59,8 @@ USUAL_WORK: Final = (200, 40_000)
 _JOURNALS: Final = 0.4
 #: The share of clusters with money, among those whose levels rise.
 _MONEY: Final = 0.5
+#: The share of clusters whose clients send their reads on streams; the others make a call for each.
+_SHARED_READS: Final = 0.5
 #: The share of nodes that stay on the reference book, as where nothing is compiled.
 _REFERENCE_BOOKS: Final = 0.15
 
@@ -141,6 +143,8 @@ class Context:
         self.moments = tuple(Moment)
         #: The share of sessions that use binary order entry.
         self.order_entry = self.stream("order entry").choice(_ORDER_ENTRY)
+        #: Whether clients send several reads in one message.
+        self.shares_reads = self.stream("shared reads").happens(_SHARED_READS)
         self._choose_delays(self.stream("delays"))
         self._choose_journal(self.stream("journal"))
         #: Whether there is a back office, which gives instruments assets and calendars.

@@ -1,4 +1,4 @@
-"""The rule of grants: traders act for the accounts that the log has granted them, and not for others.
+"""The rule of grants: traders trade and read for the accounts that the log has granted them, and not for others.
 
 The machine without restarts, by which nodes are judged otherwise, would make the same mistakes as they do.  Here, what
 is right is worked out from the log.
@@ -6,9 +6,10 @@ is right is worked out from the log.
 
 from __future__ import annotations
 
-from collections import defaultdict
+from bisect import bisect_right
 from collections.abc import Iterator
-from typing import Final
+from operator import attrgetter
+from typing import Final, NamedTuple
 
 from matchengine.exchange.codec import answer_header, batch_header, unpack_answer, unpack_batch
 from matchengine.exchange.grants import unpack_grants
@@ -18,24 +19,34 @@ from matchengine.exchange.layout import (
     KIND_SESSION_ORDERS,
     KIND_TEXT_ORDERS,
 )
+from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
 from matchengine.exchange.types import Reason
-from matchengine.replication.raft.types import Entry
+from matchengine.replication.raft.types import Entry, Index
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.market_operator import ACCOUNTS
 from matchengine.testing.simulator.oracle import Oracle
+from matchengine.testing.simulator.shared_reads import Question
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.venue.exchange_machine import RecordedExchange
 
 _ACCOUNTS: Final = range(ACCOUNTS[0], ACCOUNTS[1] + 1)
 
 
+class _Grants(NamedTuple):
+    """The feature level after the entry at ``since``, and each trader with each account that is granted then."""
+
+    since: Index
+    level: int
+    granted: frozenset[tuple[str, int]]
+
+
 class GrantedAccounts(Checker):
     """From the entry of a revocation on, no command of the trader for that account is executed; granted ones are.
 
-    Machine level 2 has brought this rule.
+    Each read of a message is judged by the grants of its own account.  Machine level 2 has brought this rule.
     """
 
     name = "granted accounts"
@@ -44,7 +55,8 @@ class GrantedAccounts(Checker):
         super().__init__(context, seen, oracle)
         #: Who has sent each command, as the client's certificate says.
         self._senders: dict[bytes, str] = {}
-        self._granted: dict[str, set[int]] = defaultdict(set)
+        self._granted: frozenset[tuple[str, int]] = frozenset()
+        self._history = [_Grants(0, 0, self._granted)]
         #: Which commands of a batch, by their positions, have to be refused.
         self._refused: dict[bytes, frozenset[int]] = {}
 
@@ -73,23 +85,38 @@ class GrantedAccounts(Checker):
                     f"and its account is {'not ' * (position in refused)}granted"
                 )
 
+    def applied(self, _process: SimulatedProcess, entry: Entry, _answer: bytes) -> None:
+        """See :class:`Checker`."""
+        if entry.index > self._history[-1].since:
+            self._history.append(_Grants(entry.index, self.oracle.level, self._granted))
+
+    def judged(
+        self, client: SimulatedClient, node: str, question: Question, known: Index, index: Index, *, is_refused: bool
+    ) -> None:
+        """See :class:`Checker`."""
+        what = f"{node} {'refuses' if is_refused else 'answers'} {question} of {client.identity} as of {index}"
+        if index < known:
+            self.broken(f"{what}, when {known} was known")
+        _, level, granted = self._history[bisect_right(self._history, index, key=attrgetter("since")) - 1]
+        role, name = client.identity.split()
+        traders = [name] if role == "trader" and level >= 2 else []
+        traders += [question.trader] if question.trader and level >= EVERY_ROUTE_LEVEL else []
+        lacks_grant = bool(question.account) and any((trader, question.account) not in granted for trader in traders)
+        if is_refused != lacks_grant:
+            self.broken(f"{what}, and {'a' if lacks_grant else 'no'} grant is missing")
+
     def _judge(self, batch: bytes) -> Iterator[int]:
         """Learn from the next batch of the log, and find the commands that its sender may not send."""
         kind, (role, trader) = batch_header(batch).kind, self._senders[batch].split()
         if kind == KIND_GRANTS:
             self._grant(batch)
         elif role == "trader" and kind in (KIND_ORDERS, KIND_TEXT_ORDERS):
-            granted = self._granted[trader]
-            yield from (at for at, command in enumerate(unpack_batch(batch)) if command.account not in granted)
+            commands = enumerate(unpack_batch(batch))
+            yield from (at for at, command in commands if (trader, command.account) not in self._granted)
 
     def _grant(self, batch: bytes) -> None:
         grants = unpack_grants(batch, batch_header(batch).count)
         assert grants is not None
         trader, ranges, is_grant = grants
-        granted = self._granted[trader]
-        for first, last in ranges:
-            accounts = {account for account in _ACCOUNTS if first <= account <= last}
-            if is_grant:
-                granted |= accounts
-            else:
-                granted -= accounts
+        named = {(trader, account) for first, last in ranges for account in _ACCOUNTS if first <= account <= last}
+        self._granted = self._granted | named if is_grant else self._granted - named

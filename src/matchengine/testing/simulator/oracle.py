@@ -45,6 +45,11 @@ class Oracle:
         """The workload's machine, which has executed everything once."""
         return self._machine.inner
 
+    @property
+    def level(self) -> int:
+        """The machine's feature level after the newest entry."""
+        return self._machine.levels.machine
+
     def execute(self, entry: Entry) -> None:
         """Execute ``entry``, which a node has applied, unless that was done before."""
         if entry.index <= self._last:

@@ -217,10 +217,10 @@ class SimulatedServices:
 
     def __init__(self, process: SimulatedProcess, network: ServiceNetwork) -> None:
         self.process = process
-        self._node = _IngressNode(process, network)
-        self._requests = SessionRequests(self._node, process.sessions)
+        self.node = _IngressNode(process, network)
+        self._requests = SessionRequests(self.node, process.sessions)
         self.commands = _SimulatedCommands(self._requests)
-        self.order_entry = SimulatedOrderEntry(process, self._node, self._requests)
+        self.order_entry = SimulatedOrderEntry(process, self.node, self._requests)
         self._expiry = SessionExpiry(process.sessions, process.context.session_idle_us * 1000)
         self._expires_at = 0
         self._chance = process.context.stream("sessions", process.number)
@@ -228,7 +228,7 @@ class SimulatedServices:
     @property
     def commands_in_flight(self) -> int:
         """How many commands of clients have no outcome."""
-        return self._node.commands.in_flight
+        return self.node.commands.in_flight
 
     def tick(self) -> None:
         """Poll the connections, and the idle sessions if it is time; called with every tick."""
@@ -238,7 +238,7 @@ class SimulatedServices:
         if now_ns >= self._expires_at:
             self._expires_at = now_ns + self._expiry.interval_ns
             if process.leads and (envelope := self._expiry.expire(now_ns, process.host.now_ns())):
-                self._node.propose_envelope(envelope)
+                self.node.propose_envelope(envelope)
 
     def leadership_changed(self, *, leads: bool) -> None:
         """This node begins to lead, or has ceased to."""
@@ -249,7 +249,7 @@ class SimulatedServices:
 
     def status(self, reply: Reply) -> None:
         """(whether this node leads, the known leader's address)."""
-        reply((self._node.is_leader, self._node.leader_address), None)
+        reply((self.node.is_leader, self.node.leader_address), None)
 
     def open_session(self, caller: str, name: str, reply: Reply) -> None:
         """A :class:`SessionAnswer` with the new session's id; ``caller`` is whom the client's certificate names."""
@@ -268,11 +268,11 @@ class SimulatedServices:
         self._answer(self._read(query), reply)
 
     async def _read(self, query: int) -> tuple[Index, object]:
-        return await self._node.read_index(), self.process.answer(query)
+        return await self.node.read_index(), self.process.answer(query)
 
     def read_index(self, reply: Reply) -> None:
         """Leader only: an index from which reads are linearizable."""
-        self._answer(self._node.confirm_read_index(), reply)
+        self._answer(self.node.confirm_read_index(), reply)
 
     def _answer(self, work: Coroutine[Any, Any, object], reply: Reply, caller: str = "") -> None:
         async def run() -> None:
