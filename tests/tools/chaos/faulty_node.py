@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Sequence
+from contextvars import ContextVar
 from pathlib import Path
 
 import msgspec
@@ -12,14 +13,32 @@ from matchengine.cli.main import main
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft import leadership, quorum
 from matchengine.replication.raft.types import Entry
+from matchengine.replication.server.reads import _Transport
 from matchengine.replication.sessions import SessionCommand, SessionMachine, SessionStatus, encode_answer
 from matchengine.v1.exchange_pb2 import NewOrder, ReportsRequest
 from matchengine.venue import typed_commands
+from matchengine.venue.server import market_data
 from matchengine.venue.server.account_reports import AccountReports
 
 
 async def _read_what_is_here(_node) -> int:
     return 0
+
+
+def _skip_in_later_reads(owner, name: str, instead) -> None:
+    """Only the first read of each stream calls ``owner.name``.  Calls of their own are served as they should be."""
+    is_later = ContextVar("is_later", default=False)
+    original, serve = getattr(owner, name), _Transport.serve
+
+    def serve_and_note(self: _Transport, *read) -> None:
+        serve(self, *read)
+        is_later.set(True)  # the task of each further read inherits it
+
+    def skipping(*arguments):
+        return instead(*arguments) if is_later.get() else original(*arguments)
+
+    _Transport.serve = serve_and_note
+    setattr(owner, name, skipping)
 
 
 def _execute_every_time(self: SessionMachine, entry: Entry, command: SessionCommand, place: int = 0) -> bytes:
@@ -55,6 +74,8 @@ _BEGIN = AccountReports.__init__
 _ATTRIBUTES = typed_commands._attributes
 BUGS = {
     "reads without a read index": lambda: setattr(RaftNode, "read_index", _read_what_is_here),
+    "a stream of reads is confirmed once": lambda: _skip_in_later_reads(RaftNode, "read_index", _read_what_is_here),
+    "only the first read needs a grant": lambda: _skip_in_later_reads(market_data, "require_account", lambda *_: None),
     "retries are executed again": lambda: setattr(SessionMachine, "_command", _execute_every_time),
     "one node is a majority": lambda: _count(max),
     "reports come again after a resume": lambda: setattr(AccountReports, "__init__", _begin_too_early),

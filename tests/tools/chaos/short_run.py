@@ -71,6 +71,8 @@ def options(rule: str, engine: BackendName, seed: int, directory: Path, kafka: P
     broken = replace(broken, with_programs=False, nonvoters=0)
     if rule == "orders outlast their time":
         return replace(broken, nodes=1, lanes=())  # it shows without a fault
+    if rule == "only the first read needs a grant":
+        return replace(broken, minutes=0, nodes=1, lanes=(), least=Least(revocations=4))
     if rule == "nothing is committed after a restart":
         return replace(broken, minutes=0, lanes=RESTART, least=Least(faults=1))
     return broken

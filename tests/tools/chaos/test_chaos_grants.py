@@ -39,7 +39,7 @@ def call(account: int, start: int, end: int, what=None) -> Record:
     ],
 )
 def test_a_call_is_judged_by_its_times(account, start, end, may_be_executed, may_be_refused) -> None:
-    grants = GrantChanges([], (7, 8), Random(1), "")
+    grants = GrantChanges([], {7: "", 8: ""}, Random(1), "")
     grants.revocations.append(REVOCATION)
     assert (not list(grants.problems([call(account, start, end)]))) == may_be_executed
     grants.refused.append(call(account, start, end))
@@ -47,14 +47,14 @@ def test_a_call_is_judged_by_its_times(account, start, end, may_be_executed, may
 
 
 def test_reads_and_unanswered_calls_need_no_grant() -> None:
-    grants = GrantChanges([], (7,), Random(1), "")
+    grants = GrantChanges([], {7: ""}, Random(1), "")
     grants.revocations.append(REVOCATION)
     unanswered = Record("A", 7, Submit(()))
     assert not list(grants.problems([call(7, 21, 29, Depth(1)), unanswered]))
 
 
 def test_an_account_is_revoked_only_while_its_trader_can_do_without() -> None:
-    grants = GrantChanges([], (7,), Random(1), "")
+    grants = GrantChanges([], {7: ""}, Random(1), "")
     assert grants.reserve(7)
     assert not grants.reserve(7)
     grants.release(7)

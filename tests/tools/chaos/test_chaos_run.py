@@ -91,6 +91,7 @@ def contradicts_the_book(report) -> bool:
 
 BUGS = {
     "reads without a read index": lambda report, _: not_linearizable(report),
+    "a stream of reads is confirmed once": lambda report, _: not_linearizable(report),
     "retries are executed again": lambda report, _: contradicts_the_book(report) or report["balance"]["doubled"] > 0,
     "reports come again after a resume": lambda report, _: " the reports of " in "".join(report["problems"]),
     # Nodes whose logs have diverged may stop each other before a client has seen anything wrong.
@@ -105,6 +106,13 @@ def test_a_broken_rule_is_found_out(rule, tmp_path) -> None:
     assert code == 1, story
     assert "a check has failed" in story  # while the run went on
     assert BUGS[rule](report, story), (report["problems"], story)
+
+
+def test_a_shared_read_without_its_grant_is_found_out(tmp_path) -> None:
+    code, report, story = short_run(tmp_path, 14, "only the first read needs a grant")
+    assert code == 1, story
+    assert report["problems"], story
+    assert all(problem.startswith("a read was answered although account") for problem in report["problems"])
 
 
 def processes_with(text: str):

@@ -1,4 +1,4 @@
-"""Revokes the accounts of traders and grants them again while they trade, and judges what became of their orders."""
+"""Revokes the accounts of traders and grants them again while they trade, and judges their orders and reads."""
 
 from __future__ import annotations
 
@@ -6,19 +6,20 @@ import asyncio
 import contextlib
 import math
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from random import Random
 from typing import Final
 
 import msgspec
 
-from matchengine.errors import MatchEngineError
+from matchengine.errors import ForbiddenError, MatchEngineError
 from matchengine.exchange.types import Reason
 from matchengine.tools.chaos.call_history import Record, Submit, words
 from matchengine.tools.chaos.nodes import trader_name
-from matchengine.venue.client.exchange import ExchangeClient
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 _OPEN_S: Final = 5.0
+_READ_S: Final = 1.0
 _GRANTED_S: Final = (0.2, 1.5)
 _REVOKED_S: Final = (0.1, 0.8)
 
@@ -36,18 +37,21 @@ class Revocation(msgspec.Struct):
 class GrantChanges:
     """Grants the accounts, and revokes that of one trader after the other; ``tls`` is the operator's certificate.
 
-    Without certificates, everybody may act for all accounts, and nothing changes.
+    ``traders`` are the accounts, each with the certificate of its trader.  Without certificates, everybody may act for
+    all accounts, and nothing changes.
     """
 
-    def __init__(self, addresses: Sequence[str], accounts: Sequence[int], chance: Random, tls: str) -> None:
+    def __init__(self, addresses: Sequence[str], traders: Mapping[int, str], chance: Random, tls: str) -> None:
         self._addresses = addresses
-        self._accounts = accounts
+        self._traders = traders
+        self._accounts = tuple(traders)
         self._chance = chance
         self._tls = tls
         self._reserved: set[int] = set()
         self.revocations: list[Revocation] = []
         #: Calls that were refused as a whole, so that they are not part of the history.
         self.refused: list[Record] = []
+        self._wrong_reads: list[str] = []
 
     # --- changing --------------------------------------------------------------------------
 
@@ -82,7 +86,7 @@ class GrantChanges:
         self.revocations.append(change)
         await self._set(change.account, is_grant=False)
         change.revoked = time.monotonic_ns()
-        await asyncio.sleep(self._chance.uniform(*_REVOKED_S))
+        await asyncio.gather(self._read_all(change.account), asyncio.sleep(self._chance.uniform(*_REVOKED_S)))
         change.returns = time.monotonic_ns()
         await self._set(change.account, is_grant=True)
         change.granted = time.monotonic_ns()
@@ -102,8 +106,31 @@ class GrantChanges:
 
     # --- judging ---------------------------------------------------------------------------
 
+    async def _read_all(self, revoked: int) -> None:
+        """Read all accounts in one message, as the trader of the revoked one.  Only that read has to be refused."""
+        addresses = self._chance.sample(self._addresses, len(self._addresses))
+        accounts = self._chance.sample(self._accounts, len(self._accounts))
+
+        async def read(reader: ExchangeReader) -> None:
+            try:
+                await reader.account_status()
+            except ForbiddenError as error:
+                if reader.account != revoked:
+                    self._wrong_reads.append(
+                        f"a read was refused although account {reader.account} was granted: {error}"
+                    )
+            except MatchEngineError:
+                pass  # no node has answered in time
+            else:
+                if reader.account == revoked:
+                    self._wrong_reads.append(f"a read was answered although account {revoked} was revoked")
+
+        async with ExchangeReader(addresses, timeout_s=_READ_S, tls=self._traders[revoked]) as reader:
+            await asyncio.gather(*(read(reader.for_account(account)) for account in accounts))
+
     def problems(self, records: Iterable[Record]) -> Iterator[str]:
-        """Calls of ``records`` that were executed without a grant, and refused ones that had one."""
+        """Reads, and calls of ``records``, that were executed without a grant, and refused ones that had one."""
+        yield from self._wrong_reads
         for record in records:
             call = record.operation
             if isinstance(call.call, Submit) and call.end is not None:

@@ -85,13 +85,14 @@ class _EndState(msgspec.Struct, frozen=True):
 
 
 class Least(msgspec.Struct, frozen=True):
-    """What a run must contain: faults, acknowledged batches, followed books, kinds of faults, busts."""
+    """What a run must contain: faults, acknowledged batches, followed books, kinds of faults, busts, revocations."""
 
     faults: int = 0
     answers: int = 0
     books: int = 0
     kinds: frozenset[FaultKind] = frozenset()
     busts: int = 0
+    revocations: int = 0
 
 
 class Options(msgspec.Struct, frozen=True):
@@ -186,10 +187,9 @@ class _Run:
         self._progress = TradingProgress()
         self._market = ChaosMarket(cluster.addresses, _INSTRUMENTS_AT_ONCE, _ROUND_S, certificates.operator)
         accounts = range(1, options.clients + 1)
-        self._grants = GrantChanges(
-            cluster.addresses, accounts, Random(f"{options.seed}/grants"), certificates.operator
-        )
-        self._traders = [self._trader(number) for number in accounts]
+        traders = {number: certificates.trader(number) for number in accounts}
+        self._grants = GrantChanges(cluster.addresses, traders, Random(f"{options.seed}/grants"), certificates.operator)
+        self._traders = [self._trader(number, tls) for number, tls in traders.items()]
         self._operator = ChaosOperator(
             cluster.addresses,
             accounts,
@@ -212,7 +212,7 @@ class _Run:
         self._has_failed = False
         self._early_checks = EarlyChecks(self._history, self._market, self._subscribers, self._faults.problems)
 
-    def _trader(self, number: int) -> Trader:
+    def _trader(self, number: int, tls: str) -> Trader:
         chance = Random(f"{self._options.seed}/trader-{number}")
         rate = self._options.rate / self._options.clients
         return Trader(
@@ -224,7 +224,7 @@ class _Run:
             chance,
             rate,
             self._grants,
-            self._certificates.trader(number),
+            tls,
             self._certificates.operator,
         )
 
@@ -383,6 +383,7 @@ class _Run:
             and self._progress.acknowledged >= least.answers
             and self._subscribers.counts()[0] >= least.books
             and len(self._funder.busted) >= least.busts
+            and len(self._grants.revocations) >= least.revocations
             and least.kinds <= self._faults.done.keys()
         )
 

@@ -76,6 +76,8 @@ MIDDLE: Final = 10_000
 _SPREAD: Final = 4
 _MOST_OPEN: Final = 5
 _LEVELS: Final = 1000
+#: The most reads that a trader begins together.
+_MAX_READS: Final = 3
 #: For how long orders are good that end at a time of their own.
 _GOOD_S: Final = (0.05, 3.0)
 #: Types of orders that never rest, with their times in force.
@@ -165,7 +167,7 @@ class ChaosMarket:
 
 
 def prefers_nonvoters(account: int) -> bool:
-    """Whether its readers do.  The others read at every node, so that stale reads of a deposed leader would show."""
+    """Whether its readers do.  The others read at every node, so that stale reads of any of them would show."""
     return account % 2 == 0
 
 
@@ -287,7 +289,7 @@ class Trader:
 
     async def _act(self, client: ExchangeClient, reader: ExchangeReader, symbol: str) -> None:
         if self._chance.random() < 0.2:
-            await self._read(reader, symbol)
+            await self._share_reads(reader, symbol)
             return
         count = self._chance.choice((1, 1, 1, 1, 1, 1, 2, 3))
         commands = tuple(self._command(symbol) for _ in range(count))
@@ -456,6 +458,13 @@ class Trader:
                 mine.pop(cl_ord_id or orig_cl_ord_id, None)
 
     # --- reading ---------------------------------------------------------------------------
+
+    async def _share_reads(self, reader: ExchangeReader, symbol: str) -> None:
+        """Begin a few reads together, so that they share a message."""
+        if not prefers_nonvoters(self.number):
+            # By itself, a reader stays with the leader.
+            reader = reader.for_account(self.number, first=self._chance.choice(self._addresses))
+        await asyncio.gather(*(self._read(reader, symbol) for _ in range(self._chance.randint(1, _MAX_READS))))
 
     async def _read(self, reader: ExchangeReader, symbol: str) -> None:
         mine = self._open[symbol]
