@@ -27,7 +27,8 @@ from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.replication.auth.contexts import client_context
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole
-from matchengine.replication.auth.method_roles import _METHODS
+from matchengine.replication.auth.method_roles import _METHODS, READS
+from matchengine.replication.contracts.reads import MAX_READS
 from matchengine.replication.host.run_node import allow_files
 from matchengine.replication.transport.bundles import MAX_MESSAGES
 from matchengine.util.compression import compress
@@ -37,6 +38,8 @@ from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, MarketDataStub, OrderEntryStub
 from matchengine.v1.machine_pb2_grpc import SessionsStub
+from matchengine.v1.reads_pb2 import ReadCall, ReadsRequest
+from matchengine.v1.reads_pb2_grpc import ReadsStub
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.wire.raft_admin_pb2 import AddNonvoterRequest, SnapshotRequest
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
@@ -318,6 +321,22 @@ def administration_request(path: str) -> bytes:
 @attack("reads of a book")
 def reads(target: Target) -> AsyncIterator[None]:
     return calls(target, lambda opened: MarketDataStub(opened).Depth(pb.DepthRequest(symbol="ACME"), timeout=5))
+
+
+@attack("shared reads that are not read")
+def unread_results(target: Target) -> AsyncIterator[None]:
+    """Streams of full messages with every method and no deadline, whose client takes no result."""
+    book = pb.DepthRequest(symbol="ACME").SerializeToString()
+    methods = itertools.islice(itertools.cycle(sorted(READS)), MAX_READS)
+    message = ReadsRequest(reads=[ReadCall(method=each, request=book * each.endswith("/Depth")) for each in methods])
+
+    async def call(opened: grpc.aio.Channel) -> None:
+        stream = ReadsStub(opened).Stream(timeout=2)
+        with suppress(asyncio.InvalidStateError):  # the node may end a stream while its client sends
+            while True:
+                await stream.write(message)
+
+    return calls(target, call)
 
 
 @attack("1,000 subscribers that do not read")
