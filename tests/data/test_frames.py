@@ -4,6 +4,7 @@ import random
 import subprocess
 import sys
 from decimal import Decimal
+from itertools import groupby
 from pathlib import Path
 
 import pyarrow as pa
@@ -11,7 +12,7 @@ import pytest
 
 from matchengine import data
 from matchengine.data.tables import joined, level_table, report_table, trade_table
-from matchengine.gateways.web.candles import INTERVALS, CandleSeries, candle_of
+from matchengine.gateways.web.candles import INTERVALS, interval_start
 from matchengine.v1 import exchange_pb2 as pb
 
 SOURCES = Path(__file__).resolve().parents[2] / "src"
@@ -70,15 +71,15 @@ def test_a_book_has_the_bids_before_the_asks():
 
 @pytest.mark.parametrize("interval", INTERVALS)
 def test_candles_are_those_of_the_gateway(interval):
-    trades, gateway = some_trades(3, 1_000, 2e9 if interval == "1s" else 3e12), CandleSeries(interval, 0, "", 0)
-    gateway.extend(candle_of([trade]) for trade in trades)
-    wanted = list(gateway.candles.values())
+    trades = some_trades(3, 1_000, 2e9 if interval == "1s" else 3e12)
+    groups = groupby(trades, lambda trade: interval_start(interval, trade.exchange_time // 1_000_000))
+    wanted = {start: list(inside) for start, inside in groups}
     found = data.candles(trade_table(trades), interval)
-    starts = [time // 1_000_000 for time in found["time"].cast(pa.int64()).to_pylist()]
-    assert starts == [candle.start_ms for candle in wanted]
-    assert found["trades"].to_pylist() == [candle.trades for candle in wanted]
-    for name in ("open", "high", "low", "close", "volume"):
-        assert found[name].to_pylist() == [Decimal(getattr(candle, name)) for candle in wanted]
+    assert [time // 1_000_000 for time in found["time"].cast(pa.int64()).to_pylist()] == list(wanted)
+    for row, inside in zip(found.drop("time").to_pylist(), wanted.values(), strict=True):
+        prices, volume = [Decimal(trade.price) for trade in inside], sum(Decimal(trade.quantity) for trade in inside)
+        told = [row[name] for name in ("open", "high", "low", "close", "volume", "trades")]
+        assert told == [prices[0], max(prices), min(prices), prices[-1], volume, len(inside)]
 
 
 def test_no_trades_make_no_candles():

@@ -44,9 +44,9 @@ class KeptTrades:
     async def instrument_status(self, _symbol):
         return pb.InstrumentStatusResponse(last_price=self.trades[-1].price if self.trades else "")
 
-    async def past_trades(self, symbol, *, limit, newest, until=2**63):
+    async def past_trades(self, symbol, *, limit, newest, until=None):
         assert newest
-        found = [trade for trade in await self._kept() if trade.exchange_time < until][-limit:]
+        found = [trade for trade in await self._kept() if until is None or trade.exchange_time < until][-limit:]
         if self.complete_since and not found:
             raise no_longer_kept(symbol, self.complete_since)
         return TradePage(trades=found, complete_since=self.complete_since if len(found) < limit else 0)

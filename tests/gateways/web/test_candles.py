@@ -4,9 +4,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from matchengine.gateways.web.candles import CandleSeries, candle_of, flat, interval_start, next_start, start_of_latest
-from matchengine.v1.exchange_pb2 import SIDE_BUY, SIDE_SELL
-from matchengine.venue.typed_records import TradeRow
+from matchengine.gateways.web.candles import interval_start, joined, next_start, start_of_latest
+from matchengine.v1.journal_pb2 import Candle
 
 
 def ms(*date):
@@ -36,18 +35,16 @@ def test_the_latest_intervals_end_with_the_present_one(interval, count, start):
     assert start_of_latest(interval, ms(2026, 2, 18, 10, 7), count) == start
 
 
-def test_a_candle_of_several_trades_is_exact():
-    large = "922337203685477580.7"
-    trades = [("10.0", "1.5", SIDE_BUY), ("9.5", "2.0", SIDE_SELL), (large, large, SIDE_BUY), ("11.0", "1.0", 0)]
-    candle = candle_of([TradeRow(number, *trade, 0, 0) for number, trade in enumerate(trades, 5)])
-    assert (candle.open, candle.high, candle.low, candle.close) == ("10.0", large, "9.5", "11.0")
-    assert (candle.first_id, candle.last_id, candle.trades) == (5, 8, 4)
-    assert (str(candle.volume), str(candle.taker_volume)) == ("922337203685477585.2", "922337203685477582.2")
-    hundredths = [int(str(quote).replace(".", "")) - (2**63 - 1) ** 2 for quote in (candle.quote, candle.taker_quote)]
-    assert hundredths == [4500, 1500]
+def test_a_candle_of_several_pieces_is_exact():
+    def piece(number, price, notional):
+        prices = dict.fromkeys(("open", "high", "low", "close"), price)
+        sums = {"volume": "1.5", "notional": notional, "taker_buy_volume": "0.5"}
+        return Candle(**prices, **sums, trades=1, first_trade_id=number, last_trade_id=number)
 
-
-def test_a_first_trade_from_a_clock_that_was_ahead_hides_no_later_candles():
-    series, now = CandleSeries("1d", ms(2027, 1, 1), "", 0), ms(2027, 1, 2)
-    series.extend([flat(ms(2027, 1, 5), "9"), flat(now, "7")])
-    assert series.first(10, now) == [flat(now, "7")]
+    large = "8" * 38 + ".01"
+    candle = joined(
+        7, [piece(5, "10.0", "15.00"), piece(6, "9.5", large), piece(7, "100.0", "1"), piece(8, "11.0", "0")]
+    )
+    assert (candle.open, candle.high, candle.low, candle.close) == ("10.0", "100.0", "9.5", "11.0")
+    assert (candle.time, candle.first_trade_id, candle.last_trade_id, candle.trades) == (7_000_000, 5, 8, 4)
+    assert (candle.volume, candle.taker_buy_volume, candle.notional) == ("6.0", "2.0", "8" * 35 + "904.01")

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 import pytest
 from bot_day import ACME, BID, STOP, sign
 from running_gateway import Trader, acme_trader, kill_leader, running_market, trade
+from websockets.asyncio.client import connect
 
 from matchengine.errors import NoLeaderError
 from matchengine.gateways.web import gateway, market_feeds
@@ -83,6 +84,27 @@ async def test_a_book_includes_what_a_bot_was_told_although_its_feed_hangs(monke
             await client.new_order("ACME", BUY, "5", "90", cl_ord_id=1)
             assert await (events.recv() if told_by == "stream" else trader.ask(told_by))
         assert await prices_of_bids(trader) == ["90.00"]
+
+
+@pytest.mark.usefixtures("patient")
+@pytest.mark.parametrize("told_by", ["answer", "stream of trades"])
+async def test_recent_trades_and_their_sums_include_what_a_bot_was_told(monkeypatch, reads, told_by):
+    async def seen():
+        rows, day = await trader.ask("trades"), await trader.ask("ticker/24hr")
+        return len(rows), day["count"], sum(row[8] for row in await trader.ask("klines", interval="1m"))
+
+    async with acme_trader() as trader, connect(f"ws://{trader.address}/ws/acme@trade") as stream:
+        await start_feed(trader, reads)
+        if told_by != "answer":
+            monkeypatch.setattr(LiveBook, "_take", lambda *_: True)
+        for count in range(3):
+            assert await seen() == (count, count, count)
+            if told_by == "answer":
+                for side in ("BUY", "SELL"):
+                    await sign(trader, "POST order", **BID | {"side": side})()
+            else:
+                await trade(trader.node, 100)
+                await stream.recv()
 
 
 @asynccontextmanager

@@ -55,6 +55,9 @@ async def test_a_node_soon_sends_nothing_to_a_gateway_that_does_not_read():
 async def test_all_pages_share_each_look_at_the_nodes_and_none_is_taken_without_them(monkeypatch):
     looks = itertools.count()
 
+    class Page(asyncio.Queue):
+        push = asyncio.Queue.put_nowait
+
     async def probe_cluster(*_arguments, **_options):
         next(looks)
         return ClusterStatus()
@@ -63,12 +66,11 @@ async def test_all_pages_share_each_look_at_the_nodes_and_none_is_taken_without_
     monkeypatch.setattr(cluster_watch, "_PAUSE_S", 0)
     watch = cluster_watch.ClusterWatch(["a:1"], "", ClusterIdentity())
     for _ in range(2):
-        first, second = asyncio.Queue(), asyncio.Queue()
+        first, second = Page(), Page()
         for page in (first, second):
-            watch.subscribe(page.put_nowait)
+            watch.add(page)
         assert await first.get() is await second.get()
-        for page in (first, second):
-            watch.unsubscribe(page.put_nowait)
+        watch.pages.clear()
         await asyncio.wait_for(watch._watching, 30)
     assert next(looks) == 2
 

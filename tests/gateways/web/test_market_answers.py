@@ -3,14 +3,15 @@
 import pytest
 
 from matchengine.gateways.web.api_errors import ApiError, rejection
+from matchengine.gateways.web.commissions import fee_row
 from matchengine.gateways.web.market_answers import best_prices
-from matchengine.gateways.web.markets import fee_row, market_of, symbol_row
-from matchengine.gateways.web.stream_names import StreamName, StreamSource, names_in, parse_stream
+from matchengine.gateways.web.markets import market_of, symbol_row
+from matchengine.gateways.web.stream_names import names_in, parse_stream
 from matchengine.v1 import exchange_pb2 as pb
 
 
-def market(symbol, tick="0.005", lot="10", quote="USD"):
-    return market_of(pb.Instrument(symbol=symbol, tick_size=tick, lot_size=lot), quote)
+def market(symbol, tick="0.005", lot="10"):
+    return pb.Instrument(symbol=symbol, tick_size=tick, lot_size=lot)
 
 
 @pytest.mark.parametrize(
@@ -24,13 +25,13 @@ def market(symbol, tick="0.005", lot="10", quote="USD"):
     ],
 )
 def test_a_market_has_two_assets(symbol, assets):
-    found = market(symbol)
+    found = market_of(market(symbol), "USD")
     assert (found.symbol, found.base, found.quote) == (symbol, *assets)
 
 
 def filters_of(market, last_price="", **rules):
-    status = pb.InstrumentStatusResponse(rules=pb.InstrumentRules(**rules), last_price=last_price)
-    return {each.pop("filterType"): each for each in symbol_row(market, status)["filters"]}
+    status = pb.InstrumentStatusResponse(instrument=market, rules=pb.InstrumentRules(**rules), last_price=last_price)
+    return {each.pop("filterType"): each for each in symbol_row(status, "USD")["filters"]}
 
 
 def test_filters_are_the_rules_of_the_instrument_within_the_numbers_of_clients():
@@ -61,7 +62,7 @@ def test_of_a_tick_table_the_filter_has_the_step_at_the_last_price(rules, last_p
 
 def test_fees_are_those_that_a_market_charges():
     def rates(**status):
-        return [*fee_row(market("ACME"), pb.InstrumentStatusResponse(**status)).values()][1:]
+        return [*fee_row(pb.InstrumentStatusResponse(**status)).values()][1:]
 
     assert rates(rules={"taker_fee": 1000}) == ["0", "0"], "it books no positions"
     assert rates(rules={"taker_fee": 1000, "maker_rebate": 1}, instrument={"assets": {}}) == ["-0.000001", "0.001"]
@@ -78,11 +79,11 @@ def test_a_symbol_in_an_address_may_have_any_character():
 @pytest.mark.parametrize(
     ("name", "found"),
     [
-        ("acme@depth@100ms", StreamName("acme", StreamSource.BOOK, "depth")),
-        ("A@B@depth20@100ms", StreamName("A@B", StreamSource.BOOK, "depth20")),
-        ("A@B@trade", StreamName("A@B", StreamSource.TRADES, "trade")),
-        ("ACME@depth5", StreamName("ACME", StreamSource.BOOK, "depth5")),
-        ("acme@kline_1m", StreamName("acme", StreamSource.TRADES, "kline_1m")),
+        ("acme@depth@100ms", ("acme", "depth", True)),
+        ("A@B@depth20@100ms", ("A@B", "depth20", True)),
+        ("A@B@trade", ("A@B", "trade", False)),
+        ("ACME@depth5", ("ACME", "depth5", True)),
+        ("acme@kline_1m", ("acme", "kline_1m", False)),
     ],
 )
 def test_streams_have_names(name, found):

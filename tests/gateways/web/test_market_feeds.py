@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import random
 from contextlib import aclosing
 from types import SimpleNamespace
 
@@ -64,53 +63,34 @@ async def test_a_feed_begins_now_and_trades_that_come_again_are_told_once(nodes)
     assert [row["id"] for row in followed(feed, "lastTrades")[0]["trades"]] == [1, 2, 3, 4]
 
 
-@pytest.mark.parametrize("seed", range(12))
-async def test_candles_and_tickers_count_each_trade_once_however_query_and_feed_overlap(nodes, seed):
-    chance, sent = random.Random(seed), []
-
-    def send(count):
-        feed._add(nodes.trades[len(sent) : len(sent) + count])
-        sent[:] = nodes.trades[: len(sent) + count]
-
-    def go_on():
-        for _ in range(chance.randrange(4)):
-            nodes.trade(now_ms, quantity=str(chance.randrange(1, 9)))
-        send(chance.randrange(4))
-
-    async def depth(_symbol, _levels):
-        send(len(nodes.trades))
-        return pb.DepthResponse()
-
+async def test_candles_and_tickers_count_each_trade_once(nodes):
     feed, now_ms = feed_of(nodes), START_MS
-    nodes.trade(START_MS)
-    feed.advance(0)
-    nodes.around_queries, nodes.depth = go_on, depth
     candles, days = followed(feed, "kline_1h"), followed(feed, "ticker")
-    for _ in range(5):
-        now_ms += chance.choice((1000, 61_000))
-        go_on()
+    for number, step_ms in enumerate((0, 300, 1000, 9000, 61_000, 0, 1000), 1):
+        nodes.trade(now_ms := now_ms + step_ms, quantity=str(number))
         await feed._tell_sums(now_ms)
         volume = str(sum(int(trade.quantity) for trade in nodes.trades))
-        assert (candles[-1]["k"]["v"], days[-1]["v"], days[-1]["n"]) == (volume, volume, len(nodes.trades))
+        assert (candles[-1]["k"]["v"], days[-1]["v"], days[-1]["n"]) == (volume, volume, number)
 
 
-async def test_a_complete_candle_has_the_trades_that_come_late(nodes):
+async def test_a_complete_candle_has_the_trades_that_the_feed_has_not_sent_yet(nodes):
     feed = feed_of(nodes)
     events = followed(feed, "kline_1m")
     feed._add([nodes.trade(START_MS)])
-    feed.advance(1)
     await feed._tell_sums(START_MS)
-    late = nodes.trade(START_MS + 59_999, "130")
-    telling = asyncio.create_task(feed._tell_sums(START_MS + 60_001))
-    await turns()
-    feed._add([late])
-    feed.advance(2)
-    await telling
-    assert [(event["k"]["c"], event["k"]["x"]) for event in events] == [
-        ("100", False),
-        ("130", True),
-        ("130", False),
-    ]
+    nodes.trade(START_MS + 59_999, "130")
+    await feed._tell_sums(START_MS + 60_001)
+    assert [(event["k"]["c"], event["k"]["x"]) for event in events] == [("100", False), ("130", True), ("130", False)]
+
+
+async def test_a_stream_of_candles_is_interrupted_when_the_present_one_is_no_longer_kept_whole(nodes):
+    feed, told = feed_of(nodes), {"kline_1h": [], "kline_1m": [], "ticker": []}
+    for stream, gaps in told.items():
+        feed.subscribe(stream, lambda events, gaps=gaps: gaps.append(bool(events.gap)))
+    nodes.trade(START_MS), nodes.trade(START_MS + 120_000)
+    nodes.complete_since = (START_MS + 1) * 1_000_000
+    await feed._tell_sums(START_MS + 120_000)
+    assert told == {"kline_1h": [True], "kline_1m": [False], "ticker": [False]}
 
 
 async def test_tickers_have_the_best_prices_and_lose_the_trades_of_yesterday(nodes):
@@ -126,11 +106,10 @@ async def test_tickers_have_the_best_prices_and_lose_the_trades_of_yesterday(nod
     assert short[1]["c"] == "100"
 
 
-async def test_each_candle_is_told_as_complete_without_further_queries(nodes):
+async def test_each_candle_is_told_as_complete_and_a_quiet_market_needs_no_further_sums(nodes):
     feed = feed_of(nodes)
     events = followed(feed, "kline_1s")
-    feed._add([nodes.trade(START_MS)])
-    feed.advance(1)
+    nodes.trade(START_MS)
     # Ticks come a little later than every second.
     for number in range(1, 1000):
         await feed._tell_sums(START_MS + number * 1002)
@@ -239,7 +218,6 @@ async def test_the_last_trades_are_told_at_once_and_then_once_for_all_that_came_
 async def test_trades_that_come_together_count_for_their_own_seconds(nodes):
     feed = feed_of(nodes)
     events = followed(feed, "kline_1s")
-    feed.advance(6)
     await feed._tell_sums(START_MS)
     feed._add([nodes.trade(START_MS + ms) for ms in (0, 999, 1000, 3000, 3001, 3999)])
     await feed._tell_sums(START_MS + 3999)

@@ -2,7 +2,6 @@
 
 import asyncio
 import random
-from types import SimpleNamespace
 
 import pytest
 from kept_trades import START_MS, KeptTrades
@@ -26,14 +25,17 @@ class Market(KeptTrades):
         super().__init__()
         self.reader, self.history, self.now_ms = self, MarketHistory(self), START_MS
 
-    async def market(self, symbol):
-        return SimpleNamespace(symbol=symbol)
+    async def listed(self, symbol):
+        return symbol
+
+    async def last_trade(self, symbol):
+        return await self.history.last_trade(symbol)
 
     async def depth(self, symbol, levels=1):
         return await super().depth(symbol, levels)
 
-    async def read_each(self, markets, read):
-        return [await read(market.symbol) for market in markets]
+    async def read_each(self, symbols, read):
+        return [await read(symbol) for symbol in symbols]
 
     async def answer(self, method, **values):
         parameters = Parameters({"symbol": "ACME", **{name: str(value) for name, value in values.items()}})
@@ -84,6 +86,12 @@ def test_candles_begin_with_the_first_trade_and_end_now(market):
     assert market.minutes(startTime=2**63 - 1) == market.minutes(endTime=0) == []
 
 
+def test_a_first_trade_from_a_clock_that_was_ahead_hides_no_later_candles(market):
+    market.trade(START_MS + 5 * MINUTE, "9"), market.trade(START_MS + MINUTE, "7")
+    market.now_ms += MINUTE
+    assert market.minutes() == [(1, "7", 1)]
+
+
 def test_a_quiet_market_has_its_last_price(market):
     assert (market.ask(day)["lastPrice"], market.ask(average_price)["price"]) == ("0", "0")
     market.trade(START_MS, "90"), market.trade(START_MS, "91", "15")
@@ -106,8 +114,17 @@ async def test_pollers_share_their_sums_and_still_see_each_trade(market):
     assert await poll() == (4, 4, 5), "only the last second is added up again"
 
 
+async def test_the_nodes_do_not_add_up_a_whole_minute_in_each_second(market):
+    lengths_s, read = [], market.candles
+    market.candles = lambda symbol, length, **query: lengths_s.append(length // 10**9) or read(symbol, length, **query)
+    for count, market.now_ms in enumerate(range(START_MS, START_MS + MINUTE, 1000), 1):
+        market.trade(market.now_ms)
+        assert (await market.answer(candles, interval="1m", limit=1))[0][8] == count
+    assert sum(lengths_s) < 10 * 60
+
+
 async def test_clients_with_times_of_their_own_take_turns_and_little_memory(market, monkeypatch):
-    monkeypatch.setattr(market_history, "_MOST_CANDLES", 30)
+    monkeypatch.setattr(market_history, "_MAX_ROWS", 30)
     running, counts, read = [], [], market.candles
 
     async def counted(*arguments, **query):

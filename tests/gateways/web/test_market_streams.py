@@ -100,7 +100,7 @@ async def test_a_client_whose_streams_cannot_begin_has_to_connect_again(monkeypa
 
 async def test_symbols_may_differ_in_the_case_only():
     gateway = gateway_of("acme", "ACME", "BTCUSD")
-    found = [(await gateway.market_of_stream(name)).symbol for name in ("acme", "ACME", "btcusd")]
+    found = [await gateway.symbol_of_stream(name) for name in ("acme", "ACME", "btcusd")]
     assert found == ["acme", "ACME", "BTCUSD"]
 
 

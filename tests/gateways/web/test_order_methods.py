@@ -30,8 +30,8 @@ class Gateway:
         self.steps, self.orders, self._answers = [], self, iter(answers)
         self.reader_of = lambda _call: self
 
-    async def market(self, symbol):
-        return SimpleNamespace(symbol=symbol)
+    async def listed(self, symbol):
+        return symbol
 
     def note_changes(self, _reports):
         pass

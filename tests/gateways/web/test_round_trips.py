@@ -1,4 +1,4 @@
-"""Each usual signed request is one round trip to the cluster, and public market data is none."""
+"""Each usual signed request is one round trip to the cluster, and the public data of a quiet market is none."""
 
 import pytest
 from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, STOP, A, code_of, open_market, sign
@@ -24,9 +24,12 @@ SIGNED = {
     "all orders": ("GET allOrders", ACME),
     "the cancellation of a stop": ("DELETE order", A),
     "the cancellation of all orders": ("DELETE openOrders", ACME),
+    "a list with an iceberg": ("POST orderList/oco", OCO | {"quantity": 4, "aboveIcebergQty": 2}),
+    "the cancellation of one of its legs": ("DELETE order", ACME | {"origClientOrderId": "profit"}),
     "the account": ("GET account", {}),
 }
-PUBLIC = ("depth", "ticker/bookTicker", "ticker/price")
+PUBLIC = ("depth", "ticker/bookTicker", "ticker/price", "ticker/24hr", "avgPrice", "trades", "aggTrades", "klines")
+MORE = {"klines": {"interval": "1m"}}
 
 
 @pytest.fixture
@@ -69,5 +72,5 @@ async def test_a_signed_request_is_one_round_trip(trips):
 async def test_public_market_data_needs_no_round_trip(trips):
     async with acme_trader() as trader:
         await open_market(trader.node)
-        requests = {path: lambda path=path: trader.ask(path) for path in PUBLIC}
+        requests = {path: lambda path=path: trader.ask(path, **MORE.get(path, {})) for path in PUBLIC}
         assert await least_trips(trips, requests) == dict.fromkeys(PUBLIC, 0)

@@ -36,10 +36,15 @@ async def _known_order(reader: ExchangeReader, target: Target) -> pb.OrderRespon
     if found.order_id and target.number:
         detail = wrong("client order id", target.client_id, f"is not that of order {target.number}")
         raise rejection("ORDER_IDS_DIFFER", detail)
+    raise not_known(target, found, "a known order")
+
+
+def not_known(target: Target, found: pb.OrderResponse, what: str) -> Exception:
+    """The error of a query that has ``found`` nothing, or not ``what`` it asks for."""
     # From the first nanosecond on, nothing is missing.
     if not found.order_id and found.known_since > 1:
-        raise no_longer_kept(str(target), found.known_since)
-    raise target.not_there(NO_SUCH_ORDER, "a known order")
+        return no_longer_kept(str(target), found.known_since)
+    return target.not_there(NO_SUCH_ORDER, what)
 
 
 async def status(gateway: WebGateway, call: Call) -> dict[str, Any]:
@@ -56,7 +61,7 @@ async def open_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The open orders of the account, in one market or in all."""
     symbol, reader = call.parameters.optional("symbol"), gateway.reader_of(call)
     if symbol:
-        await gateway.market(symbol)
+        await gateway.listed(symbol)
     pages = [page async for page in reader.order_pages(packed=True)]
     orders = [order for page in pages for order in open_rows(page) if symbol in ("", order.symbol)]
     stop_prices = {order.order_id: order.stop_price for page in pages for order in page.orders}
@@ -67,7 +72,7 @@ async def open_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 async def all_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The orders of the account in a market, from an id or a time on, or the latest."""
     parameters, reader = call.parameters, gateway.reader_of(call)
-    symbol, first = (await gateway.market(parameters.text("symbol"))).symbol, first_id(parameters, "orderId")
+    symbol, first = await gateway.listed(parameters.text("symbol")), first_id(parameters, "orderId")
     query = partial(reader.past_orders, symbol=symbol, first_order_id=first, packed=True)
     orders = await read_rows(query, page_rows, parameters, first)
     # Only the last one can be a stop whose list ends behind these rows.
@@ -94,7 +99,7 @@ async def amendments(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 async def own_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The fills of the account in a market, from an id or a time on, or the latest."""
     parameters = call.parameters
-    symbol, first = (await gateway.market(parameters.text("symbol"))).symbol, first_id(parameters, "fromId")
+    symbol, first = await gateway.listed(parameters.text("symbol")), first_id(parameters, "fromId")
     reader, order_id = gateway.reader_of(call), parameters.number("orderId", 0, low=1)
     query = partial(reader.past_reports, symbol=symbol, order_id=order_id, first_trade_id=first, executions=True)
     fills = await read_rows(partial(query, packed=True), page_rows, parameters, first)
@@ -105,9 +110,9 @@ async def own_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 
 async def commission(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The fee rates of a market; every account has the same."""
-    reader, market = gateway.reader_of(call), await gateway.market(call.parameters.text("symbol"))
+    reader, symbol = gateway.reader_of(call), await gateway.listed(call.parameters.text("symbol"))
     # The first read is refused if the account is not granted.
-    _, found = await asyncio.gather(reader.last_report(), reader.instrument_status(market.symbol))
+    _, found = await asyncio.gather(reader.last_report(), reader.instrument_status(symbol))
     return commissions.of_market(found)
 
 

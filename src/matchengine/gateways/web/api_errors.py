@@ -40,12 +40,17 @@ def not_allowed(name: str, detail: str) -> ApiError:
     return ApiError(-1106, f"Parameter '{name}' sent when not required.", detail=detail)
 
 
+def not_listed(symbol: str) -> ApiError:
+    """The error for a symbol that no market has."""
+    return ApiError(*_BAD_SYMBOL, detail=wrong("symbol", symbol, "is not listed"))
+
+
 def unsupported(detail: str, status: int = 400) -> ApiError:
     """The error for what Binance may have, but not this gateway."""
     return ApiError(-1020, "This operation is not supported.", status, detail=detail)
 
 
-BAD_SYMBOL: Final = (-1121, "Invalid symbol.")
+_BAD_SYMBOL: Final = (-1121, "Invalid symbol.")
 TIMEOUT: Final = (
     -1007,
     "Timeout waiting for response from backend server. Send status unknown; execution status unknown.",
@@ -60,8 +65,8 @@ _LOT_SIZE: Final = (-1013, "Filter failure: LOT_SIZE")
 
 #: By the exchange's reason.  The texts are Binance's own where it has one, because ccxt compares them.
 _REJECTIONS: Final = {
-    "UNKNOWN_INSTRUMENT": BAD_SYMBOL,
-    "INSTRUMENT_DELISTED": BAD_SYMBOL,
+    "UNKNOWN_INSTRUMENT": _BAD_SYMBOL,
+    "INSTRUMENT_DELISTED": _BAD_SYMBOL,
     "UNKNOWN_ORDER": UNKNOWN_ORDER,
     "ORDER_IDS_DIFFER": (-2039, "Client order ID is not correct for this order ID."),
     "WRONG_ORDER_STATUS": (-2011, "Order was not canceled due to cancel restrictions."),

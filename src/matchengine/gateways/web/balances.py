@@ -12,10 +12,8 @@ from matchengine.gateways.web.markets import assets_of
 from matchengine.gateways.web.numbers import ZERO, milliseconds, plain, total
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.reader import ExchangeReader
-from matchengine.venue.typed_records import AnyReport
+from matchengine.venue.typed_records import AnyReport, ReportType
 
-#: The exec_type of a change that no trade of the account has made.
-_MOVEMENT: Final = "M"
 #: These move money between free and locked, and the account owns as much as before.
 _WITHIN_THE_ACCOUNT: Final = (pb.CHANGE_KIND_WITHDRAWAL_RESERVED, pb.CHANGE_KIND_WITHDRAWAL_VOIDED)
 
@@ -66,7 +64,7 @@ def balance_events(report: AnyReport, now_ms: int) -> Iterator[dict[str, Any]]:
         return
     change, time_ms = report.change, milliseconds(report.exchange_time)
     # Clients add this to what is free, also if it was locked, so it comes before the event that sets both.
-    if report.exec_type == _MOVEMENT and change is not None and change.kind not in _WITHIN_THE_ACCOUNT:
+    if report.exec_type == ReportType.MOVEMENT and change is not None and change.kind not in _WITHIN_THE_ACCOUNT:
         yield {"e": "balanceUpdate", "E": now_ms, "a": report.balances[0].asset, "d": change.amount, "T": time_ms}
     rows = [{"a": each.asset, "f": each.free, "l": each.locked} for each in report.balances]
     yield {"e": "outboundAccountPosition", "E": now_ms, "u": time_ms, "B": rows}

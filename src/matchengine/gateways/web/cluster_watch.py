@@ -10,11 +10,11 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 import grpc
+import msgspec
 
 from matchengine.errors import WrongClusterError
-from matchengine.gateways.web.connection import Backlog, WebConnection
+from matchengine.gateways.web.connection import Backlog, WebConnection, text_frames
 from matchengine.gateways.web.order_session import has_keys
-from matchengine.gateways.web.shared_feed import StreamEvents, Subscriber
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
 from matchengine.replication.client.cluster_check import learn_cluster, successor_of
@@ -40,13 +40,13 @@ _BELOW_LEVEL: Final = (
 
 
 class ClusterWatch:
-    """Asks the nodes for their status while it has subscribers, and tells them."""
+    """Asks the nodes for their status while it has ``pages``, and tells them."""
 
     def __init__(self, addresses: Sequence[str], tls: TlsPath, cluster: ClusterIdentity) -> None:
         self._addresses = parse_addresses(addresses)
         self._channels = Channels(tls, cluster=cluster)
         self._admin = Admin(self._channels)
-        self._subscribers: set[Subscriber] = set()
+        self.pages: set[WebConnection] = set()
         self._watching: asyncio.Task[None] | None = None
         self._hashed_s = float("-inf")
         self._found = ClusterStatus()
@@ -87,22 +87,18 @@ class ClusterWatch:
                 self._leaders.clear()
                 return successor
 
-    def subscribe(self, subscriber: Subscriber) -> None:
-        """Tell ``subscriber`` the nodes after each look at them."""
-        self._subscribers.add(subscriber)
+    def add(self, page: WebConnection) -> None:
+        """Tell ``page`` the nodes after each look at them, until it is taken out of ``pages``."""
+        self.pages.add(page)
         if self._watching is None or self._watching.done():
             self._watching = asyncio.create_task(self._watch())
 
-    def unsubscribe(self, subscriber: Subscriber) -> None:
-        """Tell it no more."""
-        self._subscribers.discard(subscriber)
-
     async def _watch(self) -> None:
-        while self._subscribers:
+        while self.pages:
             await self._ask(with_hashes=time.monotonic() - self._hashed_s > _HASHES_S)
-            events = StreamEvents([self._answer()])
-            for subscriber in tuple(self._subscribers):
-                subscriber(events)
+            frames = text_frames([msgspec.json.encode(self._answer())])
+            for page in tuple(self.pages):
+                page.push(frames)
             await asyncio.sleep(_PAUSE_S)
 
     async def _ask(self, *, with_hashes: bool) -> None:
@@ -168,10 +164,7 @@ class ClusterStream(WebConnection):
 
     async def enter(self) -> None:
         """See :class:`WebConnection`."""
-        self._watch.subscribe(self._push_events)
-
-    def _push_events(self, events: StreamEvents) -> None:
-        self.push(events.frames())
+        self._watch.add(self)
 
     async def received(self, _text: str) -> None:
         """See :class:`WebConnection`.  A page has nothing to say here."""
@@ -179,4 +172,4 @@ class ClusterStream(WebConnection):
 
     def leave(self) -> None:
         """See :class:`WebConnection`."""
-        self._watch.unsubscribe(self._push_events)
+        self._watch.pages.discard(self)

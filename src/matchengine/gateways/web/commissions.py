@@ -23,6 +23,11 @@ def rates(market: pb.InstrumentStatusResponse) -> dict[str, str]:
     return {role: plain(Decimal(rate) / 1_000_000) for role, rate in millionths.items()}
 
 
+def fee_row(market: pb.InstrumentStatusResponse) -> dict[str, str]:
+    """A row of ``asset/tradeFee``."""
+    return {"symbol": market.instrument.symbol, **{f"{role}Commission": rate for role, rate in rates(market).items()}}
+
+
 def for_order(market: pb.InstrumentStatusResponse) -> dict[str, Any]:
     """The answer to ``order/test`` with ``computeCommissionRates``."""
     others = dict.fromkeys(("specialCommissionForOrder", "taxCommissionForOrder"), _NO_RATES)

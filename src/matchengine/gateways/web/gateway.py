@@ -5,23 +5,22 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.gateways.web.account_feed import AccountFeed, AllReports
-from matchengine.gateways.web.api_errors import BAD_SYMBOL, ApiError, wrong
+from matchengine.gateways.web.api_errors import not_listed
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.cluster_watch import ClusterWatch
 from matchengine.gateways.web.connection import Backlog
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.limits import DEFAULT_LIMITS, RequestLimiter, WebLimits
 from matchengine.gateways.web.market_feeds import CONFIRMED_S, BookFeed, TradeFeed
-from matchengine.gateways.web.market_history import MarketHistory
-from matchengine.gateways.web.markets import Market, market_of
+from matchengine.gateways.web.market_history import LastTrade, MarketHistory
 from matchengine.gateways.web.order_session import OrderSession
-from matchengine.gateways.web.profit import Contest, Profits
+from matchengine.gateways.web.profit import Contest
 from matchengine.gateways.web.shared_feed import ANOTHER_CLUSTER, SharedFeeds
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
@@ -46,6 +45,7 @@ _RECENT_S: Final = 10.0
 _AT_ONCE: Final = 8
 _AT_ONCE_FOR_ALL: Final = 32
 
+K = TypeVar("K")
 T = TypeVar("T")
 
 
@@ -79,26 +79,19 @@ class WebGateway:
         self.history = MarketHistory(self.reader)
         self.orders = OrderSession(settings.addresses, settings.tls, cluster)
         self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
-        self.trades = SharedFeeds(self._trade_feed, _MOST_FEEDS)
-        self.books = SharedFeeds(self._book_feed, _MOST_FEEDS)
+        self.trades = SharedFeeds[str, TradeFeed](partial(TradeFeed, self.reader, self.history), _MOST_FEEDS)
+        self.books = SharedFeeds[str, BookFeed](partial(BookFeed, self.reader), _MOST_FEEDS)
         self.accounts = SharedFeeds(self._account_feed, _MAX_ACCOUNTS)
         self._all_reports = SharedFeeds(self._feed_of_all_accounts, 1)
-        self.profits = Profits()
         self.contest = Contest(self.reader, settings.ranking, settings.ranking_asset, settings.quote)
         self.backlog = Backlog()
         self.limiter = RequestLimiter(settings.limits)
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
-        self._markets: dict[str, Market] = {}
+        self._symbols: list[str] = []
         self._looked_s = -_LOOK_AGAIN_S
         self._polled_s: dict[str, float] = {}
         self._recent: list[pb.InstrumentStatusResponse] = []
         self._recent_s = -_RECENT_S
-
-    def _trade_feed(self, symbol: str) -> TradeFeed:
-        return TradeFeed(self.reader, self.history, symbol)
-
-    def _book_feed(self, symbol: str) -> BookFeed:
-        return BookFeed(self.reader, symbol)
 
     def _account_feed(self, owner: tuple[int, str]) -> AccountFeed:
         reader = self._accounts_reader.for_account(*owner)
@@ -138,7 +131,7 @@ class WebGateway:
                 # First: in the new cluster, the sequences of feeds and the id of the session mean something else.
                 await self._leave_cluster(ANOTHER_CLUSTER)
                 self._identity.id = successor
-                self._markets, self._looked_s = {}, -_LOOK_AGAIN_S
+                self._symbols, self._looked_s = [], -_LOOK_AGAIN_S
                 self.history.forget()
 
     async def _check_journal(self) -> None:
@@ -156,28 +149,26 @@ class WebGateway:
 
     # --- markets ---------------------------------------------------------------------------
 
-    async def markets(self) -> dict[str, Market]:
-        """All markets by their symbols, as they are now."""
+    async def symbols(self) -> list[str]:
+        """Those of all markets, as they are now."""
         listed = await self.reader.instruments()
         self._looked_s = asyncio.get_running_loop().time()
-        known = (each for each in listed.instruments if not each.delisted)
-        self._markets = {each.symbol: market_of(each, self.settings.quote) for each in known}
-        return self._markets
+        self._symbols = [each.symbol for each in listed.instruments if not each.delisted]
+        return self._symbols
 
-    async def market(self, symbol: str) -> Market:
-        """The market with this symbol; ApiError if there is none."""
-        if symbol not in self._markets and asyncio.get_running_loop().time() - self._looked_s >= _LOOK_AGAIN_S:
-            await self.markets()
-        if symbol not in self._markets:
-            raise _not_listed(symbol)
-        return self._markets[symbol]
+    async def listed(self, symbol: str) -> str:
+        """The same symbol; ApiError unless a market has it."""
+        if symbol not in self._symbols and asyncio.get_running_loop().time() - self._looked_s >= _LOOK_AGAIN_S:
+            await self.symbols()
+        if symbol not in self._symbols:
+            raise not_listed(symbol)
+        return symbol
 
-    async def market_of_stream(self, name: str) -> Market:
-        """The market whose symbol is ``name``, or else is that in lower case, as streams usually have it."""
-        found = _find_any_case(self._markets, name) or _find_any_case(await self.markets(), name)
-        if found is None:
-            raise _not_listed(name)
-        return found
+    async def symbol_of_stream(self, name: str) -> str:
+        """The symbol that is ``name``, or else is that in lower case, as streams usually have it."""
+        if symbol := _find_any_case(self._symbols, name) or _find_any_case(await self.symbols(), name):
+            return symbol
+        raise not_listed(name)
 
     def note_changes(self, reports: Iterable[AnyReport]) -> None:
         """Call this before a client is told of reports, so that :meth:`depth` includes them from then on."""
@@ -196,35 +187,43 @@ class WebGateway:
                 return await self.reader.depth(symbol, levels)
         return await self.books.get(symbol).depth(levels, self._accounts_reader.read_index)
 
-    async def statuses(self, markets: Sequence[Market]) -> list[pb.InstrumentStatusResponse]:
-        """Phase and rules of each market."""
-        return await self.read_each(markets, self.reader.instrument_status)
+    async def sequence_of(self, symbol: str) -> int | None:
+        """A sequence of a market that is as current as :meth:`depth`; None unless its book is followed anyway."""
+        if (feed := self.books.find(symbol)) is None:
+            return None
+        book, trades = await feed.depth(1, self._accounts_reader.read_index), self.trades.find(symbol)
+        # A stream may have sent a trade that has not reached the book yet.
+        return max(book.sequence, trades.sequence if trades else 0)
+
+    async def last_trade(self, symbol: str) -> LastTrade:
+        """The last trade of a market, without a read while its followed book shows no change."""
+        return await self.history.last_trade(symbol, await self.sequence_of(symbol))
+
+    async def statuses(self, symbols: Sequence[str]) -> list[pb.InstrumentStatusResponse]:
+        """The instrument, the phase and the rules of each market."""
+        return await self.read_each(symbols, self.reader.instrument_status)
 
     async def recent_statuses(self) -> list[pb.InstrumentStatusResponse]:
         """Those of all markets, as they were a few seconds ago at most."""
         if (now_s := asyncio.get_running_loop().time()) - self._recent_s >= _RECENT_S:
-            self._recent, self._recent_s = await self.statuses([*(await self.markets()).values()]), now_s
+            self._recent, self._recent_s = await self.statuses(await self.symbols()), now_s
         return self._recent
 
-    async def read_each(self, markets: Sequence[Market], read: Callable[[str], Awaitable[T]]) -> list[T]:
-        """``read(symbol)`` of each market, a few at a time.  A request about one market does not wait for others."""
-        if len(markets) == 1:
-            return [await read(markets[0].symbol)]
+    async def read_each(self, keys: Sequence[K], read: Callable[[K], Awaitable[T]]) -> list[T]:
+        """``read(key)`` of each market or account, a few at a time.  A request about one does not wait for others."""
+        if len(keys) == 1:
+            return [await read(keys[0])]
 
-        async def in_turn(market: Market) -> T:
+        async def in_turn(key: K) -> T:
             async with self._reading:
-                return await read(market.symbol)
+                return await read(key)
 
         found: list[T] = []
-        for start in range(0, len(markets), _AT_ONCE):
-            found += await asyncio.gather(*map(in_turn, markets[start : start + _AT_ONCE]))
+        for start in range(0, len(keys), _AT_ONCE):
+            found += await asyncio.gather(*map(in_turn, keys[start : start + _AT_ONCE]))
         return found
 
 
-def _not_listed(symbol: str) -> ApiError:
-    return ApiError(*BAD_SYMBOL, detail=wrong("symbol", symbol, "is not listed"))
-
-
-def _find_any_case(markets: Mapping[str, Market], name: str) -> Market | None:
+def _find_any_case(symbols: Sequence[str], name: str) -> str:
     # Two symbols may differ in nothing else.
-    return markets.get(name) or next((each for symbol, each in markets.items() if symbol.lower() == name.lower()), None)
+    return name if name in symbols else next((each for each in symbols if each.lower() == name.lower()), "")

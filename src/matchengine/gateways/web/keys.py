@@ -12,7 +12,7 @@ import os
 import re
 import secrets
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
@@ -165,12 +165,9 @@ def issue_key(path: Path, account: int = 0, trader: str = "", *, public_key: str
 def put_key(path: Path, key: ApiKey) -> bool:
     """Add a key to the file, or replace the one of its name; whether that has changed the file."""
     check_key(key)
-    path = path.resolve()  # not to replace a link
-    make_directory(path.parent, 0o777)
-    with _locked(path.parent):
-        keys = {each.key: each for each in read_keys(path)}
-        if is_new := keys.get(key.key) != key:
-            _write_keys(path, (keys | {key.key: key}).values())
+    make_directory(path.resolve().parent, 0o777)
+    with _editing(path) as keys:
+        is_new, keys[key.key] = keys.get(key.key) != key, key
     return is_new
 
 
@@ -188,27 +185,24 @@ def check_key(key: ApiKey) -> None:
 
 def remove_key(path: Path, name: str) -> ApiKey:
     """Take a key out of the file, and return it; RefusedError if it is not there."""
-    path = path.resolve()  # not to replace a link
-    with _locked(path.parent):
-        keys = {each.key: each for each in read_keys(path)}
+    with _editing(path) as keys:
         if name not in keys:
             # Not all of it: it may be a secret, given by mistake.
-            raise RefusedError(f"{path}: the API key that begins with {name[:8]!r} is not in this file")
-        removed = keys.pop(name)
-        _write_keys(path, keys.values())
-    return removed
+            raise RefusedError(f"{path.resolve()}: the API key that begins with {name[:8]!r} is not in this file")
+        return keys.pop(name)
 
 
 @contextmanager
-def _locked(directory: Path) -> Iterator[None]:
-    """Wait for others that issue keys: each writes all that it has read, and would leave out the other's key."""
-    handle = os.open(directory, os.O_RDONLY)
+def _editing(path: Path) -> Iterator[dict[str, ApiKey]]:
+    """The keys of a file by their names, which are written again if the block has changed them."""
+    path = path.resolve()  # not to replace a link
+    handle = os.open(path.parent, os.O_RDONLY)
     try:
+        # Each writer writes all that it has read, and would leave out the key of another one.
         fcntl.flock(handle, fcntl.LOCK_EX)
-        yield
+        before = {each.key: each for each in read_keys(path)}
+        yield (keys := dict(before))
+        if keys != before:
+            replace_file(path, msgspec.json.format(msgspec.json.encode([*map(_Record.of, keys.values())])) + b"\n")
     finally:
         os.close(handle)
-
-
-def _write_keys(path: Path, keys: Iterable[ApiKey]) -> None:
-    replace_file(path, msgspec.json.format(msgspec.json.encode([_Record.of(key) for key in keys])) + b"\n")

@@ -8,18 +8,22 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from matchengine.gateways.web.candles import Kline, Window, next_start
+from matchengine.gateways.web.candles import next_start
 from matchengine.gateways.web.numbers import NS_IN_MS, amount, milliseconds, milliseconds_up, plain, ratio, total
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.journal_pb2 import Candle
 from matchengine.venue.typed_records import TradeRow
 
 #: Price and quantity.
 Pairs = list[tuple[str, str]]
+#: The fields of a 24-hour ticker: the name in a response, the letter in an event, and the value.
+DayFields = list[tuple[str, str, Any]]
 #: Of a feed, or of a query.
 AnyTrade: TypeAlias = TradeRow | pb.Trade
 
 #: The quantity of a level that is gone.  python-binance keeps a level in its book unless it has exactly this text.
 _GONE: Final = "0.00000000"
+_BEST_LETTERS: Final = {"symbol": "s", "bidPrice": "b", "bidQty": "B", "askPrice": "a", "askQty": "A"}
 
 
 def pairs(levels: Iterable[pb.Level]) -> Pairs:
@@ -27,13 +31,8 @@ def pairs(levels: Iterable[pb.Level]) -> Pairs:
     return [(level.price, level.quantity) for level in levels]
 
 
-def book(found: pb.DepthResponse) -> dict[str, Any]:
-    """A book as a whole; changes of it have higher numbers than ``lastUpdateId``."""
-    return best_levels(found.sequence, found.bids, found.asks)
-
-
 def best_levels(sequence: int, bids: Iterable[pb.Level], asks: Iterable[pb.Level]) -> dict[str, Any]:
-    """The best levels of a book, after update ``sequence``."""
+    """The best levels of a book, after update ``sequence``; its changes have higher numbers."""
     return {"lastUpdateId": sequence, "bids": pairs(bids), "asks": pairs(asks)}
 
 
@@ -53,8 +52,7 @@ def best_prices(symbol: str, bids: Pairs, asks: Pairs) -> dict[str, Any]:
 
 def best_prices_event(sequence: int, row: dict[str, Any]) -> dict[str, Any]:
     """The best prices as an event of a stream."""
-    names = {"symbol": "s", "bidPrice": "b", "bidQty": "B", "askPrice": "a", "askQty": "A"}
-    return {"u": sequence, **{names[name]: value for name, value in row.items()}}
+    return {"u": sequence, **{_BEST_LETTERS[name]: value for name, value in row.items()}}
 
 
 def buyer_made(trade: AnyTrade) -> bool:
@@ -89,32 +87,17 @@ def aggregate_row(trade: AnyTrade) -> dict[str, Any]:
     }
 
 
-class TradeEvent(
-    msgspec.Struct,
-    tag_field="e",
-    tag="trade",
-    rename={
-        "now_ms": "E",
-        "symbol": "s",
-        "trade_id": "t",
-        "price": "p",
-        "quantity": "q",
-        "time_ms": "T",
-        "buyer_made": "m",
-        "is_best": "M",
-    },
-    gc=False,
-):
+class TradeEvent(msgspec.Struct, tag_field="e", tag="trade", gc=False):
     """A trade in a stream.  There are tens of thousands in a second, and a dictionary takes twice as long."""
 
-    now_ms: int
-    symbol: str
-    trade_id: int
-    price: str
-    quantity: str
-    time_ms: int
-    buyer_made: bool
-    is_best: bool = True
+    now_ms: int = msgspec.field(name="E")
+    symbol: str = msgspec.field(name="s")
+    trade_id: int = msgspec.field(name="t")
+    price: str = msgspec.field(name="p")
+    quantity: str = msgspec.field(name="q")
+    time_ms: int = msgspec.field(name="T")
+    buyer_made: bool = msgspec.field(name="m")
+    is_best: bool = msgspec.field(name="M", default=True)
 
 
 def trade_events(symbol: str, trades: Iterable[TradeRow], now_ms: int) -> Iterator[TradeEvent]:
@@ -138,114 +121,89 @@ def aggregate_event(symbol: str, trade: TradeRow, now_ms: int) -> dict[str, Any]
     return {"e": "aggTrade", "E": now_ms, "s": symbol, **aggregate_row(trade)}
 
 
-def candle_row(candle: Kline, interval: str) -> list[Any]:
+def candle_row(candle: Candle, interval: str) -> list[Any]:
     """A row of ``klines``."""
     return [
-        candle.start_ms,
+        milliseconds(candle.time),
         candle.open,
         candle.high,
         candle.low,
         candle.close,
-        plain(candle.volume),
-        next_start(interval, candle.start_ms) - 1,
-        plain(candle.quote),
+        candle.volume,
+        next_start(interval, milliseconds(candle.time)) - 1,
+        candle.notional,
         candle.trades,
-        plain(candle.taker_volume),
-        plain(candle.taker_quote),
+        candle.taker_buy_volume,
+        candle.taker_buy_notional,
         "0",
     ]
 
 
-def candle_event(symbol: str, candle: Kline, interval: str, now_ms: int) -> dict[str, Any]:
+def candle_event(symbol: str, candle: Candle, interval: str, now_ms: int) -> dict[str, Any]:
     """A candle in a stream; ``x`` tells whether it is complete."""
-    end_ms = next_start(interval, candle.start_ms)
+    end_ms = next_start(interval, milliseconds(candle.time))
     content = {
-        "t": candle.start_ms,
+        "t": milliseconds(candle.time),
         "T": end_ms - 1,
         "s": symbol,
         "i": interval,
-        "f": candle.first_id,
-        "L": candle.last_id,
+        "f": candle.first_trade_id or -1,
+        "L": candle.last_trade_id or -1,
         "o": candle.open,
         "c": candle.close,
         "h": candle.high,
         "l": candle.low,
-        "v": plain(candle.volume),
+        "v": candle.volume,
         "n": candle.trades,
         "x": end_ms <= now_ms,
-        "q": plain(candle.quote),
-        "V": plain(candle.taker_volume),
-        "Q": plain(candle.taker_quote),
+        "q": candle.notional,
+        "V": candle.taker_buy_volume,
+        "Q": candle.taker_buy_notional,
         "B": "0",
     }
     return {"e": "kline", "E": now_ms, "s": symbol, "k": content}
 
 
-def day_row(symbol: str, window: Window, book: pb.DepthResponse, now_ms: int) -> dict[str, Any]:
-    """A row of ``ticker/24hr``."""
-    day, best = window.candle, best_prices(symbol, pairs(book.bids), pairs(book.asks))
+def day_fields(symbol: str, day: Candle, last: pb.Trade, book: pb.DepthResponse, now_ms: int) -> DayFields:
+    """The ticker of the trades in ``day``, with the ``last`` trade of the market."""
+    best = best_prices(symbol, pairs(book.bids), pairs(book.asks))
     change = total(Decimal(day.close), -Decimal(day.open))
-    return {
-        **best,
-        "priceChange": plain(change),
-        "priceChangePercent": ratio(change * 100, Decimal(day.open), 3),
-        "weightedAvgPrice": ratio(day.quote, day.volume, 8),
-        "prevClosePrice": day.open,
-        "lastPrice": day.close,
-        "lastQty": window.last_quantity,
-        "openPrice": day.open,
-        "highPrice": day.high,
-        "lowPrice": day.low,
-        "volume": plain(day.volume),
-        "quoteVolume": plain(day.quote),
-        "openTime": day.start_ms,
-        "closeTime": now_ms,
-        "firstId": day.first_id,
-        "lastId": day.last_id,
-        "count": day.trades,
-    }
+    return [
+        *((name, _BEST_LETTERS[name], value) for name, value in best.items()),
+        ("priceChange", "p", plain(change)),
+        ("priceChangePercent", "P", ratio(change * 100, Decimal(day.open), 3)),
+        ("weightedAvgPrice", "w", average(day)),
+        ("prevClosePrice", "x", day.open),
+        ("lastPrice", "c", day.close),
+        ("lastQty", "Q", last.quantity if day.trades else "0"),
+        ("openPrice", "o", day.open),
+        ("highPrice", "h", day.high),
+        ("lowPrice", "l", day.low),
+        ("volume", "v", day.volume),
+        ("quoteVolume", "q", day.notional),
+        ("openTime", "O", milliseconds(day.time)),
+        ("closeTime", "C", now_ms),
+        ("firstId", "F", day.first_trade_id or -1),
+        ("lastId", "L", day.last_trade_id or -1),
+        ("count", "n", day.trades),
+    ]
 
 
-def short_day_row(row: dict[str, Any]) -> dict[str, Any]:
-    """The same row of the type ``MINI``."""
-    return {name: value for name, value in row.items() if _DAY_FIELDS[name] in "sohlcvqOCFLn"}
+def day_row(fields: DayFields, *, is_short: bool) -> dict[str, Any]:
+    """A row of ``ticker/24hr``; the short one is that of the type ``MINI``."""
+    return {name: value for name, letter, value in fields if not is_short or letter in "sohlcvqOCFLn"}
 
 
-_DAY_FIELDS = {
-    "symbol": "s",
-    "priceChange": "p",
-    "priceChangePercent": "P",
-    "weightedAvgPrice": "w",
-    "prevClosePrice": "x",
-    "lastPrice": "c",
-    "lastQty": "Q",
-    "bidPrice": "b",
-    "bidQty": "B",
-    "askPrice": "a",
-    "askQty": "A",
-    "openPrice": "o",
-    "highPrice": "h",
-    "lowPrice": "l",
-    "volume": "v",
-    "quoteVolume": "q",
-    "openTime": "O",
-    "closeTime": "C",
-    "firstId": "F",
-    "lastId": "L",
-    "count": "n",
-}
-
-
-def day_event(row: dict[str, Any], now_ms: int) -> dict[str, Any]:
+def day_event(fields: DayFields, now_ms: int) -> dict[str, Any]:
     """The last 24 hours as an event of a stream."""
-    return {"e": "24hrTicker", "E": now_ms, **{_DAY_FIELDS[name]: value for name, value in row.items()}}
+    return {"e": "24hrTicker", "E": now_ms, **{letter: value for _, letter, value in fields}}
 
 
-def short_day_event(row: dict[str, Any], now_ms: int) -> dict[str, Any]:
+def short_day_event(fields: DayFields, now_ms: int) -> dict[str, Any]:
     """The same event without the fields that few clients need."""
-    return {"e": "24hrMiniTicker", "E": now_ms, **{name: day_event(row, now_ms)[name] for name in "scohlvq"}}
+    return {"e": "24hrMiniTicker", "E": now_ms, **{letter: value for _, letter, value in fields if letter in "scohlvq"}}
 
 
-def average(candle: Kline) -> str:
-    """The mean price of a candle, or the last one before it if nothing was traded."""
-    return ratio(candle.quote, candle.volume, 8) if candle.trades else candle.close
+def average(candle: Candle) -> str:
+    """The mean price of a candle's trades; 0 if it has none."""
+    return ratio(Decimal(candle.notional), Decimal(candle.volume), 8)

@@ -11,16 +11,15 @@ import math
 import time
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable
 from contextlib import aclosing, suppress
-from itertools import groupby
 from operator import attrgetter
 from typing import Any, Final
 
 from matchengine.errors import GapError
 from matchengine.gateways.web import market_answers as answers
-from matchengine.gateways.web.candles import DAY_MS, CandleSeries, Kline, Window, candle_of, first_start, interval_start
-from matchengine.gateways.web.market_history import MarketHistory
+from matchengine.gateways.web.candles import DAY_MS, first_start, interval_start
+from matchengine.gateways.web.market_history import LastTrade, MarketHistory
 from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed, StreamEvents, Subscriber
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.live_books import LiveBook
@@ -36,7 +35,6 @@ CONFIRMED_S: Final = 1.0
 #: How long a request waits for a change of the book that is on its way, before it reads the cluster instead.
 _DUE_S: Final = 0.1
 _TICK_S: Final = 1.0
-_SECOND_NS: Final = 1_000_000_000
 #: After an interruption, the candles that have ended in this time are still told.
 _MOST_LATE_MS: Final = 100_000
 _MOST_CANDLES: Final = 1000
@@ -61,61 +59,6 @@ def _after(last_id: int, trades: list[TradeRow]) -> list[TradeRow]:
     return trades[bisect_right(trades, last_id, key=attrgetter("trade_id")) :]
 
 
-def _by_second(trades: list[TradeRow]) -> Iterator[list[TradeRow]]:
-    """Each stretch of trades within one second of the exchange's time."""
-    return ([*stretch] for _, stretch in groupby(trades, lambda trade: trade.exchange_time // _SECOND_NS))
-
-
-class _LiveSums:
-    """The present candles and the last 24 hours of a market, for its streams.
-
-    Each begins from a query, which has all trades that the feed has sent before, and perhaps some that it has not.
-    Trades wait here until :meth:`add_trades`, which is not called during a query, and count if their ids are new to it.
-    """
-
-    def __init__(self, history: MarketHistory, symbol: str) -> None:
-        self.series: dict[str, CandleSeries] = {}
-        self.day: Window | None = None
-        self._history = history
-        self._symbol = symbol
-        self._day_ms = 0
-        self._waiting: list[tuple[Kline, list[TradeRow]]] = []
-
-    def take(self, trades: list[TradeRow]) -> None:
-        """Keep the next trades of the feed."""
-        self._waiting += ((candle_of(together), together) for together in _by_second(trades))
-
-    async def keep_series(self, intervals: Iterable[str], told_ms: int) -> None:
-        """Have series of just these intervals; a new one begins with the candle that contains ``told_ms``."""
-        known, self.series = self.series, {}
-        for interval in intervals:
-            # A candle that is not kept whole is not told.
-            with suppress(GapError):
-                self.series[interval] = known.get(interval) or await self._history.series(
-                    self._symbol, interval, interval_start(interval, told_ms), now_ms() + DAY_MS, _MOST_CANDLES
-                )
-
-    async def keep_day(self, now: int) -> None:
-        """Have the 24 hours up to ``now``."""
-        if self.day is None or self._day_ms != start_of_day(now):
-            self._day_ms = start_of_day(now)
-            self.day = await self._history.window(self._symbol, self._day_ms)
-
-    def add_trades(self) -> None:
-        """Add the trades that wait."""
-        for series in self.series.values():
-            series.extend(candle for candle, _ in self._new(series.last_id))
-        if self.day is not None:
-            for candle, trades in self._new(self.day.last_id):
-                self.day.add(candle, trades[-1].quantity)
-        self._waiting.clear()
-
-    def _new(self, last_id: int) -> Iterator[tuple[Kline, list[TradeRow]]]:
-        for candle, trades in self._waiting:
-            if candle.last_id > last_id:
-                yield candle if candle.first_id > last_id else candle_of(_after(last_id, trades)), trades
-
-
 class TradeFeed(SharedFeed):
     """The trades of a market from now on.
 
@@ -129,8 +72,6 @@ class TradeFeed(SharedFeed):
         self._history = history
         self._last_trades: deque[answers.AnyTrade] = deque(maxlen=_LAST_TRADES)
         self._complete_since = 0
-        #: While a stream needs them.
-        self._sums: _LiveSums | None = None
         self._told_ms = now_ms()
         self._news = asyncio.Event()
 
@@ -154,7 +95,7 @@ class TradeFeed(SharedFeed):
                 if batch.gap:
                     self.tell_gap(batch.complete_since)
                     self._last_trades.clear()
-                    self._sums, self._complete_since = None, batch.complete_since
+                    self._complete_since = batch.complete_since
                 # Trades come again if the first query had them, or if all nodes were lost before the rest of a batch.
                 self._add(_after(self._last_trades[-1].trade_id if self._last_trades else 0, batch.trades))
                 if not batch.more:
@@ -176,8 +117,6 @@ class TradeFeed(SharedFeed):
             return
         self._last_trades.extend(trades)
         self._news.set()
-        if self._sums is not None:
-            self._sums.take(trades)
         symbol, now = self.symbol, now_ms()
         self.publish_all("trade", answers.trade_events(symbol, trades, now))
         self.publish_all("aggTrade", (answers.aggregate_event(symbol, trade, now) for trade in trades))
@@ -199,39 +138,40 @@ class TradeFeed(SharedFeed):
         return answers.last_trades_event(self.symbol, self._last_trades, complete_since, now_ms())
 
     async def _tick(self) -> None:
-        try:
-            while True:
-                await asyncio.sleep(_TICK_S)
-                await self._tell_sums(now := now_ms())
-                self._told_ms = now
-        finally:
-            # Trades would pile up while the nodes answer no query.
-            self._sums = None
+        while True:
+            await asyncio.sleep(_TICK_S)
+            await self._tell_sums(now_ms())
 
     async def _tell_sums(self, now: int) -> None:
         """Tell the tickers, the candles of now, and once more those that have ended since the last time."""
-        intervals = [stream.removeprefix(KLINE) for stream in self.streams if stream.startswith(KLINE)]
+        candle_streams = [stream for stream in self.streams if stream.startswith(KLINE)]
         has_tickers = not _TICKERS.isdisjoint(self.streams)
-        if not (intervals or has_tickers):
-            self._sums = None
+        if not (candle_streams or has_tickers):
+            self._told_ms = now
             return
-        sums = self._sums = self._sums or _LiveSums(self._history, self.symbol)
-        await sums.keep_series(intervals, max(self._told_ms, now - _MOST_LATE_MS))
-        if has_tickers:
-            await sums.keep_day(now)
+        # Not the followed book: candles are told as complete only once, and need all trades from before their end.
         book = await self._reader.depth(self.symbol, 1)
-        if intervals:
-            # Candles are told as complete only once, and trades from before their end may still be on their way.
-            await self.reach(book.sequence)
-        sums.add_trades()
-        if has_tickers and sums.day is not None:
-            row = answers.day_row(self.symbol, sums.day, book, now)
-            self.publish("ticker", answers.day_event, row, now)
-            self.publish("miniTicker", answers.short_day_event, row, now)
-        for interval, series in sums.series.items():
-            for candle in series.first(_MOST_CANDLES, now):
-                self.publish(KLINE + interval, answers.candle_event, self.symbol, candle, interval, now)
-            series.drop_ended(now)
+        last = await self._history.last_trade(self.symbol, book.sequence)
+        if has_tickers:
+            window = await self._history.window(last, start_of_day(now))
+            day = answers.day_fields(self.symbol, window, last.trade, book, now)
+            self.publish("ticker", answers.day_event, day, now)
+            self.publish("miniTicker", answers.short_day_event, day, now)
+        # All are read first, so that no complete candle is told again after a failure.
+        events = {stream: await self._candle_events(stream, last, now) for stream in candle_streams}
+        self._told_ms = now
+        for stream in candle_streams:
+            self.publish_all(stream, events[stream])
+
+    async def _candle_events(self, stream: str, last: LastTrade, now: int) -> list[dict[str, Any]]:
+        interval = stream.removeprefix(KLINE)
+        since_ms = interval_start(interval, max(self._told_ms, now - _MOST_LATE_MS))
+        try:
+            candles = await self._history.kept_candles(last, interval, since_ms, now, _MOST_CANDLES)
+        except GapError as error:
+            self.interrupt(str(error), stream)
+            return []
+        return [answers.candle_event(self.symbol, candle, interval, now) for candle in candles]
 
 
 class BookFeed(SharedFeed):

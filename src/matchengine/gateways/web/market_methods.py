@@ -4,23 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import re
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any, Final
 
 import msgspec
 
 from matchengine.errors import MatchEngineError
+from matchengine.gateways.web import commissions, markets
 from matchengine.gateways.web import market_answers as answers
-from matchengine.gateways.web import markets
 from matchengine.gateways.web.api_errors import ApiError, missing, unsupported, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.candles import INTERVALS, start_of_latest
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import now_ms, start_of_day
-from matchengine.gateways.web.markets import Market
 from matchengine.gateways.web.numbers import milliseconds
 from matchengine.gateways.web.order_session import TIMEOUT_S
-from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, read_rows
+from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, read_rows
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -42,25 +42,24 @@ async def server_time(_gateway: WebGateway, _call: Call) -> dict[str, int]:
 async def system_status(gateway: WebGateway, _call: Call) -> dict[str, Any]:
     """Whether the cluster answers."""
     try:
-        await asyncio.wait_for(gateway.markets(), TIMEOUT_S)
+        await asyncio.wait_for(gateway.symbols(), TIMEOUT_S)
     except (MatchEngineError, TimeoutError):
         return {"status": 1, "msg": "system_maintenance"}
     return {"status": 0, "msg": "normal"}
 
 
-async def _chosen(gateway: WebGateway, call: Call) -> tuple[list[Market], bool]:
-    """The markets that are asked for, and whether it is a single one by name.  Each of several has a weight."""
+async def _chosen(gateway: WebGateway, call: Call) -> list[str]:
+    """The symbols that are asked for.  Each of several has a weight."""
     parameters = call.parameters
     _require_one_of(parameters, "symbol", "symbols")
-    if is_single := parameters.has("symbol"):
-        chosen = [await gateway.market(parameters.text("symbol"))]
-    elif parameters.has("symbols"):
-        chosen = [await gateway.market(name) for name in dict.fromkeys(_list(parameters, "symbols"))]
+    if parameters.has("symbol"):
+        return await _with_status(gateway, parameters, [await gateway.listed(parameters.text("symbol"))])
+    if parameters.has("symbols"):
+        chosen = [await gateway.listed(name) for name in dict.fromkeys(_list(parameters, "symbols"))]
     else:
-        chosen = list((await gateway.markets()).values())
-    if not is_single:
-        gateway.limiter.charge(call.client, len(chosen))
-    return await _with_status(gateway, parameters, chosen), is_single
+        chosen = await gateway.symbols()
+    gateway.limiter.charge(call.client, len(chosen))
+    return await _with_status(gateway, parameters, chosen)
 
 
 def _require_one_of(parameters: Parameters, *names: str) -> None:
@@ -75,23 +74,23 @@ def _list(parameters: Parameters, name: str) -> list[str]:
         raise missing(name, wrong(name, text, 'is not a list such as ["A","B"]')) from None
 
 
-async def _with_status(gateway: WebGateway, parameters: Parameters, chosen: list[Market]) -> list[Market]:
+async def _with_status(gateway: WebGateway, parameters: Parameters, chosen: list[str]) -> list[str]:
     """The markets that have the ``symbolStatus``, if one is asked for; ApiError if a single one has another."""
     if not parameters.has("symbolStatus"):
         return chosen
     choices = {status: status for status in markets.STATUSES.values()}
     wanted = parameters.choice("symbolStatus", choices, ApiError(-1122, "Invalid symbolStatus."))
     found = zip(chosen, await gateway.statuses(chosen), strict=True)
-    matching = [market for market, status in found if markets.status_of(status.rules) == wanted]
+    matching = [symbol for symbol, status in found if markets.status_of(status.rules) == wanted]
     if parameters.has("symbol") and not matching:
         raise ApiError(-1220, "The symbol's status does not match the requested symbolStatus.")
     return matching
 
 
-async def _with_rules(gateway: WebGateway, call: Call) -> list[tuple[Market, pb.InstrumentStatusResponse]]:
-    await gateway.markets()  # an instrument may have got another tick or lot size
-    chosen, _ = await _chosen(gateway, call)
-    return list(zip(chosen, await gateway.statuses(chosen), strict=True))
+async def _statuses(gateway: WebGateway, call: Call) -> list[pb.InstrumentStatusResponse]:
+    if call.parameters.has("symbol") or call.parameters.has("symbols"):
+        await gateway.symbols()  # a market may have been listed or delisted just now
+    return await gateway.statuses(await _chosen(gateway, call))
 
 
 async def exchange_info(gateway: WebGateway, call: Call) -> dict[str, Any]:
@@ -101,8 +100,8 @@ async def exchange_info(gateway: WebGateway, call: Call) -> dict[str, Any]:
         _require_one_of(parameters, "symbol", "symbols", name)
     permission = parameters.optional("permissions") or "SPOT"
     permissions = _list(parameters, "permissions") if permission.startswith("[") else [permission]
-    found = await _with_rules(gateway, call)
-    rows = [markets.symbol_row(*each) for each in found if "SPOT" in permissions]
+    found = await _statuses(gateway, call)
+    rows = [markets.symbol_row(status, gateway.settings.quote) for status in found if "SPOT" in permissions]
     if not parameters.flag("showPermissionSets", default=True):
         rows = [row | {"permissionSets": []} for row in rows]
     limits = gateway.limiter.rate_limits()
@@ -112,7 +111,7 @@ async def exchange_info(gateway: WebGateway, call: Call) -> dict[str, Any]:
 async def trade_fees(gateway: WebGateway, call: Call) -> list[dict[str, str]]:
     """The fee rates of one market or of all; every account has the same."""
     await gateway.reader_of(call).last_report()  # refused if the account is not granted
-    return [markets.fee_row(*each) for each in await _with_rules(gateway, call)]
+    return [commissions.fee_row(status) for status in await _statuses(gateway, call)]
 
 
 async def order_rate(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
@@ -124,17 +123,22 @@ async def order_rate(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 
 async def depth(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The best levels of a book."""
-    market = await gateway.market(call.parameters.text("symbol"))
-    await _with_status(gateway, call.parameters, [market])
-    return answers.book(await gateway.depth(market.symbol, call.parameters.limit(100, _MOST_LEVELS)))
+    symbol = await gateway.listed(call.parameters.text("symbol"))
+    await _with_status(gateway, call.parameters, [symbol])
+    book = await gateway.depth(symbol, call.parameters.limit(100, _MOST_LEVELS))
+    return answers.best_levels(book.sequence, book.bids, book.asks)
 
 
 # --- trades --------------------------------------------------------------------------------
 
 
-async def _some_trades(gateway: WebGateway, parameters: Parameters) -> list[pb.Trade]:
+async def _some_trades(gateway: WebGateway, parameters: Parameters) -> Sequence[pb.Trade]:
     """The trades from an id or a time on, or the latest ones."""
-    symbol, first = (await gateway.market(parameters.text("symbol"))).symbol, first_id(parameters, "fromId")
+    symbol, first = await gateway.listed(parameters.text("symbol")), first_id(parameters, "fromId")
+    if not (first or parameters.has("startTime") or parameters.has("endTime")):
+        async with in_time():
+            limit = parameters.limit(DEFAULT_ROWS, MOST_ROWS)
+            return await gateway.history.last_trades(symbol, limit, await gateway.sequence_of(symbol))
     query = partial(gateway.reader.past_trades, symbol, first_trade_id=first)
     return await read_rows(query, lambda page: page.trades, parameters, first)
 
@@ -162,39 +166,44 @@ async def candles(gateway: WebGateway, call: Call) -> list[list[Any]]:
         return milliseconds(parameters.time_ns(name)) if parameters.has(name) else default
 
     limit, until = parameters.limit(DEFAULT_ROWS, MOST_ROWS), min(time_ms("endTime", now_ms()), now_ms())
-    symbol = (await gateway.market(parameters.text("symbol"))).symbol
+    symbol = await gateway.listed(parameters.text("symbol"))
     since = time_ms("startTime", start_of_latest(interval, until, limit))
     if since > until:
         return []
     # With startTime=0, python-binance and freqtrade ask where the candles of a market begin.
-    read = gateway.history.series if time_ms("startTime", 0) else gateway.history.kept_series
-    series = await read(symbol, interval, since, until, limit)
-    return [answers.candle_row(candle, interval) for candle in series.first(limit, until)]
+    read = gateway.history.candles if time_ms("startTime", 0) else gateway.history.kept_candles
+    found = await read(await gateway.last_trade(symbol), interval, since, until, limit)
+    return [answers.candle_row(candle, interval) for candle in found]
 
 
 async def average_price(gateway: WebGateway, call: Call) -> dict[str, Any]:
-    """The mean price of the last minutes."""
-    symbol = (await gateway.market(call.parameters.text("symbol"))).symbol
-    window = await gateway.history.window(symbol, start_of_latest("1m", now_ms(), _AVERAGE_MINUTES))
-    return {"mins": _AVERAGE_MINUTES, "price": answers.average(window.candle), "closeTime": now_ms()}
+    """The mean price of the last minutes, or the last price before them if nothing was traded."""
+    last = await gateway.last_trade(await gateway.listed(call.parameters.text("symbol")))
+    window = await gateway.history.window(last, start_of_latest("1m", now_ms(), _AVERAGE_MINUTES))
+    price = answers.average(window) if window.trades else window.close
+    return {"mins": _AVERAGE_MINUTES, "price": price, "closeTime": now_ms()}
 
 
 # --- tickers -------------------------------------------------------------------------------
+
+
+async def _tickers(gateway: WebGateway, call: Call, read: Callable[[str], Awaitable[dict[str, Any]]]) -> Any:
+    """The row of the market that ``symbol`` names, or else a list of rows."""
+    rows = await gateway.read_each(await _chosen(gateway, call), read)
+    return rows[0] if call.parameters.has("symbol") else rows
 
 
 async def day(gateway: WebGateway, call: Call) -> Any:
     """The last 24 hours of one market, or of several."""
 
     async def read(symbol: str) -> dict[str, Any]:
-        window = await gateway.history.window(symbol, start_of_day(now_ms()))
-        row = answers.day_row(symbol, window, await gateway.depth(symbol), now_ms())
-        return answers.short_day_row(row) if is_short else row
+        book, last = await asyncio.gather(gateway.depth(symbol), gateway.last_trade(symbol))
+        window = await gateway.history.window(last, start_of_day(now_ms()))
+        return answers.day_row(answers.day_fields(symbol, window, last.trade, book, now_ms()), is_short=is_short)
 
     error = ApiError(-1139, "Invalid ticker type.")
     is_short = call.parameters.has("type") and call.parameters.choice("type", {"FULL": False, "MINI": True}, error)
-    chosen, is_single = await _chosen(gateway, call)
-    rows = await gateway.read_each(chosen, read)
-    return rows[0] if is_single else rows
+    return await _tickers(gateway, call, read)
 
 
 async def last_price(gateway: WebGateway, call: Call) -> Any:
@@ -205,17 +214,14 @@ async def last_price(gateway: WebGateway, call: Call) -> Any:
         price = (await gateway.depth(symbol)).last_price or (await gateway.reader.instrument_status(symbol)).last_price
         return {"symbol": symbol, "price": price or "0"}
 
-    chosen, is_single = await _chosen(gateway, call)
-    rows = await gateway.read_each(chosen, read)
-    return rows[0] if is_single else rows
+    return await _tickers(gateway, call, read)
 
 
 async def best_prices(gateway: WebGateway, call: Call) -> Any:
     """The best prices of the books."""
-    chosen, is_single = await _chosen(gateway, call)
-    books = await gateway.read_each(chosen, gateway.depth)
-    rows = [
-        answers.best_prices(market.symbol, answers.pairs(found.bids), answers.pairs(found.asks))
-        for market, found in zip(chosen, books, strict=True)
-    ]
-    return rows[0] if is_single else rows
+
+    async def read(symbol: str) -> dict[str, Any]:
+        book = await gateway.depth(symbol)
+        return answers.best_prices(symbol, answers.pairs(book.bids), answers.pairs(book.asks))
+
+    return await _tickers(gateway, call, read)

@@ -8,9 +8,8 @@ from typing import Any, Final
 
 import msgspec
 
-from matchengine.gateways.web.commissions import rates
 from matchengine.gateways.web.numbers import EXACT, plain
-from matchengine.gateways.web.order_requests import ORDER_TYPES
+from matchengine.gateways.web.order_requests import ORDER_TYPES, SELF_TRADES
 from matchengine.v1 import exchange_pb2 as pb
 
 _SEPARATORS: Final = "-/_:"
@@ -20,7 +19,6 @@ _MOST_UNITS: Final = 2**63 - 1
 #: nautilus_trader from 9.2e9 on in its builds with 64 bits, and from 1.7e13 on in the others.
 _MOST_WITHOUT_RULE: Final = Decimal(9 * 10**9)
 _MOST_WITH_RULE: Final = Decimal(9 * 10**12)
-_SELF_TRADES: Final = ("NONE", "EXPIRE_TAKER", "EXPIRE_MAKER", "EXPIRE_BOTH", "DECREMENT")
 #: Clients know fewer phases: orders are matched, collected, or not accepted.
 STATUSES: Final = {
     pb.PHASE_CONTINUOUS: "TRADING",
@@ -67,13 +65,9 @@ def status_of(rules: pb.InstrumentRules) -> str:
     return STATUSES.get(rules.phase, "BREAK")
 
 
-def fee_row(market: Market, status: pb.InstrumentStatusResponse) -> dict[str, str]:
-    """A row of ``asset/tradeFee``."""
-    return {"symbol": market.symbol, **{f"{role}Commission": rate for role, rate in rates(status).items()}}
-
-
-def symbol_row(market: Market, status: pb.InstrumentStatusResponse) -> dict[str, Any]:
-    """A market in ``exchangeInfo``."""
+def symbol_row(status: pb.InstrumentStatusResponse, quote: str) -> dict[str, Any]:
+    """A market in ``exchangeInfo``.  For ``quote``, see :func:`market_of`."""
+    market = market_of(status.instrument, quote)
     return {
         "symbol": market.symbol,
         "status": status_of(status.rules),
@@ -84,7 +78,7 @@ def symbol_row(market: Market, status: pb.InstrumentStatusResponse) -> dict[str,
         "quoteAssetPrecision": market.quote_decimals,
         "baseCommissionPrecision": market.base_decimals,
         "quoteCommissionPrecision": market.quote_decimals,
-        "orderTypes": ORDER_TYPES,
+        "orderTypes": [*ORDER_TYPES],
         "icebergAllowed": True,
         "ocoAllowed": True,
         "otoAllowed": False,
@@ -100,7 +94,7 @@ def symbol_row(market: Market, status: pb.InstrumentStatusResponse) -> dict[str,
         "permissions": ["SPOT"],
         "permissionSets": [["SPOT"]],
         "defaultSelfTradePreventionMode": "NONE",
-        "allowedSelfTradePreventionModes": _SELF_TRADES,
+        "allowedSelfTradePreventionModes": [*SELF_TRADES],
     }
 
 

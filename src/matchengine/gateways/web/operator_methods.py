@@ -7,7 +7,6 @@ parameters are read.
 
 from __future__ import annotations
 
-import asyncio
 import hashlib
 import secrets
 from collections import Counter, defaultdict
@@ -37,7 +36,6 @@ _SOURCE: Final = "operators"
 _LAST_ACCOUNT: Final = 2**32 - 1
 _WHOLE_FEE: Final = 1_000_000
 _MOST_ROWS: Final = 500
-_AT_ONCE: Final = 8
 _SHORTEST_ID: Final = 16
 #: Enough to tell keys apart, in the journal.
 _SHOWN_OF_KEY: Final = 8
@@ -88,11 +86,8 @@ async def accounts(gateway: WebGateway, call: Call) -> dict[str, Any]:
             "balances": balances[account],
         }
 
-    rows: list[dict[str, Any]] = []
-    for start in range(0, min(len(known), limit), _AT_ONCE):
-        rows += await asyncio.gather(*map(row, known[start : min(start + _AT_ONCE, limit)]))
     return {
-        "accounts": rows,
+        "accounts": await gateway.read_each(known[:limit], row),
         "nextAccount": known[limit] if len(known) > limit else None,
         "assets": [{"asset": each.symbol, "decimals": each.decimals} for each in await reader.assets()],
         "nextDeposit": (await reader.funding_status(_SOURCE)).next_numbers[_SOURCE],
@@ -101,7 +96,7 @@ async def accounts(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 async def trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The latest trades of a market, with their parties."""
-    symbol, limit = (await gateway.market(call.parameters.text("symbol"))).symbol, call.parameters.limit(30, _MOST_ROWS)
+    symbol, limit = await gateway.listed(call.parameters.text("symbol")), call.parameters.limit(30, _MOST_ROWS)
     page = await gateway.reader_of(call).past_reports(
         all_accounts=True, symbol=symbol, executions=True, newest=True, limit=2 * limit
     )
@@ -161,7 +156,7 @@ async def list_instrument(gateway: WebGateway, call: Call) -> dict[str, str]:
     for name, asset in ("base", base), ("quote", quote):
         if asset not in assets:
             raise RefusedError(wrong(name, asset, "is not an asset; add it first"))
-    if is_listed := symbol in await gateway.markets():
+    if is_listed := symbol in await gateway.symbols():
         status = await reader.instrument_status(symbol)
         old, rules = status.instrument, status.rules
         terms = old.assets.base, old.assets.quote, old.assets.fee_account, rules.maker_fee, rules.taker_fee
@@ -184,7 +179,7 @@ async def list_instrument(gateway: WebGateway, call: Call) -> dict[str, str]:
             else:
                 await client.delist_instrument(symbol)  # it would trade without funds
             raise
-    await gateway.markets()  # with its assets
+    await gateway.symbols()  # so that the next request finds it
     return {"text": text}
 
 

@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.markets import assets_of
 from matchengine.gateways.web.numbers import amount, milliseconds, plain, total
-from matchengine.gateways.web.order_requests import PEGS, SELF_TRADES, TIMES_IN_FORCE
+from matchengine.gateways.web.order_requests import PEGS, SELF_TRADES, TIMES_IN_FORCE, WITH_STOP
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import AnyReport, ReportStatus, ReportType, client_id, is_open
 
@@ -109,7 +109,7 @@ def _status(order: AnyReport, listed: OrderList | None = None) -> str:
 
 def is_stop(order: AnyReport) -> bool:
     """Whether the order has waited for a price, or still does."""
-    return order.ord_type in (pb.ORD_TYPE_STOP, pb.ORD_TYPE_STOP_LIMIT)
+    return order.ord_type in WITH_STOP
 
 
 def _earlier_client_id(report: AnyReport) -> str:

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from matchengine.gateways.web import order_answers as answers
 from matchengine.gateways.web import order_requests as requests
-from matchengine.gateways.web.api_errors import BAD_SYMBOL, UNKNOWN_ORDER, ApiError, rejection, unsupported, wrong
+from matchengine.gateways.web.api_errors import UNKNOWN_ORDER, ApiError, not_listed, rejection, unsupported, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.commissions import for_order
 from matchengine.gateways.web.gateway import WebGateway
@@ -54,20 +54,13 @@ async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
     # The first read is refused if the account is not granted.
     _, market = await asyncio.gather(reader.last_report(), read_status(reader, request.symbol))
     if market is None:
-        raise ApiError(*BAD_SYMBOL, detail=wrong("symbol", request.symbol, "is not listed"))
-    if failure := filter_failure(request, market):
-        raise failure
+        raise not_listed(request.symbol)
+    if reason := broken_rule(request, market):
+        raise rejection(reason, explain_rejection(pb.Command(new_order=request), reason, RejectionFacts(status=market)))
     if is_reached(request, market.last_price):
         rule = f"has been reached: the last price is {market.last_price}"
         raise rejection("STOP_PRICE_REACHED", wrong("stopPrice", request.stop_price or request.activation_price, rule))
     return for_order(market) if wants_rates else {}
-
-
-def filter_failure(order: pb.NewOrder, market: pb.InstrumentStatusResponse) -> ApiError | None:
-    """The error with which the exchange would reject an order, whatever the book and the account have."""
-    if reason := broken_rule(order, market):
-        return rejection(reason, explain_rejection(pb.Command(new_order=order), reason, RejectionFacts(status=market)))
-    return None
 
 
 def placed(
@@ -142,10 +135,11 @@ async def cancel_all_later(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 
 async def _amend(
-    gateway: WebGateway, call: Call, target: Target, terms: dict[str, str], *, only_lower: bool = False
+    gateway: WebGateway, call: Call, target: Target, terms: dict[str, Any], *, only_lower: bool = False
 ) -> tuple[pb.Report, OrderList | None]:
     conditions = pb.Conditions(order_id=target.number, only_lower=only_lower, reject_if_reached=True)
-    command = call.command(symbol=target.symbol, replace=requests.amendment(target, **terms), conditions=conditions)
+    changes = pb.ReplaceOrder(orig_text_id=target.client_id, keep_post_only=True, keep_self_trade=True, **terms)
+    command = call.command(symbol=target.symbol, replace=changes, conditions=conditions)
     reports = await execute(gateway, call, "amend", command)
     return reports[0], (await lists_of(gateway, call, reports[:1], reports)).get(reports[0].order_id)
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from matchengine.gateways.web.api_errors import ApiError, missing, not_allowed, unsupported, wrong
 from matchengine.gateways.web.numbers import plain
@@ -61,28 +61,18 @@ _OLD_OF_STOP: Final = {
     "stopLimitTimeInForce": "timeInForce",
 }
 _STOP_LOSSES: Final = ("STOP_LOSS", "STOP_LOSS_LIMIT")
-
-
-class Kind(NamedTuple):
-    """How the exchange represents an order type of Binance."""
-
-    ord_type: pb.OrdType
-    has_price: bool
-    needs_time_in_force: bool
-    has_stop: bool
-    takes_profit: bool = False
-
-
-_KINDS: Final = {
-    "LIMIT": Kind(pb.ORD_TYPE_LIMIT, has_price=True, needs_time_in_force=True, has_stop=False),
-    "LIMIT_MAKER": Kind(pb.ORD_TYPE_LIMIT, has_price=True, needs_time_in_force=False, has_stop=False),
-    "MARKET": Kind(pb.ORD_TYPE_MARKET, has_price=False, needs_time_in_force=False, has_stop=False),
-    "STOP_LOSS": Kind(pb.ORD_TYPE_STOP, has_price=False, needs_time_in_force=False, has_stop=True),
-    "STOP_LOSS_LIMIT": Kind(pb.ORD_TYPE_STOP_LIMIT, has_price=True, needs_time_in_force=True, has_stop=True),
+#: The exchange's type for each of Binance.  It tells ``LIMIT_MAKER`` and ``TAKE_PROFIT`` by attributes.
+ORDER_TYPES: Final = {
+    "LIMIT": pb.ORD_TYPE_LIMIT,
+    "LIMIT_MAKER": pb.ORD_TYPE_LIMIT,
+    "MARKET": pb.ORD_TYPE_MARKET,
+    "STOP_LOSS": pb.ORD_TYPE_STOP,
+    "STOP_LOSS_LIMIT": pb.ORD_TYPE_STOP_LIMIT,
+    "TAKE_PROFIT": pb.ORD_TYPE_STOP,
+    "TAKE_PROFIT_LIMIT": pb.ORD_TYPE_STOP_LIMIT,
 }
-_KINDS["TAKE_PROFIT"] = _KINDS["STOP_LOSS"]._replace(takes_profit=True)
-_KINDS["TAKE_PROFIT_LIMIT"] = _KINDS["STOP_LOSS_LIMIT"]._replace(takes_profit=True)
-ORDER_TYPES: Final = tuple(_KINDS)
+_WITH_PRICE: Final = (pb.ORD_TYPE_LIMIT, pb.ORD_TYPE_STOP_LIMIT)
+WITH_STOP: Final = (pb.ORD_TYPE_STOP, pb.ORD_TYPE_STOP_LIMIT)
 
 
 # --- new orders ----------------------------------------------------------------------------
@@ -92,20 +82,19 @@ def new_order(parameters: Parameters, drawn_id: str) -> pb.NewOrder:
     """The order that is asked for; ``drawn_id`` is its client id if the caller has not chosen one."""
     if name := next(filter(parameters.has, _UNSUPPORTED), ""):
         raise unsupported(wrong(name, parameters.text(name), _UNSUPPORTED[name]))
-    kind = parameters.choice("type", _KINDS, ApiError(-1116, "Invalid orderType."))
     order = pb.NewOrder(
+        ord_type=parameters.choice("type", ORDER_TYPES, ApiError(-1116, "Invalid orderType.")),
         symbol=parameters.text("symbol"),
         side=_side(parameters),
-        ord_type=kind.ord_type,
         text_id=parameters.optional("newClientOrderId") or drawn_id,
         post_only=parameters.text("type") == "LIMIT_MAKER",
         display_quantity=parameters.optional("icebergQty"),
         min_quantity=parameters.optional("minQty"),
     )
     _set_size(order, parameters)
-    _set_time_in_force(order, kind, parameters)
-    _set_price(order, kind, parameters)
-    _set_stop(order, kind, parameters)
+    _set_time_in_force(order, parameters)
+    _set_price(order, parameters)
+    _set_stop(order, parameters)
     if parameters.has("selfTradePreventionMode"):
         order.self_trade = parameters.choice("selfTradePreventionMode", SELF_TRADES)
     return order
@@ -128,25 +117,26 @@ def _set_size(order: pb.NewOrder, parameters: Parameters) -> None:
         order.amount = parameters.text("quoteOrderQty")
 
 
-def _set_time_in_force(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
+def _set_time_in_force(order: pb.NewOrder, parameters: Parameters) -> None:
     order.time_in_force = pb.TIME_IN_FORCE_IOC if order.ord_type == pb.ORD_TYPE_MARKET else pb.TIME_IN_FORCE_GTC
     # Clients send the usual one with every order.
-    if not kind.needs_time_in_force and parameters.optional("timeInForce") in ("", "GTC"):
+    if (order.post_only or order.ord_type not in _WITH_PRICE) and parameters.optional("timeInForce") in ("", "GTC"):
         return
     order.time_in_force = parameters.choice("timeInForce", TIMES_IN_FORCE, ApiError(-1115, "Invalid timeInForce."))
     if order.time_in_force == pb.TIME_IN_FORCE_GTD:
         order.expire_time = parameters.number("goodTillDate", high=2**63 // 1_000_000) * 1_000_000
 
 
-def _set_price(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
-    order.price = parameters.optional("price")
+def _set_price(order: pb.NewOrder, parameters: Parameters) -> None:
+    order.price, has_price = parameters.optional("price"), order.ord_type in _WITH_PRICE
     if parameters.has("pegPriceType"):
-        if not kind.has_price:
+        if not has_price:
             raise _not_for_type("pegPriceType", parameters)
-        _set_peg(order, parameters)
-    elif kind.has_price and not order.price:
+        order.peg = parameters.choice("pegPriceType", PEGS, ApiError(-1210, "Invalid pegPriceType."))
+        order.peg_offset, order.floating = parameters.optional("pegOffsetAmount"), parameters.flag("pegFloating")
+    elif has_price and not order.price:
         raise missing("price", f"price is missing, and a {parameters.text('type')} order needs one")
-    if order.price and not kind.has_price:
+    if order.price and not has_price:
         raise _not_for_type("price", parameters)
 
 
@@ -155,25 +145,20 @@ def _not_for_type(name: str, parameters: Parameters) -> ApiError:
     return not_allowed(name, wrong(name, parameters.text(name), rule))
 
 
-def _set_peg(order: pb.NewOrder, parameters: Parameters) -> None:
-    order.peg = parameters.choice("pegPriceType", PEGS, ApiError(-1210, "Invalid pegPriceType."))
-    order.peg_offset = parameters.optional("pegOffsetAmount")
-    order.floating = parameters.flag("pegFloating")
-
-
-def _set_stop(order: pb.NewOrder, kind: Kind, parameters: Parameters) -> None:
+def _set_stop(order: pb.NewOrder, parameters: Parameters) -> None:
+    has_stop, takes_profit = order.ord_type in WITH_STOP, parameters.text("type").startswith("TAKE_PROFIT")
     sent = [name for name in ("stopPrice", "trailingDelta", "trailingAmount") if parameters.optional(name)]
-    if sent and not kind.has_stop:
+    if sent and not has_stop:
         raise _not_for_type(sent[0], parameters)
     # With STOP_LOSS, Binance begins to trail after a loss.  The exchange does so only after a profit.
-    if kind.takes_profit and len(sent) == 2 and sent[0] == "stopPrice":
+    if takes_profit and len(sent) == 2 and sent[0] == "stopPrice":
         order.activation_price = parameters.text("stopPrice")
-    elif kind.has_stop and len(sent) != 1:
+    elif has_stop and len(sent) != 1:
         text = "send one of 'stopPrice', 'trailingDelta' and 'trailingAmount'"
         detail = "only TAKE_PROFIT and TAKE_PROFIT_LIMIT can have a stopPrice at which they begin to trail"
         raise ApiError(-1128, f"Combination of optional parameters invalid: {text}.", detail=detail if sent else "")
     elif parameters.has("stopPrice"):
-        order.stop_price, order.take_profit = parameters.text("stopPrice"), kind.takes_profit
+        order.stop_price, order.take_profit = parameters.text("stopPrice"), takes_profit
     if parameters.has("trailingAmount"):
         order.trail = f"{parameters.decimal('trailingAmount'):f}"
     if points := parameters.number("trailingDelta", 0, low=1, high=10_000):
@@ -260,13 +245,8 @@ def required_status(parameters: Parameters) -> pb.RequiredStatus | None:
 
 
 def new_terms(parameters: Parameters) -> dict[str, str]:
-    """What is to change of an order, for :func:`amendment`."""
+    """What is to change of an order, as fields of ``ReplaceOrder``."""
     fields = {"price": "price", "quantity": "quantity", "stopPrice": "stop_price"}
     if terms := {field: plain(parameters.decimal(name)) for name, field in fields.items() if parameters.has(name)}:
         return terms
     raise ApiError(-1102, "Param 'price', 'quantity' or 'stopPrice' must be sent, but all were empty/null!")
-
-
-def amendment(order: Target, **terms: Any) -> pb.ReplaceOrder:
-    """Change some fields of an order, and keep the others."""
-    return pb.ReplaceOrder(orig_text_id=order.client_id, keep_post_only=True, keep_self_trade=True, **terms)

@@ -13,28 +13,31 @@ from matchengine.gateways.web.markets import market_of
 from matchengine.gateways.web.numbers import milliseconds, plain
 from matchengine.gateways.web.operations import ApiOperation
 from matchengine.gateways.web.profit import Ranking, UnknownProfitError, traded
+from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import phase_name
+
+
+def _market_row(status: pb.InstrumentStatusResponse, quote: str) -> dict[str, Any]:
+    market = market_of(status.instrument, quote)
+    return {
+        "symbol": market.symbol,
+        "base": market.base,
+        "quote": market.quote,
+        "tick": market.tick_size,
+        "lot": market.lot_size,
+        "phase": phase_name(status.rules.phase),
+        "phaseEnds": milliseconds(status.phase_ends) or None,
+        "lastPrice": status.last_price or None,
+        "auctionPrice": status.auction_price or None,
+        "auctionQty": status.auction_quantity or None,
+    }
 
 
 async def markets(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """All markets with their phases, of which Binance knows fewer."""
-    listed = list((await gateway.markets()).values())
-    gateway.limiter.charge(call.client, len(listed))
-    rows = [
-        {
-            "symbol": market.symbol,
-            "base": market.base,
-            "quote": market.quote,
-            "tick": market.tick_size,
-            "lot": market.lot_size,
-            "phase": phase_name(status.rules.phase),
-            "phaseEnds": milliseconds(status.phase_ends) or None,
-            "lastPrice": status.last_price or None,
-            "auctionPrice": status.auction_price or None,
-            "auctionQty": status.auction_quantity or None,
-        }
-        for market, status in zip(listed, await gateway.statuses(listed), strict=True)
-    ]
+    symbols = await gateway.symbols()
+    gateway.limiter.charge(call.client, len(symbols))
+    rows = [_market_row(status, gateway.settings.quote) for status in await gateway.statuses(symbols)]
     return {"hasRanking": bool(gateway.settings.ranking), "markets": rows}
 
 
@@ -51,10 +54,9 @@ async def positions(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     reader, rows = gateway.reader_of(call), []
     held = [each for each in traded(await reader.account_status()) if not each.delisted]
     gateway.limiter.charge(call.client, len(held))
-    for position in held:
-        status = await reader.instrument_status(position.symbol)
+    for position, status in zip(held, await gateway.statuses([each.symbol for each in held]), strict=True):
         try:
-            profit = plain(await gateway.profits.of(reader, position, status))
+            profit = plain(await gateway.contest.profits.of(reader, position, status))
         except UnknownProfitError:
             profit = None
         row = {

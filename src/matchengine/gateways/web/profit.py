@@ -14,7 +14,7 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import aclosing
 from decimal import Decimal
-from typing import Final, NamedTuple
+from typing import Final
 
 import msgspec
 
@@ -60,18 +60,12 @@ class UnknownProfitError(Exception):
     """Why a position has no profit."""
 
 
-class _BaseFees(NamedTuple):
-    """What an account has paid in an asset, by symbol, before a place in its movements."""
-
-    paid: Mapping[str, Decimal]
-    place: bytes
-
-
 class Profits:
     """Marks positions.  It remembers the fees that it has read, so that it reads each movement once."""
 
     def __init__(self) -> None:
-        self._fees: dict[tuple[str, int, str], _BaseFees] = {}
+        #: For each cluster, account and asset: the fees by symbol, and the place in the movements up to which they go.
+        self._fees: dict[tuple[str, int, str], tuple[Mapping[str, Decimal], bytes]] = {}
 
     async def of(self, reader: ExchangeReader, position: pb.Position, status: pb.InstrumentStatusResponse) -> Decimal:
         """That of a position of the reader's account, in the quote asset; UnknownProfitError if there is none."""
@@ -89,7 +83,7 @@ class Profits:
 
     async def _base_fees(self, reader: ExchangeReader, asset: str) -> Mapping[str, Decimal]:
         key = reader.cluster.id, reader.account, asset
-        paid, place = self._fees.get(key, _BaseFees({}, b""))
+        paid, place = self._fees.get(key, ({}, b""))
         async with aclosing(reader.pages(reader.past_movements, asset=asset, since=0, after=place)) as pages:
             async for page in pages:
                 # A copy: another request may be adding the same page.
@@ -98,7 +92,7 @@ class Profits:
                     # The fees that an account collects name their payer.
                     if row.kind == pb.CHANGE_KIND_FEE and not row.HasField("other_account"):
                         paid[row.symbol] = EXACT.subtract(paid.get(row.symbol, ZERO), Decimal(row.amount))
-                self._fees[key] = _BaseFees(paid, page.next)
+                self._fees[key] = paid, page.next
         return paid
 
 
@@ -125,7 +119,7 @@ class Contest:
         self._accounts = accounts
         self._asset = asset
         self._quote = quote
-        self._profits = Profits()
+        self.profits = Profits()
         self._computing = asyncio.Lock()
         self._shared: Ranking | Exception | None = None
         self._shared_until_s = 0.0
@@ -154,7 +148,7 @@ class Contest:
         if markets and all(market.quote != asset for market in markets):
             quotes = ", ".join(sorted({market.quote for market in markets}))
             raise RefusedError(f"ranking: no market is priced in {asset[:40]!r}; choose one of {quotes}")
-        marking = _Marking(self._profits, asset, markets, statuses)
+        marking = _Marking(self.profits, asset, markets, statuses)
         profits: list[Mapping[str, Decimal]] = []
         for start in range(0, len(self._accounts), _AT_ONCE):
             readers = map(self._reader.for_account, self._accounts[start : start + _AT_ONCE])

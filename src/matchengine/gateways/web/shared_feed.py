@@ -255,10 +255,10 @@ class SharedFeed(ABC):
         logger.warning("%(gap)s", {"gap": reason})
         self.interrupt(reason)
 
-    def interrupt(self, reason: str) -> None:
-        """Tell all subscribers that they miss events from here on."""
+    def interrupt(self, reason: str, stream: str = "") -> None:
+        """Tell the subscribers of a stream, by default of all, that they miss events from here on."""
         gap = StreamEvents([], reason)
-        for subscriber in [each for subscribers in self._subscribers.values() for each in subscribers]:
+        for subscriber in [each for name in self.streams if stream in ("", name) for each in self._subscribers[name]]:
             subscriber(gap)
 
 

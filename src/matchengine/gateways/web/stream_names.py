@@ -3,34 +3,23 @@
 from __future__ import annotations
 
 import re
-from enum import Enum
 from typing import Final, NamedTuple
 
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.candles import INTERVALS
 
 
-class StreamSource(Enum):
-    """The feed that has a stream."""
-
-    TRADES = "trades"
-    BOOK = "book"
-
-
 class StreamName(NamedTuple):
     """The symbol as the client has it, often in lower case, and the name that the feed has for the stream."""
 
     symbol: str
-    source: StreamSource
     stream: str
+    is_of_book: bool
 
 
 #: Without the interval between events, which a client may choose for books only.
-_SOURCES: Final = {
-    **dict.fromkeys(("trade", "aggTrade", "lastTrades", "ticker", "miniTicker"), StreamSource.TRADES),
-    **{f"kline_{interval}": StreamSource.TRADES for interval in INTERVALS},
-    **dict.fromkeys(("depth", "depth5", "depth10", "depth20", "bookTicker"), StreamSource.BOOK),
-}
+_OF_BOOKS: Final = ("depth", "depth5", "depth10", "depth20", "bookTicker")
+_OF_TRADES: Final = ("trade", "aggTrade", "lastTrades", "ticker", "miniTicker", *(f"kline_{it}" for it in INTERVALS))
 _PACES: Final = ("", "100ms", "1000ms")
 
 
@@ -46,6 +35,6 @@ def parse_stream(name: str) -> StreamName:
     if pace not in _PACES:
         rest, pace = name, ""
     symbol, _, stream = rest.rpartition("@")
-    if not symbol or stream not in _SOURCES or (pace and not stream.startswith("depth")):
+    if not symbol or stream not in _OF_BOOKS + _OF_TRADES or (pace and not stream.startswith("depth")):
         raise ApiError(2, f"Invalid request: there is no stream {name[:60]!r}")
-    return StreamName(symbol, _SOURCES[stream], stream)
+    return StreamName(symbol, stream, is_of_book=stream in _OF_BOOKS)
