@@ -15,6 +15,7 @@ from matchengine.service import exchange_services
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader, OrderWire
 from matchengine.venue.client.gateway_client import GatewayClient
+from matchengine.venue.client.packed_pages import page_rows
 from matchengine.venue.server import balances, funding
 from matchengine.venue.server.market_data import MarketDataService
 from matchengine.venue.server.node_exchange import add_exchange_metrics
@@ -176,6 +177,15 @@ async def test_a_feed_that_goes_on_before_a_bust_begins_with_the_position_of_the
         for position, each in readers.items():
             (batch,) = await first(each.report_batches(after=sequences[position]), 1)
             assert [standing.quantity for standing in batch.positions] == [position]
+
+
+async def test_a_packed_page_marks_the_fill_as_busted_and_not_the_bust(venue):
+    async with venue() as (_, buyer, seller, reader):
+        await trade(buyer, seller)
+        await buyer.bust(1)
+        rows = page_rows(await reader.past_reports(packed=True))
+        assert [(row.exec_type, row.busted) for row in rows if row.trade_id] == [("F", True), ("H", False)]
+        assert [row.message() for row in rows] == [*(await reader.past_reports()).reports]
 
 
 async def test_a_bust_needs_a_trade_and_its_funds(venue):
