@@ -52,7 +52,7 @@ from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.ranges import union
 from matchengine.venue.journal_keeper import DIRECTORY, Owner
 from matchengine.venue.journal_repair import UNREAD_BYTES, JournalRepair
-from matchengine.venue.journal_status import completeness, entries_text, missing_entries, status_message
+from matchengine.venue.journal_status import completeness, entries_text, status_message
 
 _HASH_DIGITS: Final = 8
 #: Rounds over all nodes that bring nothing of the journal, and the pause behind each.
@@ -123,7 +123,7 @@ def backup(
     if kept is not None:
         print(_journal_text(kept), file=report)
         if kept.missing:
-            complain(f"no node that answers has {missing_entries(kept)}")
+            complain(f"no node that answers has {entries_text(kept.missing)}")
             return Exit.DEGRADED
     return Exit.OK
 

@@ -36,7 +36,7 @@ from matchengine.v1.cluster_pb2 import FeatureLevels, UpgradeResponse
 from matchengine.v1.journal_pb2 import AcceptLossRequest, JournalStatus, JournalStatusRequest
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.journal.ranges import Ranges, difference, union
-from matchengine.venue.journal_status import entries_text, gap_lines, lack_of_room, lost, missing_entries, summary
+from matchengine.venue.journal_status import entries_text, gap_lines, lack_of_room, lost, summary
 
 #: By the addresses of the nodes that have one.
 Journals: TypeAlias = Mapping[str, JournalStatus]
@@ -376,7 +376,7 @@ def accept_loss(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json
     for address, journal in journals.items():
         if journal.is_repairing:
             troubles.append(
-                f"{names[address]} still asks the other members for {missing_entries(journal)}; "
+                f"{names[address]} still asks the other members for {entries_text(journal.missing)}; "
                 "wait, and start or remove those that do not answer"
             )
         elif lost(journal):

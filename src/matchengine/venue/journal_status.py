@@ -18,17 +18,17 @@ _RANGES_NAMED: Final = 3
 
 def status_message(journal: Journal, index: int) -> JournalStatus:
     """What the journal has when ``index`` is applied; without the fields that only its node knows."""
-    found, view = journal.status(), journal.view
+    view = journal.view
     status = JournalStatus(
-        complete_after=found.complete_after,
-        complete_since=found.complete_since,
-        missing=_messages(difference(found.missing, view.accepted)),
-        accepted=_messages(intersection(found.missing, view.accepted)),
-        unrecorded=_messages(intersection(found.missing, view.unrecorded)),
+        complete_after=view.gaps[-1].until if view.gaps else 0,
+        complete_since=view.complete_since(view.gaps),
+        missing=_messages(difference(view.missing, view.accepted)),
+        accepted=_messages(intersection(view.missing, view.accepted)),
+        unrecorded=_messages(intersection(view.missing, view.unrecorded)),
         without_checkpoint=_messages(view.without_checkpoint),
-        durable=found.durable,
+        durable=view.durable,
         index=index,
-        bytes=found.disk_bytes,
+        bytes=view.disk_bytes,
         dropped=view.dropped,
     )
     if (retention := journal.retention) is not None:
@@ -60,11 +60,6 @@ def summary(status: JournalStatus) -> str:
         return f"journal off; memory is {completeness(status)}"
     limit = f" of {_mib(status.max_bytes)}" if status.max_bytes else ""
     return f"journal {completeness(status)}, {_mib(status.bytes)}{limit} MiB; {_mib(status.free_bytes)} MiB free"
-
-
-def missing_entries(status: JournalStatus) -> str:
-    """The missing ranges; empty if there are none."""
-    return entries_text(status.missing)
 
 
 def entries_text(ranges: Sequence[Bounds]) -> str:

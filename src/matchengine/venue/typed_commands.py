@@ -14,19 +14,10 @@ from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
+from matchengine.exchange import levels
 from matchengine.exchange.client_ids import FIRST_TEXT, number_of, pack_text
-from matchengine.exchange.codec import (
-    COMMAND_BYTES,
-    Attributes,
-    CommandRecord,
-    Conditions,
-    pack_batch,
-)
-from matchengine.exchange.decimals import (
-    parse_budget,
-    parse_price,
-    parse_quantity,
-)
+from matchengine.exchange.codec import COMMAND_BYTES, Attributes, CommandRecord, Conditions, pack_batch
+from matchengine.exchange.decimals import parse_budget, parse_price, parse_quantity
 from matchengine.exchange.gateway_sessions import (
     MAX_NAME_BYTES,
     GatewaySession,
@@ -38,12 +29,7 @@ from matchengine.exchange.gateway_sessions import (
 )
 from matchengine.exchange.grants import pack_traders
 from matchengine.exchange.instruments import Instrument
-from matchengine.exchange.layout import (
-    KIND_ORDERS,
-    KIND_SESSION_ORDERS,
-    KIND_TEXT_ORDERS,
-)
-from matchengine.exchange.levels import CONDITIONS, EVERY_ROUTE_LEVEL, KEPT_CHOICES, STOP_AMENDMENTS
+from matchengine.exchange.layout import KIND_ORDERS, KIND_SESSION_ORDERS, KIND_TEXT_ORDERS
 from matchengine.exchange.types import (
     FLOATING,
     AttributeFlag,
@@ -99,7 +85,8 @@ _attributes_of: Final = attrgetter(*ATTRIBUTES)
 _Amounts: TypeAlias = tuple[int, int, int, int]
 _NO_AMOUNT: Final = (0, Reason.NONE)
 #: As numbers: to look up a member of an enum takes as long as to read a field of an order.
-_NEW, _CANCEL, _REPLACE = int(CommandType.NEW), int(CommandType.CANCEL), int(CommandType.REPLACE)
+_NEW, _CANCEL = int(CommandType.NEW), int(CommandType.CANCEL)
+_REDUCE, _REPLACE = int(CommandType.REDUCE), int(CommandType.REPLACE)
 _POST_ONLY, _SELF_TRADE = int(OrderFlag.POST_ONLY), int(OrderFlag.SELF_TRADE)
 
 
@@ -117,7 +104,7 @@ def pack_commands(commands: Sequence[pb.Command], find: FindInstrument, level: i
         kind, rest = KIND_SESSION_ORDERS, pack_ordered_changes(changes) + rest
     packed = pack_batch(b"".join(records), kind) + rest
     traders = [command.trader for command in commands]
-    if (has_key or any(traders)) and level >= EVERY_ROUTE_LEVEL:
+    if (has_key or any(traders)) and level >= levels.EVERY_ROUTE_LEVEL:
         return pack_traders(_shares(traders, records), packed)
     return packed
 
@@ -161,7 +148,7 @@ def _order_name(number: int, text: str, level: int) -> int:
         return number
     named = number_of(text)
     # Below its level the exchange would not learn the text.
-    return named if named < FIRST_TEXT or level > 1 else 0
+    return named if named < FIRST_TEXT or level >= levels.TEXT_IDS else 0
 
 
 def _fault_of_optional_name(text: str, level: int) -> Reason:
@@ -266,14 +253,12 @@ def _trail(instrument: Instrument, text: str) -> tuple[Trail, int, Reason]:
 
 
 def _cancel_all(command: pb.Command, batch: _Batch) -> CommandRecord:
-    request, number, invalid, level = command.cancel_all, 0, Reason.NONE, batch.level
-    if request.symbol:
-        instrument = batch.find(request.symbol)
-        number, invalid = (0, Reason.UNKNOWN_INSTRUMENT) if instrument is None else (instrument.number, invalid)
-    timer = None
-    if request.HasField("after"):
-        timer = Attributes(expire_time=request.after) if level > 1 else None
-        invalid = invalid if level > 1 else Reason.UNKNOWN_COMMAND
+    request, timer = command.cancel_all, None
+    number, invalid, _, _ = batch.amounts(request.symbol, None, None) if request.symbol else (0, Reason.NONE, 0, 0)
+    if request.HasField("after") and batch.level < levels.CANCEL_TIMERS:
+        invalid = Reason.UNKNOWN_COMMAND
+    elif request.HasField("after"):
+        timer = Attributes(expire_time=request.after)
     side = _small(request.side, 255)
     return CommandRecord(
         CommandType.CANCEL_ALL, side, instrument=number, account=command.account, invalid=invalid, attributes=timer
@@ -290,12 +275,7 @@ def _reduce(command: pb.Command, batch: _Batch) -> CommandRecord:
     number, invalid, _, lots = batch.amounts(command.symbol, None, command.reduce.quantity)
     target = _order_name(command.reduce.orig_cl_ord_id, command.reduce.orig_text_id, batch.level)
     return CommandRecord(
-        CommandType.REDUCE,
-        instrument=number,
-        account=command.account,
-        invalid=invalid,
-        orig_cl_ord_id=target,
-        quantity=lots,
+        _REDUCE, instrument=number, account=command.account, invalid=invalid, orig_cl_ord_id=target, quantity=lots
     )
 
 
@@ -307,7 +287,7 @@ def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
         command.symbol, None if keeps_price else change.price, None if keeps_quantity else change.quantity
     )
     attributes = None
-    if change.stop_price and level < STOP_AMENDMENTS:
+    if change.stop_price and level < levels.STOP_AMENDMENTS:
         invalid = Reason.UNKNOWN_COMMAND
     elif change.stop_price:
         _, reason, stop, _ = batch.amounts(command.symbol, change.stop_price, None)
@@ -327,7 +307,7 @@ def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
     )
     return CommandRecord(
         _REPLACE,
-        ord_type=choices if level >= KEPT_CHOICES else 0,
+        ord_type=choices if level >= levels.KEPT_CHOICES else 0,
         flags=flags,
         instrument=instrument,
         account=command.account,
@@ -346,7 +326,7 @@ def _record(command: pb.Command, batch: _Batch) -> CommandRecord:
         return _record(getattr(command, kind), batch)
     if not command.HasField("conditions"):
         return _COMMANDS[kind](command, batch)
-    if batch.level < CONDITIONS:
+    if batch.level < levels.CONDITIONS:
         return _nothing(command, batch)
     return _with_conditions(_COMMANDS[kind](command, batch), command, batch)
 

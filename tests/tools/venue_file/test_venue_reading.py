@@ -49,7 +49,10 @@ MISTAKES = [
     ('[instruments.B]\nbase = "ACME"', "7: instruments.B.quote: is missing"),
     ('[instruments.B]\nbase = "USD"\nquote = "USD"', "9: instruments.B.quote: USD is the base as well"),
     ("[instruments.B]\npositions = false\ntaker_fee = 1", "9: instruments.B.taker_fee: 1 is charged only with base"),
-    ('[instruments."A B"]', "7: instruments.A B: symbol: 'A B' is not printable ASCII without spaces"),
+    (
+        '[instruments."A B"]',
+        "7: instruments.A B: symbol: 'A B' is not 1 to 32 printable ASCII characters without spaces",
+    ),
     ('flow.past = "3 days"', "7: instruments.ACME.flow.past: '3 days' is not a number with one of s, m, h, d"),
     ("flow = { volatility = nan }", "7: instruments.ACME.flow.volatility: nan is not a number from 0 to 10"),
     ("[[accounts]]\nnumber = 1", "7: accounts: this is not a table"),

@@ -66,7 +66,7 @@ def judge(state, before, after):
         "dropped entries seem missing"
     )
     assert all([*journal.read_checkpoint(index)] == [b"state"] for index in checkpoints)
-    extend(journal, BATCHES, journal.status().durable, END)
+    extend(journal, BATCHES, journal.view.durable, END)
     found, lacking = content(journal, END, 10**6)
     assert found == outside(BATCHES, lacking)
     rows = search(journal, queries.reports, ReportQuery(account=None), Paging(newest=True), END).rows

@@ -18,6 +18,7 @@ from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.queries import Paging, ReportQuery
 from matchengine.venue.journal.records import BOOKS, ExecutedBatch, pack_marks
 from matchengine.venue.journal.retention import Retention
+from matchengine.venue.journal_status import status_message
 from tiers import nightly
 
 BATCHES = [*history(0)]
@@ -40,8 +41,13 @@ def names(fs, suffix):
     return [path for path, _ in fs.files() if path.name.endswith(suffix)]
 
 
+def completeness(journal):
+    status = status_message(journal, 0)
+    return status.complete_after, status.complete_since
+
+
 def missing(journal):
-    return [(gap.after, gap.until) for gap in journal.status().missing]
+    return [(gap.after, gap.until) for gap in journal.view.missing]
 
 
 def of_account(journal, account=1):
@@ -54,8 +60,8 @@ def test_a_restart_finds_what_was_written_and_not_what_was_only_appended(fs):
         journal.append(batch)
     assert content(journal, END) == (BATCHES, [])
     again = Journal.open(fs, PATH)
-    assert again.status()[:4] == (0, 0, [], 60)
-    assert again.status().disk_bytes == sum(size for _, size in fs.files())
+    assert (completeness(again), missing(again), again.view.durable) == ((0, 0), [], 60)
+    assert again.view.disk_bytes == sum(size for _, size in fs.files())
     assert content(again, 60) == (between(BATCHES, 0, 60), [])
 
 
@@ -120,7 +126,7 @@ def test_a_later_snapshot_leaves_a_range_missing_that_is_filled_in_parts(fs):
     journal = written(fs, BATCHES, [30])
     journal.stand_at(90, time_at(BATCHES, 90))
     extend(journal, BATCHES, 90, END)
-    assert journal.status()[:2] == (90, time_at(BATCHES, 90) + 1)
+    assert completeness(journal) == (90, time_at(BATCHES, 90) + 1)
     journal.fill(60, 90, between(BATCHES, 60, 90), time_at(BATCHES, 60))
     assert missing(Journal.open(fs, PATH)) == missing(journal) == [(30, 60)]
     assert of_account(journal).complete_since == time_at(BATCHES, 60) + 1
@@ -264,7 +270,7 @@ def test_a_failed_write_loses_nothing_and_can_be_repeated(fs, operation):
     fs.fault = fail
     with pytest.raises(OSError, match="full"):
         extend(journal, BATCHES, 30, END)
-    assert journal.status().durable == 30
+    assert journal.view.durable == 30
     assert content(journal, END) == (BATCHES, [])
     fs.fault = no_fault
     journal.write()
@@ -302,8 +308,8 @@ def test_the_size_is_never_exceeded_and_what_is_kept_begins_at_a_checkpoint(fs):
         assert not dropped or b"".join(journal.read_checkpoint(dropped)) == b"state%d" % dropped
         assert content(journal, index)[0] == between(batches, dropped, index)
     assert dropped
-    assert Journal.open(fs, PATH).status() == journal.status()
-    assert journal.status()[:3] == (dropped, time_at(batches, dropped) + 1, [])
+    assert status_message(Journal.open(fs, PATH, retention=journal.retention), 0) == status_message(journal, 0)
+    assert (*completeness(journal), missing(journal)) == (dropped, time_at(batches, dropped) + 1, [])
 
 
 def test_entries_stay_for_their_age_and_little_longer(fs):
@@ -318,7 +324,7 @@ def test_the_size_holds_without_checkpoints_and_takes_missing_ranges_with_it(fs)
     journal.stand_at(60, time_at(BATCHES, 60))
     extend(journal, BATCHES, 60, END)
     journal.tidy(0)
-    assert 0 < journal.status().disk_bytes <= 20_000
+    assert 0 < journal.view.disk_bytes <= 20_000
     assert journal.view.dropped > 60
     assert not missing(journal)
 
@@ -326,7 +332,7 @@ def test_the_size_holds_without_checkpoints_and_takes_missing_ranges_with_it(fs)
 def test_the_record_is_complete_only_since_the_last_batch_that_was_dropped(fs):
     journal = written(fs, BATCHES, ENDS)
     journal.drop(60, time_at(BATCHES, 30))
-    assert journal.status().complete_since == time_at(BATCHES, 60) + 1
+    assert status_message(journal, 0).complete_since == time_at(BATCHES, 60) + 1
 
 
 def test_a_damaged_checkpoint_is_refused_and_a_new_one_is_wanted(fs):
@@ -357,7 +363,7 @@ def test_memory_is_bounded_with_and_without_a_disk(fs, monkeypatch):
         assert sum(each.memory_bytes for each in on_disk.view.tables) < 80_000
     assert waits
     assert content(on_disk, END) == (BATCHES, [])
-    dropped = in_memory.status().complete_after
+    dropped, _ = completeness(in_memory)
     assert content(in_memory, END) == (between(BATCHES, dropped, END), [(0, dropped)])
 
 

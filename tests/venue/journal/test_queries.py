@@ -185,18 +185,20 @@ def test_reports_and_orders_are_those_of_a_search(seed):
 
 
 def test_a_whole_answer_from_memory_is_the_answer_of_the_whole_journal():
+    def from_memory(case, read, query, paging):
+        return queries.from_memory(
+            case.journal.view, query, lambda view: queries.finish(read(view, query, paging, case.until))
+        )
+
     answered = []
     for case in map(Case, range(8)):
         for _ in range(30):
             query = replace(case.report_query(executions=case.chance.random() < 0.3), from_time=0)
             paging = Paging(case.chance.choice((1, 3, 1000)), newest=case.chance.random() < 0.7)
-            if (view := queries.quick_view(case.journal.view, query)) is None:
-                continue
             for read in (queries.reports, queries.orders):
-                page = queries.finish(read(view, query, paging, case.until))
-                if not page.complete_since:
-                    assert page == search(case.journal, read, query, paging, case.until), query
-                answered.append(bool(page.rows and not page.complete_since))
+                page = from_memory(case, read, query, paging)
+                assert page in (None, search(case.journal, read, query, paging, case.until)), query
+                answered.append(bool(page and page.rows))
     assert 20 < sum(answered) < len(answered)
 
 

@@ -108,11 +108,11 @@ def test_a_definition_is_packed():
 @pytest.mark.parametrize(
     ("symbol", "text"),
     [
-        ("", "symbol: '' is not printable ASCII without spaces"),
-        ("A B", "symbol: 'A B' is not printable ASCII without spaces"),
-        ("A\n", "symbol: 'A\\n' is not printable ASCII without spaces"),
-        ("Ä", "symbol: 'Ä' is not printable ASCII without spaces"),
-        ("X" * 33, "symbol: 33 bytes are above the limit of 32"),
+        ("", "symbol: '' is not 1 to 32 printable ASCII characters without spaces"),
+        ("A B", "symbol: 'A B' is not 1 to 32 printable ASCII characters without spaces"),
+        ("A\n", "symbol: 'A\\n' is not 1 to 32 printable ASCII characters without spaces"),
+        ("Ä", "symbol: 'Ä' is not 1 to 32 printable ASCII characters without spaces"),
+        ("X" * 33, f"symbol: '{'X' * 33}' is not 1 to 32 printable ASCII characters without spaces"),
     ],
 )
 def test_bad_symbols_are_refused_by_name(symbol, text):

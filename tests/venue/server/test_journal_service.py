@@ -83,13 +83,13 @@ async def test_a_long_search_lets_other_queries_pass_and_ends_with_its_caller(ma
     monkeypatch.setattr(queries, "_fold", lambda part, *others: folded.append(part) or fold(part, *others))
     pages = journal_pages.JournalPages(node, node.machine.inner)
     day = pb.CandleQuery(symbol="ACME", interval=86_400 * SECOND, paging={"newest": True})
-    search = asyncio.create_task(pages.candles(day))
+    search = asyncio.create_task(pages.candles(day, node.applied))
     while not folded:
         assert await pages.read(lambda view: view.tables)
     search.cancel()
     await asyncio.wait([search])
     assert len(folded) < 5
-    assert [candle.trades for candle in (await pages.candles(day)).candles] == [50]
+    assert [candle.trades for candle in (await pages.candles(day, node.applied)).candles] == [50]
 
 
 async def test_trades_and_candles_span_a_change_of_tick_and_lot(journal):

@@ -549,7 +549,7 @@ async def test_instruments_are_listed_through_the_log(trading):
 @pytest.mark.parametrize(
     ("symbol", "tick", "lot", "text"),
     [
-        ("", "1", "1", "symbol: '' is not printable ASCII without spaces"),
+        ("", "1", "1", "symbol: '' is not 1 to 32 printable ASCII characters without spaces"),
         ("X", "0", "1", "tick_size: 0 is not above 0"),
         ("X", "1", "x", "lot_size: 'x' is not a decimal number such as 0.01"),
     ],

@@ -27,6 +27,7 @@ from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.records import ExecutedBatch, Gap
 from matchengine.venue.journal.view import JournalView, Part
 from matchengine.venue.journal_keeper import DIRECTORY
+from matchengine.venue.journal_status import status_message
 
 _INDEX: Final = attrgetter("index")
 
@@ -132,7 +133,7 @@ class KeptJournal(Checker):
 
     def _check_ranges(self, process: SimulatedProcess, journal: Journal) -> None:
         """No entry is there twice, and none is lacking behind the index or the time that the status names."""
-        status, end = journal.status(), 0
+        status, end = status_message(journal, 0), 0
         for each in (part.summary for part in journal.view.parts):
             if each.after < end or each.after > max(end, status.complete_after):
                 self.broken(f"{process.id} has entries up to {end}, then those behind {each.after}, and says {status}")

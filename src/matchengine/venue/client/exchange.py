@@ -387,9 +387,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         if (rules.get("maker_fee") or 0) < 0:
             fields["maker_rebate"] = -fields.pop("maker_fee")
         request = pb.SetRulesRequest(symbol=symbol, rules=pb.InstrumentRules(**fields), cancel_orders=cancel_orders)
-        response = await self._alone("SetRules", request, f"the rules of {symbol} may still be set")
-        if response.reason:
-            raise RefusedError(f"rules of {symbol}: {response.reason}")
+        await self._set("SetRules", request, f"rules of {symbol}")
 
     async def set_limits(self, account: int, symbol: str = "", **limits: Unpack[LimitArguments]) -> None:
         """Set limits of an account, in one instrument or in all; an empty text, 0 or False removes one.
@@ -397,9 +395,12 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         RefusedError for a value that is not valid.
         """
         request = pb.SetLimitsRequest(account=account, symbol=symbol, limits=pb.AccountLimits(**limits))
-        response = await self._alone("SetLimits", request, f"the limits of account {account} may still be set")
+        await self._set("SetLimits", request, f"limits of account {account}")
+
+    async def _set(self, method: str, request: Any, what: str) -> None:
+        response = await self._alone(method, request, f"the {what} may still be set")
         if response.reason:
-            raise RefusedError(f"limits of account {account}: {response.reason}")
+            raise RefusedError(f"{what}: {response.reason}")
 
     async def set_many_limits(self, changes: Iterable[LimitsChange]) -> None:
         """Make any number of changes such as ``{"account": 7, "symbol": "ACME", "max_position": "500"}``, in order.
@@ -431,9 +432,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     async def _set_grants(self, trader: str, accounts: Iterable[AccountRange], *, revoke: bool) -> None:
         ranges = [pb.AccountRange(first=first, last=last) for first, last in accounts]
         request = pb.SetGrantsRequest(trader=trader, accounts=ranges, revoke=revoke)
-        response = await self._alone("SetGrants", request, f"the accounts of trader {trader} may still change")
-        if response.reason:
-            raise RefusedError(f"accounts of trader {trader}: {response.reason}")
+        await self._set("SetGrants", request, f"accounts of trader {trader}")
 
     async def change_gateway_sessions(self, changes: Sequence[pb.GatewaySessionChange]) -> list[pb.GatewaySession]:
         """Change sessions between gateways and their clients; returns each of them as it was after its change.

@@ -17,7 +17,7 @@ from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
-from matchengine.venue.client.arguments import Duration, Time, duration_ns, time_ns
+from matchengine.venue.client.arguments import Duration, PageArguments, ReportArguments, Time, duration_ns, time_ns
 from matchengine.venue.client.reads_in_turn import ReadsInTurn
 
 AnyPage = TypeVar("AnyPage", pb.ReportPage, pb.MovementPage, pb.TradePage, pb.CandlePage)
@@ -32,6 +32,8 @@ NEVER: Final = 2**63
 _WEEK_NS: Final = 7 * 86_400 * _SECOND_NS
 #: The epoch was a Thursday.
 _MONDAY_NS: Final = 4 * 86_400 * _SECOND_NS
+#: The arguments that are passed on as the fields of their names.
+_FILTERS: Final = ReportArguments.__optional_keys__ - PageArguments.__optional_keys__
 
 
 class NoJournalError(RefusedError):
@@ -92,13 +94,8 @@ class JournalQueries:
         self, account: int, trader: str, asset: str, *, all_accounts: bool, **arguments: Any
     ) -> pb.MovementPage:
         """A page of movements."""
-        query = pb.MovementQuery(
-            account=0 if all_accounts else account,
-            trader=trader,
-            all_accounts=all_accounts,
-            asset=asset,
-            **_range(**arguments),
-        )
+        query = pb.MovementQuery(trader=trader, all_accounts=all_accounts, asset=asset, **_range(**arguments))
+        query.account = 0 if all_accounts else account
         what = f"movements of {_owner(query)}"
         try:
             page: pb.MovementPage = await self._page("Movements", query, "movements", what, arguments)
@@ -193,34 +190,16 @@ def _bound(field: str, time: Time | None) -> int:
     return 0 if time is None else max(1, min(time_ns(field, time), NEVER - 1))
 
 
-def _report_query(
-    account: int,
-    trader: str,
-    *,
-    symbol: str = "",
-    order_id: int = 0,
-    cl_ord_id: int | str = 0,
-    first_order_id: int = 0,
-    first_trade_id: int = 0,
-    executions: bool = False,
-    all_accounts: bool = False,
-    packed: bool = False,
-    **page: Any,
-) -> pb.ReportQuery:
+def _report_query(account: int, trader: str, *, cl_ord_id: int | str = 0, **arguments: Any) -> pb.ReportQuery:
+    filters = {name: arguments.pop(name) for name in _FILTERS.intersection(arguments)}
     return pb.ReportQuery(
-        account=0 if all_accounts else account,
+        account=0 if filters.get("all_accounts") else account,
         trader=trader,
-        all_accounts=all_accounts,
-        symbol=symbol,
-        order_id=order_id,
         client_id=str(cl_ord_id or ""),
         # In decimal digits, the number of a text would be another text.
         cl_ord_id=cl_ord_id if isinstance(cl_ord_id, int) and FIRST_TEXT <= cl_ord_id < 2**64 else 0,
-        first_order_id=first_order_id,
-        first_trade_id=first_trade_id,
-        executions=executions,
-        packed=packed,
-        **_range(**page),
+        **filters,
+        **_range(**arguments),
     )
 
 

@@ -8,19 +8,19 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterable, Sequence
-from decimal import Decimal
 from difflib import get_close_matches
 from typing import Final, NamedTuple
 
 from matchengine.errors import MatchEngineError
+from matchengine.exchange import levels
 from matchengine.exchange.client_ids import FIRST_TEXT, MAX_TEXT_ID, number_of
 from matchengine.exchange.decimals import MAX_TEXT, parse_price, parse_quantity
-from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import MAX_ACCOUNTS, MAX_INSTRUMENTS
 from matchengine.exchange.phases import PHASES
 from matchengine.exchange.types import MAX_FLOATING_OFFSET, MAX_PARTS, Reason
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import DAY, FOK, ExchangeReader
+from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.order_attributes import ATTRIBUTES
 
 #: What is wrong with a price or a quantity, by the end of the reason's name.
@@ -200,12 +200,6 @@ def _name(prefix: str, names: Iterable[tuple[str, int]], number: int) -> str:
     return name.removeprefix(prefix).lower().replace("_", " ")
 
 
-def _in_units(step: str) -> tuple[int, int]:
-    """The decimals of a tick or lot, and its size in units of the last one."""
-    decimals = len(step.partition(".")[2])
-    return decimals, int(Decimal(step).scaleb(decimals))
-
-
 class _Rejected:
     """The values of a command, and the rules that hold for it."""
 
@@ -223,23 +217,20 @@ class _Rejected:
         """What the command has beyond machine level 0, each with the level that it needs; the highest level first."""
         order, change = self._order, self._command.replace
         time_in_force = f"time in force {self.words()['time_in_force']}"
-        for_auctions = (pb.TIME_IN_FORCE_AT_THE_OPENING, pb.TIME_IN_FORCE_AT_THE_CLOSE)
+        is_for_auction = order.time_in_force in (pb.TIME_IN_FORCE_AT_THE_OPENING, pb.TIME_IN_FORCE_AT_THE_CLOSE)
+        is_market = order.ord_type == pb.ORD_TYPE_MARKET
         found = (
-            (self._command.HasField("conditions"), "a condition", 8),
+            (self._command.HasField("conditions"), "a condition", levels.CONDITIONS),
             *((getattr(order, field), each.words, each.level) for field, each in ATTRIBUTES.items()),
-            (change.stop_price, "a new stop price", 7),
-            (
-                order.ord_type == pb.ORD_TYPE_MARKET and order.time_in_force in for_auctions,
-                "a market order for an auction",
-                7,
-            ),
-            (number_of(self._text_id) >= FIRST_TEXT, f"the text id {self._text_id}", 2),
-            (order.time_in_force in for_auctions, time_in_force, 2),
-            (self._command.cancel_all.HasField("after"), "a cancellation at a later time", 2),
-            (order.time_in_force in (FOK, DAY, pb.TIME_IN_FORCE_GTD), time_in_force, 1),
-            (order.post_only or change.post_only, "post-only", 1),
-            (order.self_trade or change.self_trade, "self-trade prevention", 1),
-            (self._command.HasField("cancel_all"), "cancelling all orders", 1),
+            (change.stop_price, "a new stop price", levels.STOP_AMENDMENTS),
+            (is_market and is_for_auction, "a market order for an auction", levels.MARKET_AUCTIONS),
+            (number_of(self._text_id) >= FIRST_TEXT, f"the text id {self._text_id}", levels.TEXT_IDS),
+            (is_for_auction, time_in_force, levels.RULES_AND_LIMITS),
+            (self._command.cancel_all.HasField("after"), "a cancellation at a later time", levels.CANCEL_TIMERS),
+            (order.time_in_force in (FOK, DAY, pb.TIME_IN_FORCE_GTD), time_in_force, levels.ORDER_ATTRIBUTES),
+            (order.post_only or change.post_only, "post-only", levels.ORDER_ATTRIBUTES),
+            (order.self_trade or change.self_trade, "self-trade prevention", levels.ORDER_ATTRIBUTES),
+            (self._command.HasField("cancel_all"), "cancelling all orders", levels.MASS_CANCEL),
         )
         return sorted(((what, level) for is_used, what, level in found if is_used), key=lambda each: -each[1])
 
@@ -271,11 +262,9 @@ class _Rejected:
         step = "tick" if kind == "PRICE" else "lot"
         if self._facts.status is not None:
             sizes = self._facts.status.instrument
-            (price_decimals, tick), (quantity_decimals, lot) = _in_units(sizes.tick_size), _in_units(sizes.lot_size)
-            instrument = Instrument(0, "", price_decimals, quantity_decimals, tick, lot)
             parse, size = (parse_price, sizes.tick_size) if kind == "PRICE" else (parse_quantity, sizes.lot_size)
             step = f"{step} {size}"
-            given = [(field, text) for field, text in given if parse(instrument, text)[1] is Reason[reason]]
+            given = [(field, text) for field, text in given if parse(instrument_of(sizes), text)[1] is Reason[reason]]
         fields_and_values = " or ".join(f"{field} {_shown(text)}" for field, text in given)
         return fields_and_values and f"{fields_and_values} {_OF_NUMBERS[fault].format(step=step)}"
 

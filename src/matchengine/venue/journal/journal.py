@@ -7,13 +7,13 @@ Whatever is not in a whole, readable segment is missing, so there is nothing to 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from itertools import takewhile
 from pathlib import Path
 from threading import Lock, RLock
-from typing import Any, Concatenate, Final, NamedTuple, ParamSpec, TypeVar
+from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 import msgspec
 
@@ -22,7 +22,7 @@ from matchengine.venue.journal import catalog, retention, segment
 from matchengine.venue.journal.block_files import DamageError, JournalDirectory
 from matchengine.venue.journal.catalog import Catalog
 from matchengine.venue.journal.ranges import Bounds, Ranges, difference, intersection, union
-from matchengine.venue.journal.records import ExecutedBatch, Gap, Search
+from matchengine.venue.journal.records import ExecutedBatch, Search
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.journal.segment import JournalSegment, compress, decompress
 from matchengine.venue.journal.table import Table
@@ -45,16 +45,6 @@ _EXCUSED: Final = "excused"
 _CHECKPOINT: Final = ".checkpoint"
 #: Of a segment that cannot be read.  Its owner may still want it: it may be of another journal, or of a newer version.
 _SET_ASIDE: Final = ".damaged"
-
-
-class Holdings(NamedTuple):
-    """As ``JournalStatus`` in journal.proto."""
-
-    complete_after: int
-    complete_since: int
-    missing: Sequence[Gap]
-    durable: int
-    disk_bytes: int
 
 
 class Journal:
@@ -164,12 +154,6 @@ class Journal:
                 self._lose(view, error)
             else:
                 return
-
-    def status(self) -> Holdings:
-        """What it has."""
-        view = self.view
-        after = view.gaps[-1].until if view.gaps else 0
-        return Holdings(after, view.complete_since(view.gaps), view.missing, view.durable, view.disk_bytes)
 
     @property
     def retention(self) -> Retention | None:

@@ -56,7 +56,8 @@ _FEW_REPORTS: Final = 4096
 #: Of reports and trades: a log index, and how many matching rows of that entry have been sent.  Of orders: an order id.
 #: Of candles: a time.
 _TOKEN: Final = Struct("<qq")
-_TRADE_ID: Final = Struct("<40xq")
+#: Single fields of a full report: to unpack all of them takes much longer.
+_ORDER_ID, _TRADE_ID, _INDEX = Struct("<16xq"), Struct("<40xq"), Struct(f"<{INDEX_AT}xQ")
 _FILL: Final = int(ExecType.TRADE)
 _OPEN: Final = bytes([OrdStatus.NEW, OrdStatus.PARTIALLY_FILLED])
 #: The client id in these reports is that of a mass cancel, or one that another order may have by now.
@@ -146,16 +147,15 @@ _Reader: TypeAlias = Callable[[Part, Match, bool], Iterator[tuple[list[tuple[int
 # --- reports and orders --------------------------------------------------------------------
 
 
-def quick_view(view: JournalView, query: ReportQuery) -> JournalView | None:
-    """The part of a view that is in memory, if a search there is too short to need a thread.
-
-    An answer from it without ``complete_since`` is the answer from the whole view.
-    """
+def from_memory(view: JournalView, query: ReportQuery, read: Callable[[JournalView], Page[R]]) -> Page[R] | None:
+    """The page of a query if memory has all of it, and the search there is too short to need a thread."""
     # After a repair of the exchange's time, only the files know whether they have anything from a time on.
-    if query.account is None or query.from_time:
+    if query.account is None or query.from_time or view.in_memory is None:
         return None
-    count = sum(table.columns[REPORTS].count(query.account) for table in view.tables)
-    return view.in_memory if count <= _FEW_REPORTS else None
+    if sum(table.columns[REPORTS].count(query.account) for table in view.tables) > _FEW_REPORTS:
+        return None
+    page = read(view.in_memory)
+    return None if page.complete_since else page
 
 
 def finish(search: Search[R]) -> R:
@@ -276,7 +276,7 @@ def _read_reports(part: Part, match: Match, is_reversed: bool) -> Iterator[tuple
     else:
         blocks = part.blocks(REPORTS, match, is_reversed=is_reversed)
     for block in blocks:
-        yield [(_index(row), row) for row in loops.split(loops.select(block, match))], len(block)
+        yield [(_INDEX.unpack_from(row)[0], row) for row in loops.split(loops.select(block, match))], len(block)
 
 
 def _entered(parts: Sequence[Part], order_ids: Iterable[int]) -> dict[Part, list[int]]:
@@ -353,7 +353,7 @@ def _entry_reports(part: Part, index: int) -> bytes:
 
 
 def _index(report: bytes) -> int:
-    return int.from_bytes(report[INDEX_AT : INDEX_AT + 8], "little")
+    return int(_INDEX.unpack_from(report)[0])
 
 
 def trade_ids(rows: Iterable[bytes]) -> list[int]:
@@ -362,7 +362,7 @@ def trade_ids(rows: Iterable[bytes]) -> list[int]:
 
 
 def _order_id(report: bytes) -> int:
-    return unpack_full_report(report).order_id
+    return int(_ORDER_ID.unpack_from(report)[0])
 
 
 # --- movements -----------------------------------------------------------------------------

@@ -69,23 +69,10 @@ class JournalSegment:
         """Write a table to which nothing is appended any more; raises OSError."""
         heads, commands = list[_Head](), list[bytes]()
         for each in table.batches():
-            size = len(each.command)
-            reports, updates = sum(map(len, each.reports)), sum(map(len, each.updates))
-            heads.append(
-                (
-                    each.index,
-                    each.time,
-                    each.level,
-                    each.appended_at,
-                    each.client,
-                    size,
-                    reports,
-                    len(each.marks),
-                    updates,
-                )
-            )
+            sizes = len(each.command), sum(map(len, each.reports)), len(each.marks), sum(map(len, each.updates))
+            heads.append((each.index, each.time, each.level, each.appended_at, each.client, *sizes))
             # So that each field of a command is predicted by the same field of the one before.
-            commands += each.command, bytes(-size % COMMAND_BYTES)
+            commands += each.command, bytes(-len(each.command) % COMMAND_BYTES)
         return cls._write(directory, table, heads, b"".join(commands))
 
     @classmethod

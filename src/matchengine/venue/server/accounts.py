@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from matchengine.exchange.grants import Grants
     from matchengine.exchange.instruments import Instrument
     from matchengine.exchange.matching_engine import MatchingEngine
-    from matchengine.exchange.queries import Asset, Position
+    from matchengine.exchange.queries import Position
     from matchengine.replication.host.raft_node import RaftNode
 
 _LIMITS: Final = TypedValues(pb.AccountLimits, Limit, LIMIT_UNITS)
@@ -71,19 +71,14 @@ def wire_account(engine: MatchingEngine, account: int) -> pb.AccountResponse:
     wide = [limit for limit in _LIMITS.fields if limit not in LIMIT_UNITS]
     _LIMITS.fill(response.limits, {limit: engine.limit(account, limit) for limit in wide}, None)
     for instrument in engine.instruments:
-        position = engine.position(account, instrument.number)
-        if position is not None:
-            response.positions.append(_wire_position(instrument, position, _quote_asset(engine, instrument)))
-            response.positions[-1].delisted = engine.is_delisted(instrument.number)
+        if (position := engine.position(account, instrument.number)) is not None:
+            response.positions.append(_wire_position(engine, instrument, position))
     return response
 
 
-def _quote_asset(engine: MatchingEngine, instrument: Instrument) -> Asset | None:
+def _wire_position(engine: MatchingEngine, instrument: Instrument, position: Position) -> pb.Position:
     named = engine.instrument_assets(instrument.number)
-    return None if named is None else engine.asset(named.quote)
-
-
-def _wire_position(instrument: Instrument, position: Position, quote: Asset | None) -> pb.Position:
+    quote = named and engine.asset(named.quote)
     # Fees in the quote asset may be finer than tick times lot.
     own, of_quote = instrument.price_decimals + instrument.quantity_decimals, quote.decimals if quote else 0
     decimals = max(own, of_quote)
@@ -101,6 +96,7 @@ def _wire_position(instrument: Instrument, position: Position, quote: Asset | No
         bought_avg_px=format_average(instrument, position.bought_amount, position.bought),
         sold_avg_px=format_average(instrument, position.sold_amount, position.sold),
         limits=pb.AccountLimits(),
+        delisted=engine.is_delisted(instrument.number),
     )
     _LIMITS.fill(wire.limits, {limit: getattr(position, _LIMITS.fields[limit]) for limit in LIMIT_UNITS}, instrument)
     return wire

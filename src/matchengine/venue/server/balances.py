@@ -30,14 +30,14 @@ def assets_of(engine: MatchingEngine, instrument: int) -> dict[int, Asset]:
     return {number: engine.assets[number - 1] for number in (named.base, named.quote)} if named else {}
 
 
-def account_balances(engine: MatchingEngine, account: int) -> pb.BalancesResponse:
-    """What one account owns."""
+def account_balances(engine: MatchingEngine, account: int, index: int) -> pb.BalancesResponse:
+    """What one account owns at the entry ``index``."""
     assets, held = engine.assets, sorted(engine.balances(account).items())
     rows = (
         wire_balance(account, assets[n - 1], each.free, each.locked) for n, each in held if each.free or each.locked
     )
     return pb.BalancesResponse(
-        balances=rows, sequence=engine.account_sequence(account), frozen=engine.is_frozen(account)
+        balances=rows, sequence=engine.account_sequence(account), frozen=engine.is_frozen(account), index=index
     )
 
 

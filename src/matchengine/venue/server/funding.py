@@ -22,6 +22,7 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError,
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.journal import queries
 from matchengine.venue.server.node_exchange import engine_of, level_of, recorded_exchange_of
+from matchengine.venue.server.typed_values import check_name
 from matchengine.venue.typed_records import reason_name, shortfall_text
 
 if TYPE_CHECKING:
@@ -94,18 +95,12 @@ def find_asset(engine: MatchingEngine, field: str, symbol: str) -> Asset:
     return asset
 
 
-def _check_name(field: str, name: str) -> None:
-    if not money_codec.is_name(name):
-        rule = f"1 to {MAX_NAME_BYTES} printable ASCII characters without spaces"
-        raise InvalidArgumentError(f"{field}: {name[:MAX_TEXT]!r} is not {rule}")
-
-
 # --- assets --------------------------------------------------------------------------------
 
 
 def pack_asset(request: pb.AddAssetRequest) -> bytes:
     """The batch that adds an asset."""
-    _check_name("symbol", request.symbol)
+    check_name("symbol", request.symbol, MAX_NAME_BYTES)
     if request.decimals > MAX_DECIMALS:
         raise InvalidArgumentError(f"decimals: {request.decimals} are not from 0 to {MAX_DECIMALS}")
     return money_codec.pack_asset(request.symbol, request.decimals)
@@ -161,7 +156,7 @@ def _parse_funding(engine: MatchingEngine, funding: pb.Funding) -> FundingReques
     if not MovementKind.DEPOSIT <= kind <= MovementKind.WITHDRAWAL_VOIDED:
         raise InvalidArgumentError(f"kind: {kind} is not from 1 to {MovementKind.WITHDRAWAL_VOIDED:d}")
     if source or number or kind in _ENDINGS:
-        _check_name("source", source)
+        check_name("source", source, MAX_NAME_BYTES)
         if not number:
             raise InvalidArgumentError(
                 f"number: 0 is not from 1 on; source {source} needs the number of the instruction"

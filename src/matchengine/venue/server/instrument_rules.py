@@ -12,7 +12,7 @@ from matchengine.exchange.levels import BALANCES
 from matchengine.exchange.types import MAX_INT64, MAX_RANGES, WHOLE_RATE, CommandType, Listing, Phase, Reason, Rule
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.server.typed_values import TypedValues
+from matchengine.venue.server.typed_values import TypedValues, check_name
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
@@ -132,10 +132,10 @@ def pack_instrument(symbol: str, tick_size: str, lot_size: str, listing: Listing
 
     Raises InvalidArgumentError for values that do not fit the record.
     """
-    name = _symbol_bytes(symbol)
+    check_name("symbol", symbol, MAX_SYMBOL_BYTES)
     tick, price_decimals = parse_step("tick_size", tick_size)
     lot, quantity_decimals = parse_step("lot_size", lot_size)
-    return pack_definition(Definition(name, price_decimals, quantity_decimals, tick, lot, listing))
+    return pack_definition(Definition(symbol.encode(), price_decimals, quantity_decimals, tick, lot, listing))
 
 
 def parse_step(field: str, text: str) -> tuple[int, int]:
@@ -151,11 +151,3 @@ def parse_step(field: str, text: str) -> tuple[int, int]:
     if int(digits) == 0:
         raise InvalidArgumentError(f"{field}: {text} is not above 0")
     return int(digits), len(fraction)
-
-
-def _symbol_bytes(symbol: str) -> bytes:
-    if not (symbol.isascii() and symbol.isprintable()) or not symbol or " " in symbol:
-        raise InvalidArgumentError(f"symbol: {symbol[:_MAX_STEP_DIGITS]!r} is not printable ASCII without spaces")
-    if len(symbol) > MAX_SYMBOL_BYTES:
-        raise InvalidArgumentError(f"symbol: {len(symbol)} bytes are above the limit of {MAX_SYMBOL_BYTES}")
-    return symbol.encode()

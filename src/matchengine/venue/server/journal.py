@@ -48,15 +48,14 @@ class JournalService(JournalUpkeep):
         """Changes of balances."""
         return await self._of_accounts(request, partial(self._pages.movements, request))
 
-    async def _of_accounts(self, request: pb.ReportQuery | pb.MovementQuery, read: Callable[[], Awaitable[P]]) -> P:
+    async def _of_accounts(self, request: pb.ReportQuery | pb.MovementQuery, read: Callable[[int], Awaitable[P]]) -> P:
         if request.all_accounts and request.account:
             raise InvalidArgumentError(f"account: {request.account}, with all_accounts; give only one of the two")
         index = await self._read_index()
         self._require_grant(request)
-        page = await read()
+        page = await read(index)
         # The log has gone on meanwhile, perhaps with a revocation.
         self._require_grant(request)
-        page.index = index
         return page
 
     def _require_grant(self, request: pb.ReportQuery | pb.MovementQuery) -> None:
@@ -69,18 +68,12 @@ class JournalService(JournalUpkeep):
     @unary
     async def Trades(self, request: pb.TradeQuery) -> pb.TradePage:
         """The trades of a symbol."""
-        index = await self._read_index()
-        page = await self._pages.trades(request)
-        page.index = index
-        return page
+        return await self._pages.trades(request, await self._read_index())
 
     @unary
     async def Candles(self, request: pb.CandleQuery) -> pb.CandlePage:
         """The trades of a symbol, added up by intervals."""
-        index = await self._read_index()
-        page = await self._pages.candles(request)
-        page.index = index
-        return page
+        return await self._pages.candles(request, await self._read_index())
 
     async def _read_index(self) -> int:
         # Below this level reports have no sequences, by which the journal finds them.

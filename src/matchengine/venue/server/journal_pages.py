@@ -58,7 +58,7 @@ def page_limit(limit: int, unit: str) -> int:
 
 
 class JournalPages:
-    """Answers queries, one at a time and on a thread unless they are short.  Each follows a linearizable read."""
+    """Answers queries, one at a time and on a thread unless they are short, after the linearizable read ``index``."""
 
     def __init__(self, node: RaftNode, exchange: RecordedExchange) -> None:
         self._node = node
@@ -118,15 +118,11 @@ class JournalPages:
 
     # --- reports and orders ----------------------------------------------------------------
 
-    async def reports(self, request: pb.ReportQuery, reader: ReportReader) -> pb.ReportPage:
+    async def reports(self, request: pb.ReportQuery, reader: ReportReader, index: int) -> pb.ReportPage:
         """The page that ``reader`` finds, which is that of reports or of orders."""
-        _check_times(request)
-        query = queries.ReportQuery(
-            account=None if request.all_accounts else request.account,
-            sequence=None if request.all_accounts else self._engine.account_sequence(request.account),
+        query = self._query(
+            request,
             instruments=self._instruments(request.symbol) if request.symbol else None,
-            from_time=request.from_time,
-            to_time=request.to_time,
             order_id=request.order_id,
             cl_ord_id=request.cl_ord_id or _cl_ord_id(request.client_id),
             first_order_id=request.first_order_id,
@@ -135,12 +131,17 @@ class JournalPages:
         )
         _, orders, trades = self._engine.totals()
         search = query, self._paging(request.paging), self._exchange.index
-        if (found := await self._search_in_memory(reader, *search)) is None:
+        # Mostly a thread would cost more than the search.
+        await self._traders_share.wait()
+        with self._traders_share.working():
+            view = self._exchange.journal.view
+            found = queries.from_memory(view, query, lambda tables: queries.finish(reader(tables, *search)))
+        if found is None:
             found = await self._search(reader, *search)
         # Nothing is lacking of an order or a trade that is yet to come.
         if max(query.order_id, query.first_order_id) > orders or query.first_trade_id > trades:
             found.complete_since = 0
-        page = pb.ReportPage(**self._ends(found))
+        page = pb.ReportPage(index=index, **self._ends(found))
         if request.packed:
             set_packed(page.packed, b"".join(found.rows), self._engine)
             page.busted_trade_ids.extend(each for each in queries.trade_ids(found.rows) if self._engine.is_busted(each))
@@ -148,45 +149,35 @@ class JournalPages:
             await self.add_reports(page.reports, found.rows)
         return page
 
-    async def _search_in_memory(
-        self, reader: ReportReader, query: queries.ReportQuery, paging: queries.Paging, until: int
-    ) -> queries.Page[bytes] | None:
-        """The page, if it needs neither a file nor a long search.  A thread would cost more than finding it."""
-        await self._traders_share.wait()
-        if (view := queries.quick_view(self._exchange.journal.view, query)) is None:
-            return None
-        with self._traders_share.working():
-            page = queries.finish(reader(view, query, paging, until))
-        return None if page.complete_since else page
-
-    async def movements(self, request: pb.MovementQuery) -> pb.MovementPage:
+    async def movements(self, request: pb.MovementQuery, index: int) -> pb.MovementPage:
         """A page of movements."""
-        _check_times(request)
-        engine, assets, number = self._engine, self._assets(), ANY
+        query, engine, assets, number = self._query(request), self._engine, self._assets(), ANY
         if request.asset:
             if (asset := engine.find_asset(request.asset)) is None:
                 raise NotFoundError(f"asset: {request.asset[: MAX_NAME_BYTES + 1]!r} does not exist")
             number = asset.number
-        query = queries.ReportQuery(
-            account=None if request.all_accounts else request.account,
-            sequence=None if request.all_accounts else engine.account_sequence(request.account),
-            from_time=request.from_time,
-            to_time=request.to_time,
-        )
         found = await self._search(queries.movements, query, self._paging(request.paging), self._exchange.index, number)
-        page = pb.MovementPage(**self._ends(found))
+        page = pb.MovementPage(index=index, **self._ends(found))
         await self._translate(
             found.rows, lambda some: page.movements.extend(wire_movements(some, engine.instruments, assets))
         )
         return page
 
+    def _query(self, request: pb.ReportQuery | pb.MovementQuery, **filters: Any) -> queries.ReportQuery:
+        _check_times(request)
+        account = None if request.all_accounts else request.account
+        sequence = None if account is None else self._engine.account_sequence(account)
+        return queries.ReportQuery(
+            account=account, sequence=sequence, from_time=request.from_time, to_time=request.to_time, **filters
+        )
+
     # --- trades and candles ----------------------------------------------------------------
 
-    async def trades(self, request: pb.TradeQuery) -> pb.TradePage:
+    async def trades(self, request: pb.TradeQuery, index: int) -> pb.TradePage:
         """A page of trades, each in the ticks and lots of its time."""
         instruments = self._instruments(request.symbol)
         found = await self._read_trades(request, request.first_trade_id, queries.trades)
-        page = pb.TradePage(**self._ends(found))
+        page = pb.TradePage(index=index, **self._ends(found))
 
         def add(rows: Sequence[tuple[int, bytes]]) -> None:
             for number, trades in groupby(rows, lambda row: row[0]):
@@ -197,13 +188,13 @@ class JournalPages:
         await self._translate(found.rows, add)
         return page
 
-    async def candles(self, request: pb.CandleQuery) -> pb.CandlePage:
+    async def candles(self, request: pb.CandleQuery, index: int) -> pb.CandlePage:
         """A page of candles."""
         if request.interval <= 0 or request.interval % _SECOND_NS:
             raise InvalidArgumentError(f"interval: {request.interval} ns are not a whole number of seconds, from 1 on")
         instruments = self._instruments(request.symbol)
         found = await self._read_trades(request, 0, queries.candles, interval=request.interval, origin=request.origin)
-        page = pb.CandlePage(**self._ends(found))
+        page = pb.CandlePage(index=index, **self._ends(found))
         intervals = [[*parts] for _, parts in groupby(found.rows, attrgetter("time"))]
         await self._translate(intervals, lambda some: page.candles.extend(_candle(each, instruments) for each in some))
         return page

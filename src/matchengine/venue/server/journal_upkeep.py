@@ -23,14 +23,7 @@ from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.journal_pb2_grpc import JournalServicer, JournalStub
 from matchengine.venue.journal.block_files import DamageError
 from matchengine.venue.journal_repair import NO_JOURNAL, UNREAD_BYTES, JournalRepair
-from matchengine.venue.journal_status import (
-    completeness,
-    entries_text,
-    lack_of_room,
-    lost,
-    missing_entries,
-    status_message,
-)
+from matchengine.venue.journal_status import completeness, entries_text, lack_of_room, lost, status_message
 
 if TYPE_CHECKING:
     from matchengine.replication.contracts.keeper import Job
@@ -155,7 +148,7 @@ async def _repair(node: RaftNode, keeper: JournalKeeper) -> None:
             logger.info("the journal is %(completeness)s", {"completeness": completeness(status)})
             told = {}
         elif status.missing and not has_changed:
-            lack = {"entries": missing_entries(status), "reasons": "; ".join(reasons) or "none of them has these"}
+            lack = {"entries": entries_text(status.missing), "reasons": "; ".join(reasons) or "none of them has these"}
             # The first reason may be a passing one, such as a member that is slow to answer.
             if lack != told:
                 logger.warning("the journal lacks %(entries)s, and keeps asking the other nodes: %(reasons)s", lack)

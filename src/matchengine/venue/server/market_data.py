@@ -47,7 +47,6 @@ if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.exchange.queries import Level, OpenOrder
     from matchengine.replication.host.raft_node import RaftNode
-    from matchengine.venue.exchange_machine import RecordedExchange
 
 SERVICE: Final = "matchengine.v1.MarketData"
 MAX_LEVELS: Final = 1000
@@ -68,6 +67,7 @@ class MarketDataService(MarketDataServicer):
 
     def __init__(self, node: RaftNode) -> None:
         self._node = node
+        self._is_recorded = recorded_exchange_of(node) is not None
         self._statuses = InstrumentStatuses(node)
         #: For long answers, which take up to 20 ms to write.
         self._turns = Turns()
@@ -111,13 +111,8 @@ class MarketDataService(MarketDataServicer):
             order = engine.order(request.account, request.cl_ord_id)
         if order is not None:
             require_order(self._node, order.order_id, order.account, request.trader)
-            return _open_order(engine, order, self._status(order, index), index)
+            return _open_order(engine, order, engine.order_status(order, index) if self._is_recorded else None, index)
         return await self._ended(request, engine, index)
-
-    def _status(self, order: OpenOrder, index: int) -> FullReport | None:
-        """The state of an open order as a report, if the exchange records it."""
-        exchange = recorded_exchange_of(self._node)
-        return None if exchange is None else exchange.engine.order_status(order, index)
 
     async def _ended(self, request: pb.OrderRequest, engine: MatchingEngine, index: int) -> pb.OrderResponse:
         """An order that is not open any more, as far as the journal has it."""
@@ -132,8 +127,13 @@ class MarketDataService(MarketDataServicer):
             query = queries.ReportQuery(account=request.account, sequence=sequence, cl_ord_id=request.cl_ord_id)
         reader = queries.last_report if engine.level else unnumbered.last_report
         # Only batches that lead to the state just read count.  In later ones, the order may be open.
-        if (found := _ended_in_memory(exchange, request)) is None:
-            found = await self._share.on_thread(partial(exchange.journal.read, reader, query, exchange.index))
+        found, until = None, exchange.index
+        if request.order_id and engine.level:
+            # Traders mostly ask for their own orders, which a short search in their account finds.
+            own = queries.ReportQuery(account=request.account, order_id=request.order_id)
+            found = queries.from_memory(exchange.journal.view, own, lambda view: reader(view, own, until))
+        if found is None or not found.rows:
+            found = await self._share.on_thread(partial(exchange.journal.read, reader, query, until))
         # What this node lacks may have the order's end, or a later order of that name.
         if found.complete_since or not found.rows:
             return pb.OrderResponse(index=index, known_since=found.complete_since or _EVER)
@@ -150,8 +150,7 @@ class MarketDataService(MarketDataServicer):
         """An account's open orders."""
         index = await self._node.read_index()
         require_account(self._node, request.account, request.trader)
-        engine, is_recorded = engine_of(self._node), recorded_exchange_of(self._node) is not None
-        response = pb.OpenOrdersResponse()
+        engine, response = engine_of(self._node), pb.OpenOrdersResponse()
 
         def look() -> list[tuple[OpenOrder, FullReport | None]]:
             """Fill in the response, and return the orders that have yet to be translated."""
@@ -159,11 +158,12 @@ class MarketDataService(MarketDataServicer):
             page = engine.open_orders(request.account, request.after_order_id, MAX_ORDERS + 1)
             response.more, response.sequence = len(page) > MAX_ORDERS, engine.account_sequence(request.account)
             page, applied = page[:MAX_ORDERS], self._node.applied
-            if request.packed and is_recorded:
-                records = [engine.packed_status(order) for order in page if not _is_waiting(order)]
+            if request.packed and self._is_recorded:
+                # A record lacks the price that a stop waits for now, so those orders stay messages.
+                records = [engine.packed_status(order) for order in page if not (order.stop_price or order.trail)]
                 set_packed(response.packed, b"".join(records), engine)
-                page = [*filter(_is_waiting, page)]
-            return [(order, self._status(order, applied)) for order in page]
+                page = [order for order in page if order.stop_price or order.trail]
+            return [(order, engine.order_status(order, applied) if self._is_recorded else None) for order in page]
 
         # For a few orders, a thread would cost more than the work.
         is_short = engine.order_count(request.account) <= REPORTS_AT_ONCE
@@ -237,9 +237,7 @@ class MarketDataService(MarketDataServicer):
         """What an account owns."""
         index = await self._node.read_index()
         require_account(self._node, request.account, request.trader)
-        response = balances.account_balances(engine_of(self._node), request.account)
-        response.index = index
-        return response
+        return balances.account_balances(engine_of(self._node), request.account, index)
 
     @unary
     async def AllBalances(self, request: pb.AllBalancesRequest) -> pb.BalancesResponse:
@@ -281,18 +279,6 @@ class MarketDataService(MarketDataServicer):
         index = await self._node.read_index()
         sessions = engine_of(self._node).gateway_sessions.all()
         return pb.GatewaySessionsResponse(sessions=wire_sessions(sessions.items()), index=index)
-
-
-def _ended_in_memory(exchange: RecordedExchange, request: pb.OrderRequest) -> queries.Page[bytes] | None:
-    """The last report of the order with the request's id, if a short search finds it in the request's account."""
-    query = queries.ReportQuery(account=request.account, order_id=request.order_id)
-    view = queries.quick_view(exchange.journal.view, query) if request.order_id and exchange.engine.level else None
-    found = view and queries.last_report(view, query, exchange.index)
-    return found if found and found.rows and not found.complete_since else None
-
-
-def _is_waiting(order: OpenOrder) -> bool:
-    return bool(order.stop_price or order.trail)
 
 
 def _open_order(engine: MatchingEngine, order: OpenOrder, status: FullReport | None, index: int) -> pb.OrderResponse:

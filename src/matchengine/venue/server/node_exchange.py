@@ -18,7 +18,6 @@ from matchengine.venue.trading_days import extensions
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
-    from matchengine.exchange.types import Reason
     from matchengine.replication.host.raft_node import RaftNode
 
 
@@ -57,7 +56,7 @@ def add_exchange_metrics(node: RaftNode) -> None:
     node.add_metric("orders_total", "Orders that the exchange has accepted.", lambda: engine.totals()[1])
     node.add_metric("trades_total", "Trades of the exchange.", lambda: engine.totals()[2])
     text = "Commands that were rejected, and orders that ended without a request, since this node restored a snapshot."
-    node.add_metric("rejects_total", text, lambda: _by_name(engine.reasons()), "reason")
+    node.add_metric("rejects_total", text, lambda: {why.name: n for why, n in engine.reasons().items()}, "reason")
     text = "What all accounts own of an asset: deposits less posted withdrawals."
     node.add_metric("asset_supply", text, lambda: _supplies(engine), "asset")
 
@@ -65,10 +64,6 @@ def add_exchange_metrics(node: RaftNode) -> None:
 def _supplies(engine: MatchingEngine) -> dict[str, float]:
     totals = engine.asset_totals()
     return {each.symbol: totals.get(each.number, 0) / 10**each.decimals for each in engine.assets}
-
-
-def _by_name(reasons: dict[Reason, int]) -> dict[str, float]:
-    return {reason.name: count for reason, count in reasons.items()}
 
 
 # --- passing time --------------------------------------------------------------------------

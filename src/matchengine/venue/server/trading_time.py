@@ -8,7 +8,7 @@ import logging
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
-from matchengine.exchange.calendars import MAX_CALENDARS, MAX_NAME_BYTES, CalendarAction, is_name, pack_change
+from matchengine.exchange.calendars import MAX_CALENDARS, MAX_NAME_BYTES, CalendarAction, pack_change
 from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.layout import KIND_TIME, MAX_INSTRUMENTS
 from matchengine.exchange.levels import SPECIAL_DAYS, TRADING_DAYS
@@ -26,6 +26,7 @@ from matchengine.v1.trading_time_pb2_grpc import TradingTimeServicer, add_Tradin
 from matchengine.venue.server.market_data import find_instrument
 from matchengine.venue.server.node_exchange import engine_of
 from matchengine.venue.server.translation import execute, refusal
+from matchengine.venue.server.typed_values import check_name
 from matchengine.venue.trading_days import EVENT_NAMES, TradingDays, stored_fields
 
 if TYPE_CHECKING:
@@ -62,7 +63,7 @@ class TradingTimeService(TradingTimeServicer):
     @unary
     async def SetCalendar(self, request: pb.SetCalendarRequest) -> pb.CalendarChange:
         """Add a calendar, or change it."""
-        _check_name(request.name)
+        check_name("name", request.name, MAX_NAME_BYTES)
         try:
             days = TradingDays({field.name: value for field, value in request.definition.ListFields()})
         except ValueError as error:
@@ -77,7 +78,7 @@ class TradingTimeService(TradingTimeServicer):
     async def AssignCalendar(self, request: pb.AssignCalendarRequest) -> pb.CalendarChange:
         """Let instruments follow a calendar, or none."""
         if request.name:
-            _check_name(request.name)
+            check_name("name", request.name, MAX_NAME_BYTES)
         require_at_most("symbols", len(request.symbols), MAX_INSTRUMENTS, "symbols")
         engine = await self._prepare(request, "calendars")
         numbers = [find_instrument(engine, symbol).number for symbol in request.symbols]
@@ -87,7 +88,7 @@ class TradingTimeService(TradingTimeServicer):
     @unary
     async def RemoveCalendar(self, request: pb.RemoveCalendarRequest) -> pb.CalendarChange:
         """Forget a calendar."""
-        _check_name(request.name)
+        check_name("name", request.name, MAX_NAME_BYTES)
         await self._prepare(request, "calendars")
         packed = pack_change(CalendarAction.REMOVE, request.name)
         return await self._change(request, packed, "instruments follow it; release them first")
@@ -125,12 +126,6 @@ class TradingTimeService(TradingTimeServicer):
         reason = refusal(await execute(self._requests, request, packed, response))
         response.refusal = if_invalid if reason == Reason.INVALID_RULE.name else reason
         return response
-
-
-def _check_name(name: str) -> None:
-    if not is_name(name):
-        rule = f"1 to {MAX_NAME_BYTES} printable ASCII characters without spaces"
-        raise InvalidArgumentError(f"name: {name[: MAX_NAME_BYTES + 1]!r} is not {rule}")
 
 
 def _wire_calendar(engine: MatchingEngine, name: str, most_instants: int | None) -> pb.Calendar:

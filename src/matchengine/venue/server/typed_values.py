@@ -1,4 +1,4 @@
-"""Messages whose fields stand for numbers of the exchange, such as rules of an instrument and limits of an account."""
+"""Values that operators write: names, and messages whose fields stand for numbers, such as rules and limits."""
 
 from __future__ import annotations
 
@@ -12,6 +12,13 @@ from matchengine.exchange.types import Reason, Unit
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 
 N = TypeVar("N", bound=IntEnum)
+
+
+def check_name(field: str, name: str, max_bytes: int) -> None:
+    """Raise InvalidArgumentError unless an instrument, an asset, a source or a calendar can have this name."""
+    if not (0 < len(name) <= max_bytes and name.isascii() and name.isprintable() and " " not in name):
+        rule = f"1 to {max_bytes} printable ASCII characters without spaces"
+        raise InvalidArgumentError(f"{field}: {name[:MAX_TEXT]!r} is not {rule}")
 
 
 class TypedValues(Generic[N]):
