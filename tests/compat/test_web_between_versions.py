@@ -8,9 +8,12 @@ import pytest
 from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, A, bot_day, code_of, open_market, sign
 from exchange_under_test import Exchange, get
 from running_gateway import KEYS, Trader, acme_trader, another_gateway
+from websockets.asyncio.client import connect
 
 from git_history import RELEASES, program_at
+from matchengine.gateways.web import gateway, market_feeds
 from matchengine.venue.client.exchange import ExchangeClient
+from matchengine.venue.client.reader import ExchangeReader
 
 pytestmark = pytest.mark.ci
 
@@ -40,7 +43,28 @@ async def old_gateway(release, trader):
         yield old
 
 
-async def test_a_bot_gets_the_same_answers(release, tmp_path):
+async def books_come_from_the_feed(trader, monkeypatch):
+    """The feed of an old node names no log entries, so the first request after an order is a read, but no other."""
+    reads, depth = [], ExchangeReader.depth
+    monkeypatch.setattr(ExchangeReader, "depth", lambda *arguments: reads.append(1) or depth(*arguments))
+    for module in (gateway, market_feeds):
+        monkeypatch.setattr(module, "CONFIRMED_S", 3600)
+    monkeypatch.setattr(market_feeds, "_DUE_S", 60)
+    # A stream keeps the feed running, however slow the requests are.
+    async with asyncio.timeout(120), connect(f"ws://{trader.address}/ws/acme@depth"):
+        trades = len(await trader.ask("trades"))
+        for count, price in enumerate(("91.00", "92.00", "93.00"), trades + 1):
+            await sign(trader, "POST order", **BID | {"price": price})()
+            reads.clear()
+            assert [(await trader.ask("depth"))["bids"][0] for _ in range(3)] == [[price, "5"]] * 3
+            assert len(reads) == 1
+            await sign(trader, "POST order", **BID | {"price": price, "side": "SELL", "quantity": 2})()
+            assert len(await trader.ask("trades")) == count
+            assert (await trader.ask("ticker/bookTicker"))["bidQty"] == "3"
+            assert (await trader.ask("ticker/price"))["price"] == price
+
+
+async def test_a_bot_gets_the_same_answers(release, tmp_path, monkeypatch):
     async with acme_trader() as trader:
         expected = await bot_day(trader)
     async with acme_trader() as trader, old_gateway(release, trader) as old:
@@ -50,6 +74,7 @@ async def test_a_bot_gets_the_same_answers(release, tmp_path):
             await operator.add_instrument("ACME", "0.01", "1")
             await operator.set_rules("ACME", positions=True, maker_fee=1000, taker_fee=2000)
             assert await bot_day(trader) == expected
+            await books_come_from_the_feed(trader, monkeypatch)
 
 
 async def test_a_request_that_is_repeated_at_the_other_version_takes_effect_once(release):
