@@ -6,6 +6,7 @@ from http.client import HTTPConnection
 from types import SimpleNamespace
 
 import pytest
+from running_gateway import acme_trader
 from test_market_streams import answers_to, ask, gateway_of, streams_of
 
 from matchengine.cluster.processes import free_addresses
@@ -52,6 +53,11 @@ def test_the_announced_weight_is_there_in_each_minute_and_a_refusal_says_when():
     limiter.charge("a", 200)
     assert limiter.used_weight("a") == 200, "a request that is heavier than the limit has its turn too"
     assert RequestLimiter(WebLimits(max_client_weight=0)).rate_limits("a") == []
+
+
+async def test_a_venue_on_loopback_does_not_hold_back_its_own_bots():
+    async with acme_trader() as trader:
+        assert [each["limit"] for each in (await trader.ask("exchangeInfo"))["rateLimits"]] == [60 * 50_000]
 
 
 def test_an_order_beyond_the_rate_of_its_account_may_come_again_in_a_second():

@@ -21,6 +21,7 @@ from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import DEFAULT_COMP_ID
 from matchengine.gateways.web.gateway import Settings
 from matchengine.gateways.web.keys import KeyFile
+from matchengine.gateways.web.limits import WebLimits
 from matchengine.gateways.web.server import listen, serving
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.settings import FAST
@@ -74,7 +75,10 @@ class EmbeddedVenue(DeclaredVenue):
         await node.barrier()
         await self._open_market([self.address])
         ranked = ranked_accounts("ranking", up.ranking) if up.ranking else []
-        settings = Settings([self.address], KeyFile(up.keys), ranking=ranked, ranking_asset=up.ranking_asset)
+        limits = WebLimits(up.max_client_weight)
+        settings = Settings(
+            [self.address], KeyFile(up.keys), limits=limits, ranking=ranked, ranking_asset=up.ranking_asset
+        )
         await stack.enter_async_context(serving(settings, stack.enter_context(listen(self.web))))
         if self.fix:
             fix = FixGateway(GatewayConfig(self.fix, DEFAULT_COMP_ID, self.file.sessions, self.address))

@@ -12,11 +12,15 @@ import msgspec
 
 from matchengine.cluster.local import ClusterEngine
 from matchengine.gateways.fix.settings import SessionSettings
+from matchengine.gateways.web.limits import DEFAULT_LIMITS
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.tools.replay.replay import RecordingFormat
 
 #: The accounts from here on are those of the order flow.
 FIRST_FLOW_ACCOUNT: Final = 1_000_000_000
+
+#: On loopback only the user's own bots call, all from one address.  They do not reach this request weight a second.
+_OWN_WEIGHT: Final = 50_000
 
 
 class UpSettings(msgspec.Struct, frozen=True):
@@ -39,6 +43,11 @@ class UpSettings(msgspec.Struct, frozen=True):
     def keys(self) -> Path:
         """The key file."""
         return self.directory / "web-keys.json"
+
+    @property
+    def max_client_weight(self) -> int:
+        """The gateway's limit of that name."""
+        return DEFAULT_LIMITS.max_client_weight if self.https or self.insecure else _OWN_WEIGHT
 
 
 class SimulatedFlow(msgspec.Struct, frozen=True):
