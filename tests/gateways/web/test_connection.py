@@ -196,6 +196,7 @@ async def test_a_client_that_leaves_while_it_subscribes_is_not_told(tmp_path, ha
     feed = AccountEvents()
     client, _ = await subscribing(tmp_path, feed)
     if has_left:
+        client.drop()
         client.leave()
     feed.caught_up.set()
     await finish(client)

@@ -99,3 +99,37 @@ async def test_an_order_that_was_rejected_for_its_symbol_does_not_exist():
     async with acme_trader() as trader:
         assert code_of(await sign(trader, "POST order", **BID | NAMED | {"symbol": "NONE"})()) == -1121
         assert code_of(await sign(trader, "GET order", **A)()) == -2013
+
+
+@pytest.mark.parametrize("levels", [Levels(4, 7), Levels(5, 8)], ids=str)
+async def test_a_list_with_a_wrong_term_leaves_nothing_open(levels, monkeypatch):
+    found_at(monkeypatch, levels)
+    async with acme_trader() as trader:
+        for changes, code, detail in (
+            ({"quantity": 4, "aboveIcebergQty": "1.5"}, -1111, "display quantity 1.5"),
+            ({"aboveTimeInForce": "GTD", "aboveGoodTillDate": 1}, -1115, "expire"),
+            ({"aboveClientOrderId": "no such id"}, -1100, "no such id"),
+            ({"belowClientOrderId": "no such id", "listClientOrderId": "list"}, -1100, "no such id"),
+        ):
+            answer = await sign(trader, "POST orderList/oco", **OCO | changes)()
+            assert (code_of(answer), detail in answer["detail"]) == (code, True), answer
+            assert await sign(trader, "GET openOrders")() == [], changes
+
+
+async def test_the_cancellation_of_all_orders_shows_no_orders_of_other_accounts(monkeypatch):
+    """Below level 7, the exchange's answer has the trade of two pegs that the cancellation has moved."""
+    found_at(monkeypatch, Levels(4, 6))
+    peg = {"pegPriceType": "MIDPOINT_PEG", "pegFloating": "true"}
+    async with acme_trader() as trader:
+        for account, terms in (
+            (8, {"price": 80}),
+            (8, {"price": 110, "side": "SELL"}),
+            (7, {"price": 100}),
+            (9, peg | {"price": 96}),
+            (10, peg | {"price": 94, "side": "SELL"}),
+        ):
+            trader.own_key = trader.key(account)
+            await sign(trader, "POST order", **BID | terms)()
+        trader.own_key = trader.key(7)
+        assert [row["orderId"] for row in await sign(trader, "DELETE openOrders", **ACME)()] == [3]
+        assert len(await trader.ask("trades")) == 1

@@ -3,21 +3,19 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from decimal import Decimal
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
-from matchengine.errors import BusyError, ForbiddenError, RefusedError
 from matchengine.gateways.web.markets import assets_of
 from matchengine.gateways.web.numbers import ZERO, milliseconds, plain, total
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.order_checks import unless_refused
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import AnyReport, ReportType
 
 #: These move money between free and locked, and the account owns as much as before.
 _WITHIN_THE_ACCOUNT: Final = (pb.CHANGE_KIND_WITHDRAWAL_RESERVED, pb.CHANGE_KIND_WITHDRAWAL_VOIDED)
-
-T = TypeVar("T")
 
 
 async def read_account(reader: ExchangeReader, quote: str) -> tuple[pb.AccountResponse, list[dict[str, str]]]:
@@ -28,23 +26,15 @@ async def read_account(reader: ExchangeReader, quote: str) -> tuple[pb.AccountRe
     account, listed, assets, held = await asyncio.gather(
         reader.account_status(),
         reader.instruments(),
-        _unless_older(reader.assets(), []),
-        _unless_older(reader.balances(), pb.BalancesResponse()),
+        # A node that refuses these is older than assets, so its cluster has none.
+        unless_refused(reader.assets(), []),
+        unless_refused(reader.balances(), pb.BalancesResponse()),
     )
     owned = {each.symbol: ("0", "0") for each in assets} | {it.asset: (it.free, it.locked) for it in held.balances}
     funded = {each.symbol for each in listed.instruments if each.HasField("assets")}
     # A position never adds to a true balance: a bot would spend what the account does not have.
     found = _traded([each for each in account.positions if each.symbol not in funded], quote) | owned
     return account, [{"asset": asset, "free": free, "locked": locked} for asset, (free, locked) in found.items()]
-
-
-async def _unless_older(reading: Awaitable[T], nothing: T) -> T:
-    try:
-        return await reading
-    except (BusyError, ForbiddenError):
-        raise
-    except RefusedError:  # the node is older than assets, so its cluster has none
-        return nothing
 
 
 def _traded(positions: Iterable[pb.Position], quote: str) -> dict[str, tuple[str, str]]:

@@ -132,25 +132,19 @@ async def depth(gateway: WebGateway, call: Call) -> dict[str, Any]:
 # --- trades --------------------------------------------------------------------------------
 
 
-async def _some_trades(gateway: WebGateway, parameters: Parameters) -> Sequence[pb.Trade]:
-    """The trades from an id or a time on, or the latest ones."""
+async def trades(gateway: WebGateway, call: Call, *, are_aggregates: bool = False) -> list[dict[str, Any]]:
+    """Trades of all accounts from an id or a time on, or the latest ones."""
+    parameters = call.parameters
     symbol, first = await gateway.listed(parameters.text("symbol")), first_id(parameters, "fromId")
-    if not (first or parameters.has("startTime") or parameters.has("endTime")):
+    found: Sequence[pb.Trade]
+    if first or parameters.has("startTime") or parameters.has("endTime"):
+        query = partial(gateway.reader.past_trades, symbol, first_trade_id=first)
+        found = await read_rows(query, lambda page: page.trades, parameters, first)
+    else:
         async with in_time():
             limit = parameters.limit(DEFAULT_ROWS, MOST_ROWS)
-            return await gateway.history.last_trades(symbol, limit, await gateway.sequence_of(symbol))
-    query = partial(gateway.reader.past_trades, symbol, first_trade_id=first)
-    return await read_rows(query, lambda page: page.trades, parameters, first)
-
-
-async def trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
-    """Trades of all accounts."""
-    return [answers.trade_row(trade) for trade in await _some_trades(gateway, call.parameters)]
-
-
-async def aggregate_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
-    """Trades of all accounts, in the form of aggregates."""
-    return [answers.aggregate_row(trade) for trade in await _some_trades(gateway, call.parameters)]
+            found = await gateway.history.last_trades(symbol, limit, await gateway.sequence_of(symbol))
+    return [*map(answers.aggregate_row if are_aggregates else answers.trade_row, found)]
 
 
 async def candles(gateway: WebGateway, call: Call) -> list[list[Any]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
 from hashlib import blake2b
 from typing import Any, Final, NamedTuple
 
@@ -63,7 +64,7 @@ OPERATIONS: Final = (
     ApiOperation("GET", "depth", "depth", market.depth, weight=_LIST),
     ApiOperation("GET", "trades", "trades.recent", market.trades, weight=_LIST),
     ApiOperation("GET", "historicalTrades", "trades.historical", market.trades, weight=_LIST),
-    ApiOperation("GET", "aggTrades", "trades.aggregate", market.aggregate_trades, weight=_LIST),
+    ApiOperation("GET", "aggTrades", "trades.aggregate", partial(market.trades, are_aggregates=True), weight=_LIST),
     ApiOperation("GET", "klines", "klines", market.candles, weight=_LIST),
     ApiOperation("GET", "uiKlines", "uiKlines", market.candles, weight=_LIST),
     ApiOperation("GET", "avgPrice", "avgPrice", market.average_price),
@@ -89,7 +90,7 @@ OPERATIONS: Final = (
     ApiOperation("GET", "account/commission", "account.commission", account.commission, is_signed=True),
     ApiOperation("GET", "order/amendments", "order.amendments", account.amendments, is_signed=True, weight=_LIST),
     ApiOperation("POST", "orderList/oco", "orderList.place.oco", lists.place, is_signed=True),
-    ApiOperation("POST", "order/oco", "orderList.place", lists.place_in_old_form, is_signed=True),
+    ApiOperation("POST", "order/oco", "orderList.place", partial(lists.place, is_old_form=True), is_signed=True),
     ApiOperation("GET", "orderList", "orderList.status", lists.status, is_signed=True),
     ApiOperation("DELETE", "orderList", "orderList.cancel", lists.cancel, is_signed=True),
     ApiOperation("GET", "openOrderList", "openOrderLists.status", lists.open_lists, is_signed=True, weight=_LIST),

@@ -21,7 +21,6 @@ from matchengine.gateways.web.order_lists import read_lists, read_open_lists
 from matchengine.gateways.web.order_methods import cancel_command, canceled, placed
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period
-from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.feeds import oco_leg_number
@@ -39,17 +38,9 @@ _LINKED: Final = pb.Conditions(linked=True)
 # --- new lists -----------------------------------------------------------------------------
 
 
-async def place(gateway: WebGateway, call: Call) -> dict[str, Any]:
-    """A stop order and a limit order, of which one cancels the other."""
-    return await _place(gateway, call, requests.legs(call.parameters))
-
-
-async def place_in_old_form(gateway: WebGateway, call: Call) -> dict[str, Any]:
-    """The same with the parameters of ``order/oco``."""
-    return await _place(gateway, call, requests.legs_in_old_form(call.parameters))
-
-
-async def _place(gateway: WebGateway, call: Call, legs: tuple[Parameters, Parameters]) -> dict[str, Any]:
+async def place(gateway: WebGateway, call: Call, *, is_old_form: bool = False) -> dict[str, Any]:
+    """A stop order and a limit order, of which one cancels the other.  The old form is that of ``order/oco``."""
+    legs = (requests.legs_in_old_form if is_old_form else requests.legs)(call.parameters)
     call = call if any(map(call.parameters.has, _CLIENT_IDS)) else call.as_new()
     stop, limit = sent = [requests.new_order(leg, call.client_id(leg.text("type"))) for leg in legs]
     for leg in legs:
@@ -74,11 +65,11 @@ async def _send_legs(
     if name != stop.text_id:
         renaming = pb.ReplaceOrder(orig_text_id=name, text_id=stop.text_id)
         commands.append(call.command(symbol=stop.symbol, replace=renaming, conditions=_LINKED))
-    # The exchange does not know an open list by its name once the stop has another one.
-    namesake = await _find_list(gateway.reader_of(call), Target("", 0, name)) if name != stop.text_id else None
-    # A repetition may find the list of its first execution.
-    if namesake and namesake.is_open and not await first_answer(gateway, call, "pair", []):
-        raise rejection("DUPLICATE_CL_ORD_ID", f"client order id {name!r} is that of an open list")
+        # The exchange does not know an open list by its name once the stop has another one.
+        _, namesake = await _find_list(gateway.reader_of(call), Target("", 0, name))
+        # A repetition may find the list of its first execution.
+        if namesake and namesake.is_open and not await first_answer(gateway, call, "pair", []):
+            raise rejection("DUPLICATE_CL_ORD_ID", f"client order id {name!r} is that of an open list")
     reports = await send(gateway, call, "pair", commands)
     rejected = next((report for report in reports if report.exec_type in REJECTIONS), None)
     if rejected is None:
@@ -102,21 +93,18 @@ async def _take_back(gateway: WebGateway, call: Call, accepted: pb.Report, reaso
 # --- lists that exist ----------------------------------------------------------------------
 
 
-async def _list_of(reader: ExchangeReader, stop: pb.OrderResponse, target: Target) -> OrderList | None:
-    """The list that ``target`` names, if it begins with an order that was found."""
+async def _find_list(reader: ExchangeReader, target: Target) -> tuple[pb.OrderResponse, OrderList | None]:
+    """The order that ``target`` names, and the list of that name which begins with it, if there is one."""
+    stop = await find_order(reader, *target)
     listed = (await read_lists(reader, [report_of(stop)])).get(stop.order_id)
-    return listed if listed and listed.id == stop.order_id and target.client_id in ("", listed.name) else None
-
-
-async def _find_list(reader: ExchangeReader, target: Target) -> OrderList | None:
-    return await _list_of(reader, await find_order(reader, *target), target)
+    return stop, listed if listed and listed.id == stop.order_id and target.client_id in ("", listed.name) else None
 
 
 async def cancel(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Cancel what is open of a list."""
     target = requests.target(call.parameters, "orderListId", "listClientOrderId")
     name = call.parameters.optional("newClientOrderId")
-    listed = await _find_list(gateway.reader_of(call), target)
+    _, listed = await _find_list(gateway.reader_of(call), target)
     if listed and listed.is_open:
         command = cancel_command(call, Target(target.symbol, next(filter(is_open, listed.legs)).order_id, ""))
         return await canceled(gateway, call, await execute(gateway, call, "cancel", command), name)
@@ -129,9 +117,9 @@ async def cancel(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 async def status(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """A list, open or not."""
-    target, reader = requests.target(call.parameters, "orderListId", has_symbol=False), gateway.reader_of(call)
-    found = await find_order(reader, *target)
-    if listed := await _list_of(reader, found, target):
+    target = requests.target(call.parameters, "orderListId", has_symbol=False)
+    found, listed = await _find_list(gateway.reader_of(call), target)
+    if listed:
         return answers.order_list(listed)
     raise not_known(target, found, "a known order list")
 

@@ -112,7 +112,8 @@ async def cancel_all(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """Cancel all orders of the account in a market.  The row of a stop order stands for its whole list."""
     symbol = call.parameters.text("symbol")
     reports = await execute(gateway, call, "cancel all", call.command(cancel_all=pb.CancelAll(symbol=symbol)))
-    orders = {report.order_id: report for report in reports if report.order_id}
+    # Below machine level 7, the trades of pegs that the cancellation has moved are among the reports.
+    orders = {report.order_id: report for report in reports if report.order_id and report.account == call.account}
     if not orders:
         raise ApiError(*UNKNOWN_ORDER, detail=wrong("symbol", symbol, "has no open order of this account"))
     lists = await _lists_of_canceled(gateway, call, reports)

@@ -31,6 +31,7 @@ _AT_ONCE: Final = 32
 _LOGON: Final = "session.logon"
 _SUBSCRIBE: Final = "userDataStream.subscribe"
 _SUBSCRIBE_SIGNED: Final = "userDataStream.subscribe.signature"
+_UNSUBSCRIBE: Final = "userDataStream.unsubscribe"
 
 
 class _Subscription(NamedTuple):
@@ -54,7 +55,6 @@ class RequestConnection(WebConnection):
         self._tasks: set[asyncio.Task[None]] = set()
         self._numbers = count()
         self._subscriptions: dict[int, _Subscription] = {}
-        self._has_left = False
         #: The gap of a user data stream.  The connection then begins no more requests.
         self._gap = ""
         #: The methods that are about the connection itself.
@@ -65,7 +65,7 @@ class RequestConnection(WebConnection):
             "session.subscriptions": self._list,
             _SUBSCRIBE: self._subscribe,
             _SUBSCRIBE_SIGNED: self._subscribe,
-            "userDataStream.unsubscribe": self._unsubscribe,
+            _UNSUBSCRIBE: self._unsubscribe,
         }
 
     async def received(self, text: str) -> None:
@@ -107,6 +107,8 @@ class RequestConnection(WebConnection):
                 return await _OPERATIONS[method].answer(self._gateway, call)
             call.require_role()
             with self._gateway.limiter.admitted(client, 1, is_signed=call.key is not None):
+                if method != _UNSUBSCRIBE:  # the others have no parameters
+                    call.parameters.require_all_read()
                 return await self._own[method](call)
 
         status, body = await outcome_of(handle())
@@ -142,12 +144,10 @@ class RequestConnection(WebConnection):
     # --- the session -----------------------------------------------------------------------
 
     async def _log_on(self, call: Call) -> dict[str, Any]:
-        call.parameters.require_all_read()
         self._key, self._logged_on_ms = call.key, now_ms()
         return await self._status(call)
 
     async def _log_out(self, call: Call) -> dict[str, Any]:
-        call.parameters.require_all_read()
         self._end_session()
         return await self._status(call)
 
@@ -155,8 +155,7 @@ class RequestConnection(WebConnection):
         self._key = None
         self._terminate([number for number, each in self._subscriptions.items() if each.ends_with_session])
 
-    async def _status(self, call: Call) -> dict[str, Any]:
-        call.parameters.require_all_read()
+    async def _status(self, _call: Call) -> dict[str, Any]:
         return {
             "apiKey": self._key.key if self._key else None,
             "authorizedSince": self._logged_on_ms if self._key else None,
@@ -169,7 +168,6 @@ class RequestConnection(WebConnection):
     # --- the user data stream --------------------------------------------------------------
 
     async def _subscribe(self, call: Call) -> dict[str, int]:
-        call.parameters.require_all_read()
         feed, ends_with_session = self._gateway.feed_of(call), not call.parameters.has("signature")
         await feed.catch_up()
         if ends_with_session and self._key is None:
@@ -188,7 +186,7 @@ class RequestConnection(WebConnection):
             self._close_after_gap()
 
         # A client that has gone meanwhile cannot end its subscription.
-        if not self._has_left:
+        if not self._has_ended:
             feed.subscribe(EVENTS, subscriber)
             self._subscriptions[number] = _Subscription(feed, subscriber, ends_with_session)
         return {"subscriptionId": number}
@@ -201,8 +199,7 @@ class RequestConnection(WebConnection):
         self._terminate(numbers)
         return {}
 
-    async def _list(self, call: Call) -> list[dict[str, int]]:
-        call.parameters.require_all_read()
+    async def _list(self, _call: Call) -> list[dict[str, int]]:
         return [{"subscriptionId": number} for number in self._subscriptions]
 
     def _terminate(self, numbers: list[int]) -> None:
@@ -216,7 +213,6 @@ class RequestConnection(WebConnection):
 
     def leave(self) -> None:
         """See :class:`WebConnection`.  Orders that are in flight are sent all the same."""
-        self._has_left = True
         self._terminate([*self._subscriptions])
 
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable
 from decimal import Decimal
+from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -22,6 +24,8 @@ from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_commands import pack_commands
 from matchengine.venue.typed_records import reason_name
+
+T = TypeVar("T")
 
 
 async def find_order(reader: ExchangeReader, symbol: str, order_id: int, client_id: str) -> pb.OrderResponse:
@@ -43,14 +47,19 @@ async def find_order(reader: ExchangeReader, symbol: str, order_id: int, client_
     return found if found.account == reader.account and symbol in ("", found.symbol) else pb.OrderResponse()
 
 
-async def read_status(reader: ExchangeReader, symbol: str) -> pb.InstrumentStatusResponse | None:
-    """The rules and the last price of an instrument; None if it is not listed."""
+async def unless_refused(reading: Awaitable[T], nothing: T) -> T:
+    """The result of a read, or ``nothing`` if the node refuses it for another reason than a quota or a grant."""
     try:
-        return await reader.instrument_status(symbol)
+        return await reading
     except (BusyError, ForbiddenError):
         raise
     except RefusedError:
-        return None
+        return nothing
+
+
+async def read_status(reader: ExchangeReader, symbol: str) -> pb.InstrumentStatusResponse | None:
+    """The rules and the last price of an instrument; None if it is not listed."""
+    return await unless_refused(reader.instrument_status(symbol), None)
 
 
 def is_reached(order: pb.NewOrder, last_price: str) -> bool:
