@@ -134,11 +134,6 @@ def is_open(report: AnyReport) -> bool:
     return bool(report.leaves_qty.strip("0."))
 
 
-def as_row(report: pb.Report) -> ReportRow:
-    """A message, for the functions that write into a row: its fields are set in the same way, except for ``change``."""
-    return cast("ReportRow", report)
-
-
 def brief_rows(packed: pb.PackedReports, instruments: Iterable[Instrument]) -> list[ReportRow]:
     """The reports in the ``parts`` that nodes without a journal send; LookupError if a text or a place is missing."""
     find, texts, rows = {each.number: each for each in instruments}.get, dict(packed.texts), []
@@ -193,8 +188,8 @@ def full_row(report: FullReport, instrument: Instrument | None, assets: Assets =
     return row
 
 
-def translate(row: ReportRow, report: ReportRecord, instrument: Instrument | None, asset: _FindAsset) -> None:
-    """Write a report, full or not, into an empty row.  Without an instrument, it has no prices and no quantities."""
+def translate(row: AnyReport, report: ReportRecord, instrument: Instrument | None, asset: _FindAsset) -> None:
+    """Write a report, full or not, into an empty row or message.  Without an instrument, it has no amounts."""
     kind = report.exec_type
     row.exec_type, row.ord_status = chr(kind), "" if kind == _MOVEMENT else chr(report.ord_status)
     row.side, row.account, row.order_id, row.cl_ord_id = report.side, report.account, report.order_id, report.cl_ord_id
@@ -234,7 +229,7 @@ def _decimal_id(number: int) -> str:
     return str(number) if 0 < number < FIRST_TEXT else ""
 
 
-def _add_amounts(row: ReportRow, report: ReportRecord, instrument: Instrument) -> None:
+def _add_amounts(row: AnyReport, report: ReportRecord, instrument: Instrument) -> None:
     tick, price_decimals = instrument.tick_size, instrument.price_decimals
     lot, quantity_decimals = instrument.lot_size, instrument.quantity_decimals
     row.leaves_qty = format_units(report.leaves_qty * lot, quantity_decimals)
@@ -246,7 +241,7 @@ def _add_amounts(row: ReportRow, report: ReportRecord, instrument: Instrument) -
         row.last_qty = format_units(report.last_qty * lot, quantity_decimals)
 
 
-def _add_state(row: ReportRow, report: FullReport) -> None:
+def _add_state(row: AnyReport, report: FullReport) -> None:
     row.index, row.exchange_time = report.index, report.exchange_time
     row.sequence, row.entry_time, row.text_id = report.sequence, report.entry_time, report.text_id
     name, orig = report.cl_ord_id, report.orig_cl_ord_id
@@ -258,7 +253,7 @@ def _add_state(row: ReportRow, report: FullReport) -> None:
         row.post_only, row.self_trade, row.waiting = report.is_post_only, report.self_trade, bool(report.flags & WAITS)
 
 
-def _add_order(row: ReportRow, report: FullReport, instrument: Instrument) -> None:
+def _add_order(row: AnyReport, report: FullReport, instrument: Instrument) -> None:
     if report.order_qty:
         row.order_qty = format_quantity(instrument, report.order_qty)
     if report.cum_notional is not None and report.cum_qty:
@@ -270,7 +265,7 @@ def _add_order(row: ReportRow, report: FullReport, instrument: Instrument) -> No
         _add_attributes(row, report.attributes, instrument)
 
 
-def add_fee(row: ReportRow, fill: FullReport, instrument: Instrument, asset: _FindAsset) -> None:
+def add_fee(row: AnyReport, fill: FullReport, instrument: Instrument, asset: _FindAsset) -> None:
     """Write the fee and the liquidity, if the report is a fill or its bust."""
     if fill.liquidity:
         row.liquidity = fill.liquidity
@@ -281,7 +276,7 @@ def add_fee(row: ReportRow, fill: FullReport, instrument: Instrument, asset: _Fi
         row.fee = format_fee(instrument, -fill.exact_fee if fill.exec_type == ExecType.TRADE_CANCEL else fill.exact_fee)
 
 
-def _add_balances(row: ReportRow, report: FullReport, asset: _FindAsset) -> None:
+def _add_balances(row: AnyReport, report: FullReport, asset: _FindAsset) -> None:
     if (held := report.balance) is not None:
         row.balances.append(wire_balance(report.account, asset(held.asset), held.free, held.locked))
     if (settled := report.settlement) is not None:
@@ -303,7 +298,7 @@ def shortfall_text(asset: NamedAsset, needed: int, available: int) -> str:
     return f"needs {named(needed)}, and {named(available)} is available"
 
 
-def _add_attributes(row: ReportRow, attributes: Attributes, instrument: Instrument) -> None:
+def _add_attributes(row: AnyReport, attributes: Attributes, instrument: Instrument) -> None:
     stop = attributes.stop_price
     if attributes.trail:
         row.trail = format_trail(instrument, -stop if attributes.trail == Trail.PERCENT else stop)

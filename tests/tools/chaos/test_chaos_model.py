@@ -87,7 +87,7 @@ class Exchange:
             add_levels(response, instrument, bids, asks)
             return depth_of(response)
         order = self.engine.order(call.account, call.cl_ord_id)
-        return order_of(pb.OrderResponse() if order is None else wire_order(self.engine, order, 1))
+        return order_of(pb.OrderResponse() if order is None else wire_order(self.engine, order, 1, None))
 
 
 def _settings(instrument, setting):

@@ -15,7 +15,7 @@ from matchengine.replication.admission.caller import CALLER
 from matchengine.util.answers import Answer, pieces
 from matchengine.venue.journal import cursors
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
-from matchengine.venue.typed_records import add_fee, as_row, instrument_in, shortfall_text, translate
+from matchengine.venue.typed_records import add_fee, instrument_in, shortfall_text, translate
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
@@ -62,7 +62,7 @@ class AnswerReports:
         engine, caller, trade = self._engine, CALLER.get(), ExecType.TRADE
         for at in range(0, len(records), REPORT_BYTES):
             # Each is made in its place: protobuf would copy a finished one by writing and parsing it.
-            typed = as_row(response.reports.add())
+            typed = response.reports.add()
             full = self._find(records[at : at + REPORT_BYTES]) if self._is_full or records[at] == trade else None
             # Below machine level 7 an answer has the reports of counterparties, whose balances are not the caller's.
             is_shown = full is not None and self._is_full and engine.grants.allow(caller, full.account)

@@ -111,7 +111,7 @@ class MarketDataService(MarketDataServicer):
             order = engine.order(request.account, request.cl_ord_id)
         if order is not None:
             require_order(self._node, order.order_id, order.account, request.trader)
-            return _open_order(engine, order, engine.order_status(order, index) if self._is_recorded else None, index)
+            return wire_order(engine, order, index, engine.order_status(order, index) if self._is_recorded else None)
         return await self._ended(request, engine, index)
 
     async def _ended(self, request: pb.OrderRequest, engine: MatchingEngine, index: int) -> pb.OrderResponse:
@@ -169,7 +169,7 @@ class MarketDataService(MarketDataServicer):
         is_short = engine.order_count(request.account) <= REPORTS_AT_ONCE
         response.index, found = (index, look()) if is_short else await self._node.examine(look)
         for place, (order, status) in enumerate(found, 1):
-            response.orders.append(_open_order(engine, order, status, response.index))
+            response.orders.append(wire_order(engine, order, response.index, status))
             if place % REPORTS_AT_ONCE == 0:
                 await asyncio.sleep(0)
         # The log has gone on meanwhile, perhaps with a revocation.
@@ -281,15 +281,8 @@ class MarketDataService(MarketDataServicer):
         return pb.GatewaySessionsResponse(sessions=wire_sessions(sessions.items()), index=index)
 
 
-def _open_order(engine: MatchingEngine, order: OpenOrder, status: FullReport | None, index: int) -> pb.OrderResponse:
-    response = wire_order(engine, order, index)
-    if status is not None:
-        response.last_report.CopyFrom(full_row(status, engine.instrument(order.instrument)).message())
-    return response
-
-
-def wire_order(engine: MatchingEngine, order: OpenOrder, index: int) -> pb.OrderResponse:
-    """The order as it is at the entry ``index``."""
+def wire_order(engine: MatchingEngine, order: OpenOrder, index: int, status: FullReport | None) -> pb.OrderResponse:
+    """The order as it is at the entry ``index``, with its ``status`` if the exchange records that."""
     instrument = engine.instruments[order.instrument - 1]
     return pb.OrderResponse(
         found=True,
@@ -315,6 +308,7 @@ def wire_order(engine: MatchingEngine, order: OpenOrder, index: int) -> pb.Order
         partner_order_id=order.partner,
         take_profit=order.is_take_profit,
         activation_price=format_price(instrument, order.activation_price) if order.activation_price else "",
+        last_report=None if status is None else full_row(status, instrument).message(),
     )
 
 
