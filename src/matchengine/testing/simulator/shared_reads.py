@@ -42,7 +42,7 @@ class Question(NamedTuple):
     trader: str = ""
 
 
-class ReadResult(NamedTuple):
+class ReadResult(msgspec.Struct, frozen=True):
     """The answer to the read with this id, or its error, and the index that the node had applied then."""
 
     id: int = 0
