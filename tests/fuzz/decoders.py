@@ -21,6 +21,7 @@ import full_exchange
 import journal_files
 import msgspec
 import packed_feeds
+import read_messages
 import web_requests
 from google.protobuf.message import DecodeError
 from google_crc32c import extend
@@ -744,6 +745,7 @@ DECODERS: dict[str, Decoder] = {
     "identity": Decoder(_identity, (ValueError,), (b"spiffe://matchengine/trader/alice",)),
     "typed commands": Decoder(_typed_commands, (DecodeError, InvalidArgumentError), (_TYPED.SerializeToString(),)),
     "bundle": Decoder(bundled_requests.run, bundled_requests.ALLOWED, (bundled_requests.seed(_TYPED),)),
+    "shared reads": Decoder(read_messages.run, read_messages.ALLOWED, read_messages.MESSAGES),
     "instrument": Decoder(_instrument, (InvalidArgumentError,), (b"NEW\n0.005\n100",)),
     "configuration": Decoder(
         _configuration,
