@@ -108,6 +108,7 @@ async def test_streams_spread_stay_and_leave_a_nonvoter_that_lags(cluster):
         assert await asked(exchange, publish(1)) == NONVOTERS
         await survey(reader)
         assert await asked(exchange, publish(2)) == set()
+        exchange.nodes[2].group.ask_read_index = lambda _leader: asyncio.sleep(0, 2**40)
         exchange.nodes[2].group.reach = lambda _index: asyncio.Event().wait()
         await reader._read_nodes._take_survey()
         assert await asked(exchange, publish(3)) == {3}

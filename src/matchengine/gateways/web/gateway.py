@@ -6,7 +6,7 @@ import asyncio
 import logging
 import math
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from functools import partial
+from functools import lru_cache, partial
 from typing import Final, NamedTuple, TypeVar
 
 from matchengine.errors import MatchEngineError, RefusedError
@@ -76,6 +76,7 @@ class WebGateway:
         )
         # Accounts have connections of their own, so that the public cannot take all calls that nodes allow on one.
         self.reader, self._accounts_reader = new_reader(), new_reader()
+        self._reader_for = lru_cache(_MAX_ACCOUNTS)(self._accounts_reader.for_account)
         self.history = MarketHistory(self.reader)
         self.orders = OrderSession(settings.addresses, settings.tls, cluster)
         self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
@@ -102,7 +103,7 @@ class WebGateway:
 
     def reader_of(self, call: Call) -> ExchangeReader:
         """The reader of a signed call's account."""
-        return self._accounts_reader.for_account(call.account, call.trader)
+        return self._reader_for(call.account, call.trader)
 
     def feed_of(self, call: Call) -> AccountFeed:
         """The feed of a signed call's account.  Each trader has its own, which the nodes end with its grant."""

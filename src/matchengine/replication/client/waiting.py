@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Generator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Final, Protocol
 
 logger = logging.getLogger(__name__)
@@ -20,17 +20,19 @@ class Contact(Protocol):
     has_answered: bool
 
 
-@contextmanager
-def waiting(addresses: Sequence[str], cluster: Contact) -> Generator[None]:
+def waiting(addresses: Sequence[str], cluster: Contact) -> AbstractContextManager[None]:
     """Log one line if the block takes longer than a second, and ``cluster`` has not answered until then."""
+    return nullcontext() if cluster.has_answered else _logging_silence(addresses, cluster)
 
+
+@contextmanager
+def _logging_silence(addresses: Sequence[str], cluster: Contact) -> Generator[None]:
     def log() -> None:
         if not cluster.has_answered:
             logger.info("waiting for the cluster at %(addresses)s", {"addresses": ", ".join(addresses)})
 
-    timer = None if cluster.has_answered else asyncio.get_running_loop().call_later(SILENT_S, log)
+    timer = asyncio.get_running_loop().call_later(SILENT_S, log)
     try:
         yield
     finally:
-        if timer is not None:
-            timer.cancel()
+        timer.cancel()

@@ -77,7 +77,7 @@ class _Transport:
         self._carrier = Carrier(context)
         #: How long the reads of the last message wait, because their client is ahead of its rate.
         self._wait_s = 0.0
-        self.tasks: set[asyncio.Task[None]] = set()
+        self.tasks: set[asyncio.Task[ReadResult]] = set()
 
     async def read(self) -> Sequence[ReadCall]:
         data = await self._context.read()
@@ -94,30 +94,27 @@ class _Transport:
         await self._context.write(ReadsResponse(results=results, is_leader=self._node.is_leader))
 
     def serve(self, read: ReadCall, done: Callable[[ReadResult, int], None]) -> None:
-        task = asyncio.create_task(self._serve(read, self._wait_s, done))
+        loop = asyncio.get_running_loop()
+        task = loop.create_task(self._call(read, self._wait_s))
+        deadline = loop.call_later(read.timeout_ms / 1000, task.cancel) if read.timeout_ms else None
+
+        def ended(task: asyncio.Task[ReadResult]) -> None:
+            self.tasks.remove(task)
+            if deadline is not None:
+                deadline.cancel()
+            result = _result_of(read, task)
+            done(result, result.ByteSize())
+
         self.tasks.add(task)
-        task.add_done_callback(self.tasks.discard)
+        task.add_done_callback(ended)
 
     def refusal(self, read: ReadCall, error: MatchEngineError) -> ReadResult:
         failure = failure_of(error)
         return _failed(read, failure.code, failure.text, failure.metadata())
 
-    async def _serve(self, read: ReadCall, wait_s: float, done: Callable[[ReadResult, int], None]) -> None:
-        deadline = asyncio.timeout(read.timeout_ms / 1000 or None)
-        try:
-            async with deadline:
-                if wait_s:
-                    await asyncio.sleep(wait_s)
-                result = await self._call(read)
-        except Exception as error:
-            if deadline.expired():
-                result = _failed(read, grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded")
-            else:
-                logger.exception("%(method)s failed", {"method": read.method})
-                result = _failed(read, grpc.StatusCode.UNKNOWN, f"Unexpected {type(error)}: {error}")
-        done(result, result.ByteSize())
-
-    async def _call(self, read: ReadCall) -> ReadResult:
+    async def _call(self, read: ReadCall, wait_s: float) -> ReadResult:
+        if wait_s:
+            await asyncio.sleep(wait_s)
         method = read.method
         handler = self._guard.handler(method) if method in READS else None
         if handler is None:
@@ -131,6 +128,16 @@ class _Transport:
         except grpc.aio.AbortError:
             return _failed(read, call.code(), call.details, call.trailing_metadata)
         return ReadResult(id=read.id, response=handler.response_serializer(response))
+
+
+def _result_of(read: ReadCall, task: asyncio.Task[ReadResult]) -> ReadResult:
+    """The result of a task that has ended.  Its deadline cancels it, and so does the end of its stream."""
+    if task.cancelled():
+        return _failed(read, grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded")
+    if (error := task.exception()) is not None:
+        logger.error("%(method)s failed", {"method": read.method}, exc_info=error)
+        return _failed(read, grpc.StatusCode.UNKNOWN, f"Unexpected {type(error)}: {error}")
+    return task.result()
 
 
 def _parse(data: bytes) -> ReadsRequest:

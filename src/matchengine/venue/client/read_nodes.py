@@ -69,8 +69,10 @@ class ReadNodes:
         """
         voters = [address for address in self.given if address not in self._nonvoters]
         start = turn % len(voters) if voters else 0
-        ordered = (self._preferred(key, self._failed), *voters[start:], *voters[:start], *self._nonvoters)
-        return [address for address in dict.fromkeys(ordered) if address]
+        ordered = [*voters[start:], *voters[:start], *self._nonvoters]
+        if self._nonvoters and (preferred := self._preferred(key, self._failed)):
+            ordered.sort(key=preferred.__ne__)
+        return ordered
 
     def has_better(self, address: str, key: int) -> bool:
         """Whether the stream with ``key`` should leave a node: for its non-voter, or because this one lags."""

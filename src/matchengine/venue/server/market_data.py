@@ -40,7 +40,7 @@ from matchengine.venue.server.node_exchange import engine_of, recorded_exchange_
 from matchengine.venue.server.packed_reports import named_in, set_packed
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
 from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
-from matchengine.venue.typed_records import ORDER_STATE, full_row, full_rows, wire_time_in_force
+from matchengine.venue.typed_records import NO_ASSETS, ORDER_STATE, full_rows, translate, wire_time_in_force
 
 if TYPE_CHECKING:
     from matchengine.exchange.instruments import Instrument
@@ -284,7 +284,7 @@ class MarketDataService(MarketDataServicer):
 def wire_order(engine: MatchingEngine, order: OpenOrder, index: int, status: FullReport | None) -> pb.OrderResponse:
     """The order as it is at the entry ``index``, with its ``status`` if the exchange records that."""
     instrument = engine.instruments[order.instrument - 1]
-    return pb.OrderResponse(
+    response = pb.OrderResponse(
         found=True,
         order_id=order.order_id,
         account=order.account,
@@ -308,8 +308,10 @@ def wire_order(engine: MatchingEngine, order: OpenOrder, index: int, status: Ful
         partner_order_id=order.partner,
         take_profit=order.is_take_profit,
         activation_price=format_price(instrument, order.activation_price) if order.activation_price else "",
-        last_report=None if status is None else full_row(status, instrument).message(),
     )
+    if status is not None:
+        translate(response.last_report, status, instrument, NO_ASSETS.__getitem__)
+    return response
 
 
 def find_definition(engine: MatchingEngine, symbol: str) -> Instrument:
