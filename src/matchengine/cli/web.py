@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+import gc
+from typing import Annotated, Final, Literal
 
 from cyclopts import Parameter
 
@@ -16,6 +17,10 @@ from matchengine.gateways.web.limits import CLIENT_SHARE, DEFAULT_LIMITS, WebLim
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.config import check_address, is_loopback
 from matchengine.venue.client.arguments import ranked_accounts
+
+#: New objects between two collections.  With Python's 700, the requests in flight are visited again and again.  With
+#: many more, the bodies of failed requests would take much memory until then.
+_GC_THRESHOLD: Final = 5000
 
 
 def web(
@@ -89,6 +94,7 @@ def web(
     read_keys(keys)
     if until_eof:
         stop_at_eof()
+    gc.set_threshold(_GC_THRESHOLD)
     limits = WebLimits(max_client_weight, max_requests, max_client_connections)
 
     async def listen_and_serve() -> None:

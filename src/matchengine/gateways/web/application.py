@@ -128,7 +128,7 @@ async def _operate(gateway: WebGateway, operation: ApiOperation, request: web.Ba
     async def handle() -> Any:
         nonlocal call
         # The signature is that of the query as it was sent.
-        query, body = request.rel_url.raw_query_string, await _body_of(request)
+        query, body = request.rel_url.raw_query_string, await _body_of(request) if request.body_exists else ""
         values = parse_form(query, body)
         require_milliseconds("X-MBX-TIME-UNIT", request.headers.get("x-mbx-time-unit", ""))
         if operation.is_signed:
@@ -140,7 +140,7 @@ async def _operate(gateway: WebGateway, operation: ApiOperation, request: web.Ba
 
     status, body = await outcome_of(handle())
     # After 408 and 413, the rest of the body is not read.
-    response = body if isinstance(body, web.Response) else json_response(body, status, must_close=status in (408, 413))
+    response = body if type(body) is web.Response else json_response(body, status, must_close=status in (408, 413))
     headers, weight = response.headers, gateway.limiter.used_weight(call.client if call else client)
     headers["X-MBX-USED-WEIGHT"] = headers["X-MBX-USED-WEIGHT-1M"] = str(weight)
     if call and call.key and not call.key.operator and operation.method != "GET":

@@ -12,7 +12,6 @@ import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Final, TypeAlias, cast
-from weakref import WeakSet
 
 from aiohttp import web
 from aiohttp.http import HttpProcessingError
@@ -51,22 +50,23 @@ async def serving_http(
     certificate: ssl.SSLContext | None = None,
 ) -> AsyncIterator[None]:
     """Serve during the block, with TLS if there is a certificate.  Then requests have ``stop_timeout_s`` to finish."""
-    loop, connections, requests = asyncio.get_running_loop(), set[HttpConnection](), WeakSet[asyncio.Task[object]]()
+    loop, connections, requests = asyncio.get_running_loop(), set[HttpConnection](), set[asyncio.Task[object]]()
 
     async def answer(request: web.BaseRequest) -> web.StreamResponse:
         if request.transport is None or request.transport.is_closing() or len(connections) >= MOST_CONNECTIONS:
             return json_response(BUSY.body(), BUSY.status, must_close=True)
         connection = cast("HttpConnection", request.transport.get_protocol())
-        requests.add(cast("asyncio.Task[object]", asyncio.current_task()))
+        requests.add(task := cast("asyncio.Task[object]", asyncio.current_task()))
         connection.stop_waiting()
-        if request.headers.get("Expect", "").lower() == "100-continue":
-            request.transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
         try:
+            if request.headers.get("Expect", "").lower() == "100-continue":
+                request.transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
             return await handle(request, connection)
         except asyncio.CancelledError:
             return json_response(_STOPPED.body(), _STOPPED.status, must_close=True)
         finally:
             connection.is_idle = True
+            requests.remove(task)
 
     def connect() -> asyncio.Protocol:
         return HttpConnection(server(), connections, most_of_client)

@@ -79,7 +79,9 @@ class OrderSession:
             raise _not_sent() from error
         if not (batch.commands or has_keys(self._cluster)):
             return pb.SubmitResponse()  # older nodes would end the session for a batch without commands
-        self.counts.present().update(each.account for each in batch.commands if each.WhichOneof("command") in _COUNTED)
+        for command in batch.commands:
+            if command.WhichOneof("command") in _COUNTED:
+                self.counts.present()[command.account] += 1
         try:
             answer = await self._execute(client, batch, deadline_s)
         except (TimeoutError, UnknownOutcomeError) as error:
@@ -95,14 +97,13 @@ class OrderSession:
         except (RefusedError, UnknownOutcomeError):
             raise
         except MatchEngineError as error:
-            ended = error
-        if may_repeat:
-            # The commands may have been executed before the session ended.  Then the key has their answer.
-            try:
-                return await (await self._open(deadline_s)).execute(batch, deadline_s)
-            except MatchEngineError as error:
-                ended = error
-        raise _unknown(str(ended)) from ended
+            if not may_repeat:
+                raise _unknown(str(error)) from error
+        # The commands may have been executed before the session ended.  Then the key has their answer.
+        try:
+            return await (await self._open(deadline_s)).execute(batch, deadline_s)
+        except MatchEngineError as error:
+            raise _unknown(str(error)) from error
 
     async def _open(self, deadline_s: float) -> GatewayClient:
         if self._client is not None and not self._client.session.driver.is_over:
