@@ -86,17 +86,18 @@ def pack_traders(shares: Sequence[tuple[str, int]], orders: bytes) -> bytes:
 
 def unpack_traders(batch: bytes) -> tuple[list[tuple[str, int]], bytes]:
     """The arguments of :func:`pack_traders`; ValueError if the batch is malformed."""
-    shares, at = [], BATCH_HEADER_BYTES
+    shares, at, total = [], BATCH_HEADER_BYTES, 0
     try:
         for _ in range(batch_header(batch).count):
             count, length = _SHARE.unpack_from(batch, at)
             at += _SHARE.size + length
             shares.append((batch[at - length : at].decode("latin-1"), count))
+            total += count
         header = batch_header(batch[at:])
     except error as cause:
         raise ValueError("the traders are cut off") from cause
     has_orders = header.version == VERSION and header.kind in (KIND_ORDERS, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS)
-    if not has_orders or header.count != sum(count for _, count in shares):
+    if not has_orders or header.count != total:
         raise ValueError("the traders are not followed by as many orders as they have")
     return shares, batch[at:]
 

@@ -40,21 +40,15 @@ class ExchangeStateMachine:
 
     def begin(self, entry: Entry) -> Execution:
         """See :meth:`MatchingEngine.begin`."""
-        return self._begin(entry)
-
-    def _begin(self, entry: Entry) -> BatchExecution:
-        engine = self._engine_at(entry.level)
+        engine = self.engine
+        if entry.level != engine.level:
+            engine.raise_level(entry.level)
         granted = engine.grants.visible_to(entry.data, entry.client, entry.level)
         # A node stops on NewerVersionError instead of treating it as a fault of the machine.
         try:
             return engine.begin(self._screened(entry), entry.appended_at, granted, entry.index)
         except NewerLayoutError as error:
             raise NewerVersionError(str(error)) from error
-
-    def _engine_at(self, level: int) -> MatchingEngine:
-        if level != self.engine.level:
-            self.engine.raise_level(level)
-        return self.engine
 
     def _screened(self, entry: Entry) -> bytes:
         """The batch of an entry, whose sender may not act for every account from level 2 on."""
@@ -125,7 +119,7 @@ class RecordedExchange(ExchangeStateMachine):
     def begin(self, entry: Entry) -> Execution:
         """See :meth:`MatchingEngine.begin`."""
         self.phases.reach(entry.index - 1)
-        return _RecordedExecution(self, entry, self._begin(entry))
+        return _RecordedExecution(self, entry, super().begin(entry))
 
     def begin_or_answer(self, entry: Entry) -> bytes | Execution:
         """See :class:`matchengine.replication.contracts.state_machine.Prompt`."""
@@ -168,7 +162,7 @@ class _RecordedExecution:
 
     __slots__ = ("_entry", "_exchange", "_execution")
 
-    def __init__(self, exchange: RecordedExchange, entry: Entry, execution: BatchExecution) -> None:
+    def __init__(self, exchange: RecordedExchange, entry: Entry, execution: Execution) -> None:
         self._exchange = exchange
         self._entry = entry
         self._execution = execution

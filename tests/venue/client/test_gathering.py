@@ -69,7 +69,7 @@ def session():
 async def client(session, loop):
     """A client with a scripted session; it must leave no timer behind."""
     client = ExchangeClient(NOWHERE, timeout_s=10)
-    client._gathering._session = session
+    client.session = session
     yield client
     for batch in session.batches:
         if not batch.answer.done():

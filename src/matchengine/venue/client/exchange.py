@@ -37,7 +37,7 @@ from matchengine.venue.client.arguments import (
     whole_number,
 )
 from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
-from matchengine.venue.client.gathering import MOST_COMMANDS, Gathering
+from matchengine.venue.client.gathering import MOST_COMMANDS, Gathering, TakeSlice
 from matchengine.venue.client.journal_queries import JournalQueries
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
 from matchengine.venue.client.order_wire import Batch as Batch  # noqa: PLC0414
@@ -125,7 +125,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         self.account = account
         self._is_packed_only = order_entry
         self._has_checked_level = False
-        self._gathering = Gathering(self.session, is_full=full)
+        self._gathering = Gathering(self._submit_gathered, is_full=full)
         self._is_full = full
 
     async def apply(self, command: Batch) -> pb.SubmitResponse:
@@ -136,6 +136,9 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             commands = command.commands if isinstance(command, KeyedBatch) else command
             await self._complete(response.reports, commands)
         return response
+
+    async def _submit_gathered(self, commands: Sequence[pb.Command], take: TakeSlice) -> None:
+        await (await self.session.submit(commands, take, keeps=False))
 
     async def _complete(
         self, reports: Sequence[pb.Report], commands: Sequence[pb.Command], deadline_s: float = 0
@@ -176,6 +179,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             most = MOST_COMMANDS
         try:
             for start in range(0, len(commands), most):
+                self.session.require_open()
                 reports += await self._gathering.add(commands[start : start + most], start, self.timeout_s)
         except TimeoutError:
             raise self._no_answer() from None

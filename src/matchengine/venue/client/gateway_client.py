@@ -9,17 +9,16 @@ later call may overtake it: who needs an order between two calls waits for the f
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any, Final
 
 from matchengine.exchange.instruments import Instrument
-from matchengine.replication.client.session import ClientSession
 from matchengine.replication.sessions.keyed import second_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import add_log_position
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.client.feed_batches import instrument_of
-from matchengine.venue.client.gathering import Gathering
+from matchengine.venue.client.gathering import TakeSlice
 from matchengine.venue.client.order_wire import GatewayBatch, KeyedBatch
 from matchengine.venue.typed_commands import pack_commands
 
@@ -33,12 +32,11 @@ class GatewayClient(ExchangeClient):
     def __init__(self, addresses: str | Sequence[str], **options: Any) -> None:
         super().__init__(addresses, full=True, **options)
         self._listing = _Listing()
-        self._gathering = _PackingGathering(self.session, self._listing)
 
     @property
     def level(self) -> int:
         """The machine level in the leader's last response; 0 before the first one, and below level 7."""
-        return self._listing.level
+        return self._listing.known.level
 
     async def execute(self, batch: KeyedBatch, deadline_s: float) -> pb.SubmitResponse:
         """The first answer to the batch's key.
@@ -56,6 +54,9 @@ class GatewayClient(ExchangeClient):
         await self._complete(response.reports, batch.commands, deadline_s + _LATE_S)
         return response
 
+    async def _submit_gathered(self, commands: Sequence[pb.Command], take: TakeSlice) -> None:
+        self._listing.learn(await (await self.session.submit(self._listing.pack(commands), take, keeps=False)))
+
 
 def second_key(key: pb.IdempotencyKey, account: int) -> pb.IdempotencyKey:
     """The key under which the cluster keeps an account's answer if another account has used ``key`` first."""
@@ -66,32 +67,22 @@ class _Listing:
     """What the leader has told of the instruments and the level."""
 
     def __init__(self) -> None:
-        self.level = 0
-        self._count = 0
+        self.known = pb.KnownListing()
         self._by_symbol: dict[str, Instrument] = {}
 
     def pack(self, commands: Sequence[pb.Command], key: pb.IdempotencyKey | None = None) -> GatewayBatch:
-        known = pb.KnownListing(level=self.level, instruments=self._count)
-        if not self.level:
-            return GatewayBatch(commands, key, known)
-        packed = pack_commands(commands, self._by_symbol.get, self.level, has_key=key is not None)
-        return GatewayBatch(packed, key, known)
+        level = self.known.level
+        orders = pack_commands(commands, self._by_symbol.get, level, has_key=key is not None) if level else commands
+        return GatewayBatch(orders, key, self.known)
 
     def learn(self, response: pb.SubmitResponse) -> None:
-        self.level = max(self.level, response.listing.level)
+        if not response.HasField("listing"):
+            return
+        count = self.known.instruments
         for each in response.listing.instruments:
             # The response to another batch may have told of it, and of the one that has its symbol now.
-            if each.instrument == self._count + 1:
+            if each.instrument == count + 1:
                 self._by_symbol[each.symbol] = instrument_of(each)
-                self._count += 1
-
-
-class _PackingGathering(Gathering):
-    def __init__(self, session: ClientSession[Any, pb.SubmitResponse], listing: _Listing) -> None:
-        super().__init__(session, is_full=True)
-        self._listing = listing
-
-    async def _submit(self, commands: Any, take: Callable[[pb.SubmitResponse], None]) -> pb.SubmitResponse:
-        response = await super()._submit(self._listing.pack(commands), take)
-        self._listing.learn(response)
-        return response
+                count += 1
+        # A new message, because batches that wait to be sent keep the one by which they were packed.
+        self.known = pb.KnownListing(level=max(self.known.level, response.listing.level), instruments=count)

@@ -11,16 +11,17 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Sequence
-from typing import Any, Final
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final, TypeAlias
 
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, pack_text
 from matchengine.exchange.codec import COMMAND_BYTES
 from matchengine.exchange.layout import MAX_BATCH_BYTES
-from matchengine.replication.client.session import ClientSession
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import add_log_position
+
+TakeSlice: TypeAlias = Callable[[pb.SubmitResponse], None]
 
 #: Some commands take two records and a text.  The numbers of a gateway's session take less, and so do a trader and
 #: conditions.
@@ -115,17 +116,14 @@ class _Batch:
         while callers:
             callers.popleft().complete()
 
-    def fail(self, error: MatchEngineError) -> None:
-        """Raise ``error`` in all callers that still wait."""
-        for caller in self.callers:
-            caller.fail(error)
-
 
 class Gathering:
-    """Sends the commands of concurrent callers through ``session``; ``is_full`` if that asks for full reports."""
+    """Sends the commands of concurrent callers with ``submit``; ``is_full`` if that asks for full reports."""
 
-    def __init__(self, session: ClientSession[Any, pb.SubmitResponse], *, is_full: bool = False) -> None:
-        self._session = session
+    def __init__(
+        self, submit: Callable[[Sequence[pb.Command], TakeSlice], Awaitable[object]], *, is_full: bool
+    ) -> None:
+        self._submit = submit
         self._is_full = is_full
         self._waiting: deque[_Caller] = deque()
         #: How much of a batch those need.
@@ -141,7 +139,6 @@ class Gathering:
         It gets TimeoutError when no report has come for ``timeout_s``, and otherwise the error that ended the session.
         Cancel it to give up: commands that have not been sent yet are dropped.
         """
-        self._session.require_open()
         loop = asyncio.get_running_loop()
         caller = _Caller(commands, first, timeout_s, loop)
         self._waiting.append(caller)
@@ -187,16 +184,13 @@ class Gathering:
         try:
             await self._submit(batch.commands, batch.take)
         except MatchEngineError as error:
-            batch.fail(error)
+            for caller in batch.callers:
+                caller.fail(error)
         if batch.is_outdated:
             self._waiting.extendleft(reversed(batch.callers))
             self._needed += sum(caller.room for caller in batch.callers)
         del self._in_flight[batch]
         self._send_soon()
-
-    async def _submit(self, commands: Any, take: Callable[[pb.SubmitResponse], None]) -> pb.SubmitResponse:
-        """Have a batch executed; ``take`` gets each slice of its answer, and the last one is returned."""
-        return await (await self._session.submit(commands, take, keeps=False))
 
     # --- time limits -----------------------------------------------------------------------
 

@@ -38,8 +38,13 @@ def check_orders(batch: bytes) -> int:
     if len(batch) < BATCH_HEADER_BYTES:
         raise InvalidArgumentError(f"packed: {len(batch)} bytes are fewer than the {BATCH_HEADER_BYTES} of the header")
     header = batch_header(batch)
-    if header.version != VERSION or header.kind != KIND_ORDERS or header.reserved:
-        _refuse_header(header.version, header.kind, header.reserved)
+    if header.version != VERSION:
+        rule = f"is above {VERSION}, the newest known here" if header.version > VERSION else f"is not {VERSION}"
+        raise InvalidArgumentError(f"packed: layout version {header.version} {rule}")
+    if header.kind != KIND_ORDERS:
+        raise InvalidArgumentError(f"packed: kind {header.kind} is not {KIND_ORDERS}, a batch of orders")
+    if header.reserved:
+        raise InvalidArgumentError(f"packed: reserved {header.reserved} is not 0")
     count = header.count
     if len(batch) != BATCH_HEADER_BYTES + count * COMMAND_BYTES:
         raise InvalidArgumentError(
@@ -68,16 +73,6 @@ def check_layout(command: bytes) -> None:
     """Raise InvalidArgumentError for a batch of a newer layout: a replica that cannot execute it would stop."""
     if command and command[0] > VERSION:
         raise InvalidArgumentError(f"command: layout version {command[0]} is above {VERSION}, the newest known here")
-
-
-def _refuse_header(version: int, kind: int, reserved: int) -> None:
-    if version > VERSION:
-        raise InvalidArgumentError(f"packed: layout version {version} is above {VERSION}, the newest known here")
-    if version != VERSION:
-        raise InvalidArgumentError(f"packed: layout version {version} is not {VERSION}")
-    if kind != KIND_ORDERS:
-        raise InvalidArgumentError(f"packed: kind {kind} is not {KIND_ORDERS}, a batch of orders")
-    raise InvalidArgumentError(f"packed: reserved {reserved} is not 0")
 
 
 # --- order rate ----------------------------------------------------------------------------

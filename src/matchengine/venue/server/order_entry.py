@@ -97,7 +97,12 @@ class _Batches:
         self._node = node
         self._requests = requests
         self._rate = rate
-        self._caught_up = _CaughtUp(node)
+        #: Counts the changes of leadership; ``_caught_up_in`` is that count at the last linearizable read.
+        self._leadership, self._caught_up_in = 0, -1
+        node.on_leadership(self._leadership_changed)
+
+    def _leadership_changed(self, _leading: bool) -> None:
+        self._leadership += 1
 
     async def propose(self, request: pb.SubmitRequest) -> PendingOutcome:
         if CALLER.get().startswith(_FUNDER):
@@ -165,8 +170,15 @@ class _Batches:
         return response
 
     async def caught_up(self) -> None:
-        """Return once this leader knows all instruments; raises NotLeaderError on a node that does not lead."""
-        await self._caught_up.wait()
+        """Return once this leader knows all instruments; raises NotLeaderError on a node that does not lead.
+
+        A new leader may not have applied all that was committed before it.  One read per leadership is enough.
+        """
+        if not self._node.is_leader:
+            raise NotLeaderError(self._node.leader_id, self._node.leader_address)
+        while self._caught_up_in != (leadership := self._leadership):
+            await self._node.read_index()
+            self._caught_up_in = leadership
 
     async def slices(self, request: pb.SubmitRequest, outcome: Outcome) -> AsyncIterator[pb.SubmitResponse]:
         reply = decode_answer(outcome.result)
@@ -229,32 +241,6 @@ def _response(request: pb.SubmitRequest, reply: SessionAnswer, **fields: Any) ->
     if reply.status is SESSION_OK:
         response.exchange_time = answer_header(head(reply.payload, ANSWER_HEADER_BYTES)).exchange_time
     return response
-
-
-class _CaughtUp:
-    """Whether this leader has applied all that was committed before it was elected.
-
-    Typed commands are translated by the local table of instruments, which a new leader may not have
-    whole yet.  One linearizable read per leadership is enough.
-    """
-
-    def __init__(self, node: RaftNode) -> None:
-        self._node = node
-        self._leadership = 0
-        self._known = -1
-        node.on_leadership(self._changed)
-
-    def _changed(self, _leading: bool) -> None:
-        self._leadership += 1
-
-    async def wait(self) -> None:
-        """Return once it has; raises NotLeaderError on a node that does not lead."""
-        if not self._node.is_leader:
-            raise NotLeaderError(self._node.leader_id, self._node.leader_address)
-        while self._known != self._leadership:
-            leadership = self._leadership
-            await self._node.read_index()
-            self._known = leadership
 
 
 class OrderEntryService(OrderEntryServicer):
