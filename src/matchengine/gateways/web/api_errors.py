@@ -35,11 +35,6 @@ def missing(name: str, detail: str = "") -> ApiError:
     return ApiError(-1102, f"Mandatory parameter '{name}' was not sent, was empty/null, or malformed.", detail=detail)
 
 
-def not_allowed(name: str, detail: str) -> ApiError:
-    """The error for a parameter that is not allowed beside the others."""
-    return ApiError(-1106, f"Parameter '{name}' sent when not required.", detail=detail)
-
-
 def not_listed(symbol: str) -> ApiError:
     """The error for a symbol that no market has."""
     return ApiError(*_BAD_SYMBOL, detail=wrong("symbol", symbol, "is not listed"))

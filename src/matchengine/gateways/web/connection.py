@@ -63,7 +63,7 @@ class Backlog:
         self._total = 0
 
     def add(self, client: WebConnection, size: int) -> None:
-        """So many more bytes wait for ``client``."""
+        """So many more bytes wait for ``client``; fewer if ``size`` is negative."""
         self._bytes[client] += size
         self._total += size
         if self._bytes[client] > _MOST_BYTES:
@@ -71,11 +71,6 @@ class Backlog:
         elif self._total > _MOST_FOR_ALL:
             # One client is enough: for it waits at least as much as has just been added.
             max(self._bytes, key=self._bytes.__getitem__).drop()
-
-    def remove(self, client: WebConnection, size: int) -> None:
-        """So many bytes were sent to ``client``."""
-        self._bytes[client] -= size
-        self._total -= size
 
     def forget(self, client: WebConnection) -> None:
         """Nothing is sent to ``client`` any more."""
@@ -158,7 +153,7 @@ class WebConnection(ABC):
         with contextlib.suppress(ConnectionError):
             while (transport := self._open_transport()) and (self._waiting or not self._has_ended):
                 if self._waiting:
-                    self._backlog.remove(self, len(self._waiting[0]))
+                    self._backlog.add(self, -len(self._waiting[0]))
                     transport.write(self._waiting.popleft())
                     await stream.drain()
                 else:

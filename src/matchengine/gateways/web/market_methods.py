@@ -20,7 +20,7 @@ from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import now_ms, start_of_day
 from matchengine.gateways.web.numbers import milliseconds
 from matchengine.gateways.web.order_session import TIMEOUT_S
-from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, read_rows
+from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period, read_rows
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -155,17 +155,14 @@ async def candles(gateway: WebGateway, call: Call) -> list[list[Any]]:
         raise ApiError(-1120, "Invalid interval.")
     if (zone := parameters.optional("timeZone")) and not _UTC.fullmatch(zone):
         raise unsupported(wrong("timeZone", zone, "is not 0: candles are those of UTC"))
-
-    def time_ms(name: str, default: int) -> int:
-        return milliseconds(parameters.time_ns(name)) if parameters.has(name) else default
-
-    limit, until = parameters.limit(DEFAULT_ROWS, MOST_ROWS), min(time_ms("endTime", now_ms()), now_ms())
+    limit, (start_ns, end_ns) = parameters.limit(DEFAULT_ROWS, MOST_ROWS), period(parameters)
     symbol = await gateway.listed(parameters.text("symbol"))
-    since = time_ms("startTime", start_of_latest(interval, until, limit))
+    until = now_ms() if end_ns is None else min(milliseconds(end_ns) - 1, now_ms())
+    since = start_of_latest(interval, until, limit) if start_ns is None else milliseconds(start_ns)
     if since > until:
         return []
     # With startTime=0, python-binance and freqtrade ask where the candles of a market begin.
-    read = gateway.history.candles if time_ms("startTime", 0) else gateway.history.kept_candles
+    read = gateway.history.candles if start_ns else gateway.history.kept_candles
     found = await read(await gateway.last_trade(symbol), interval, since, until, limit)
     return [answers.candle_row(candle, interval) for candle in found]
 

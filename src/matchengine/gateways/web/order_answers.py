@@ -281,22 +281,18 @@ def amendment(before: AnyReport, after: AnyReport) -> dict[str, Any]:
 
 def replaced(canceled: dict[str, Any] | ApiError, placed: dict[str, Any] | ApiError | None) -> dict[str, Any]:
     """The results of a cancellation and of the order behind it; None if that was not sent, ApiError for a failure."""
-    content = {
-        "cancelResult": _result(canceled),
-        "newOrderResult": "NOT_ATTEMPTED" if placed is None else _result(placed),
-        "cancelResponse": canceled.body() if isinstance(canceled, ApiError) else canceled,
-        "newOrderResponse": placed.body() if isinstance(placed, ApiError) else placed,
-    }
+    content: dict[str, Any] = {}
+    for name, outcome in ("cancel", canceled), ("newOrder", placed):
+        if isinstance(outcome, ApiError):
+            content |= {f"{name}Result": "FAILURE", f"{name}Response": outcome.body()}
+        else:
+            content |= {f"{name}Result": "SUCCESS" if outcome else "NOT_ATTEMPTED", f"{name}Response": outcome}
     results = {content["cancelResult"], content["newOrderResult"]}
     if results == {"SUCCESS"}:
         return content
     if "SUCCESS" in results:
         raise ApiError(-2021, "Order cancel-replace partially failed.", 409, content)
     raise ApiError(-2022, "Order cancel-replace failed.", 400, content)
-
-
-def _result(outcome: dict[str, Any] | ApiError) -> str:
-    return "FAILURE" if isinstance(outcome, ApiError) else "SUCCESS"
 
 
 def own_trade(fill: AnyReport, listed: OrderList | None, quote: str) -> dict[str, Any]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from matchengine.gateways.web.api_errors import ApiError, missing, not_allowed, unsupported, wrong
+from matchengine.gateways.web.api_errors import ApiError, missing, unsupported, wrong
 from matchengine.gateways.web.numbers import plain
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
@@ -108,11 +108,9 @@ def _set_size(order: pb.NewOrder, parameters: Parameters) -> None:
     if not parameters.has("quoteOrderQty"):
         order.quantity = parameters.text("quantity")
     elif order.ord_type != pb.ORD_TYPE_MARKET:
-        raise _not_for_type("quoteOrderQty", parameters)
+        raise _not_allowed("quoteOrderQty", parameters)
     elif parameters.has("quantity"):
-        raise not_allowed(
-            "quoteOrderQty", wrong("quoteOrderQty", parameters.text("quoteOrderQty"), "is given beside quantity")
-        )
+        raise _not_allowed("quoteOrderQty", parameters, "is given beside quantity")
     else:
         order.amount = parameters.text("quoteOrderQty")
 
@@ -131,25 +129,26 @@ def _set_price(order: pb.NewOrder, parameters: Parameters) -> None:
     order.price, has_price = parameters.optional("price"), order.ord_type in _WITH_PRICE
     if parameters.has("pegPriceType"):
         if not has_price:
-            raise _not_for_type("pegPriceType", parameters)
+            raise _not_allowed("pegPriceType", parameters)
         order.peg = parameters.choice("pegPriceType", PEGS, ApiError(-1210, "Invalid pegPriceType."))
         order.peg_offset, order.floating = parameters.optional("pegOffsetAmount"), parameters.flag("pegFloating")
     elif has_price and not order.price:
         raise missing("price", f"price is missing, and a {parameters.text('type')} order needs one")
     if order.price and not has_price:
-        raise _not_for_type("price", parameters)
+        raise _not_allowed("price", parameters)
 
 
-def _not_for_type(name: str, parameters: Parameters) -> ApiError:
-    rule = f"is given, but a {parameters.text('type')} order has none"
-    return not_allowed(name, wrong(name, parameters.text(name), rule))
+def _not_allowed(name: str, parameters: Parameters, rule: str = "") -> ApiError:
+    """The error for a parameter that is not allowed beside the others, by default because of the order's type."""
+    detail = wrong(name, parameters.text(name), rule or f"is given, but a {parameters.text('type')} order has none")
+    return ApiError(-1106, f"Parameter '{name}' sent when not required.", detail=detail)
 
 
 def _set_stop(order: pb.NewOrder, parameters: Parameters) -> None:
     has_stop, takes_profit = order.ord_type in WITH_STOP, parameters.text("type").startswith("TAKE_PROFIT")
     sent = [name for name in ("stopPrice", "trailingDelta", "trailingAmount") if parameters.optional(name)]
     if sent and not has_stop:
-        raise _not_for_type(sent[0], parameters)
+        raise _not_allowed(sent[0], parameters)
     # With STOP_LOSS, Binance begins to trail after a loss.  The exchange does so only after a profit.
     if takes_profit and len(sent) == 2 and sent[0] == "stopPrice":
         order.activation_price = parameters.text("stopPrice")
