@@ -25,13 +25,13 @@ def market(symbol, tick="0.005", lot="10"):
     ],
 )
 def test_a_market_has_two_assets(symbol, assets):
-    found = market_of(market(symbol), "USD")
+    found = market_of(pb.InstrumentStatusResponse(instrument=market(symbol)), "USD")
     assert (found.symbol, found.base, found.quote) == (symbol, *assets)
 
 
 def filters_of(market, last_price="", **rules):
     status = pb.InstrumentStatusResponse(instrument=market, rules=pb.InstrumentRules(**rules), last_price=last_price)
-    return {each.pop("filterType"): each for each in symbol_row(status, "USD")["filters"]}
+    return {each.pop("filterType"): each for each in symbol_row(market_of(status, "USD"))["filters"]}
 
 
 def test_filters_are_the_rules_of_the_instrument_within_the_numbers_of_clients():

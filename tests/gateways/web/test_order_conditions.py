@@ -102,7 +102,7 @@ async def test_an_order_that_was_rejected_for_its_symbol_does_not_exist():
 
 
 @pytest.mark.parametrize("levels", [Levels(4, 7), Levels(5, 8)], ids=str)
-async def test_a_list_with_a_wrong_term_leaves_nothing_open(levels, monkeypatch):
+async def test_a_list_with_a_wrong_term_enters_no_order(levels, monkeypatch):
     found_at(monkeypatch, levels)
     async with acme_trader() as trader:
         for changes, code, detail in (
@@ -113,7 +113,7 @@ async def test_a_list_with_a_wrong_term_leaves_nothing_open(levels, monkeypatch)
         ):
             answer = await sign(trader, "POST orderList/oco", **OCO | changes)()
             assert (code_of(answer), detail in answer["detail"]) == (code, True), answer
-            assert await sign(trader, "GET openOrders")() == [], changes
+            assert await sign(trader, "GET allOrders", **ACME)() == [], changes
 
 
 async def test_the_cancellation_of_all_orders_shows_no_orders_of_other_accounts(monkeypatch):

@@ -7,6 +7,7 @@ from running_gateway import acme_trader
 from matchengine.replication.client.command_queue import CommandQueue
 from matchengine.replication.client.read_queue import ReadQueue
 
+OLD_OCO = ACME | {"side": "SELL", "quantity": 1, "price": 110, "stopPrice": 80, "limitClientOrderId": "profit"}
 SIGNED = {
     "a resting order": ("POST order", BID | NAMED),
     "its status": ("GET order", A),
@@ -24,7 +25,7 @@ SIGNED = {
     "all orders": ("GET allOrders", ACME),
     "the cancellation of a stop": ("DELETE order", A),
     "the cancellation of all orders": ("DELETE openOrders", ACME),
-    "a list with an iceberg": ("POST orderList/oco", OCO | {"quantity": 4, "aboveIcebergQty": 2}),
+    "a list in the old form": ("POST order/oco", OLD_OCO),
     "the cancellation of one of its legs": ("DELETE order", ACME | {"origClientOrderId": "profit"}),
     "the account": ("GET account", {}),
 }

@@ -100,8 +100,8 @@ async def exchange_info(gateway: WebGateway, call: Call) -> dict[str, Any]:
         _require_one_of(parameters, "symbol", "symbols", name)
     permission = parameters.optional("permissions") or "SPOT"
     permissions = _list(parameters, "permissions") if permission.startswith("[") else [permission]
-    found = await _statuses(gateway, call)
-    rows = [markets.symbol_row(status, gateway.settings.quote) for status in found if "SPOT" in permissions]
+    found = [markets.market_of(status, gateway.settings.quote) for status in await _statuses(gateway, call)]
+    rows = [markets.symbol_row(market) for market in found if "SPOT" in permissions]
     if not parameters.flag("showPermissionSets", default=True):
         rows = [row | {"permissionSets": []} for row in rows]
     limits = gateway.limiter.rate_limits()

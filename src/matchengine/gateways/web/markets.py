@@ -32,23 +32,22 @@ STATUSES: Final = {
 
 
 class Market(msgspec.Struct, frozen=True):
-    """An instrument and its two assets."""
+    """An instrument with its present ``status``, and its two assets."""
 
     symbol: str
+    status: pb.InstrumentStatusResponse
     base: str
     quote: str
-    tick_size: str
-    lot_size: str
     base_decimals: int
     quote_decimals: int
 
 
-def market_of(instrument: pb.Instrument, quote: str) -> Market:
+def market_of(status: pb.InstrumentStatusResponse, quote: str) -> Market:
     """The market of an instrument.  One without assets is priced in ``quote``, unless its symbol names another."""
-    symbol, tick, lot, assets = instrument.symbol, instrument.tick_size, instrument.lot_size, instrument.assets
-    if instrument.HasField("assets"):
-        return Market(symbol, assets.base, assets.quote, tick, lot, assets.base_decimals, assets.quote_decimals)
-    return Market(symbol, *assets_of(symbol, quote), tick, lot, _decimals(lot), _decimals(tick))
+    listed, symbol, assets = status.instrument, status.instrument.symbol, status.instrument.assets
+    if listed.HasField("assets"):
+        return Market(symbol, status, assets.base, assets.quote, assets.base_decimals, assets.quote_decimals)
+    return Market(symbol, status, *assets_of(symbol, quote), decimals(listed.lot_size), decimals(listed.tick_size))
 
 
 def assets_of(symbol: str, quote: str) -> tuple[str, str]:
@@ -65,12 +64,11 @@ def status_of(rules: pb.InstrumentRules) -> str:
     return STATUSES.get(rules.phase, "BREAK")
 
 
-def symbol_row(status: pb.InstrumentStatusResponse, quote: str) -> dict[str, Any]:
-    """A market in ``exchangeInfo``.  For ``quote``, see :func:`market_of`."""
-    market = market_of(status.instrument, quote)
+def symbol_row(market: Market) -> dict[str, Any]:
+    """A market in ``exchangeInfo``."""
     return {
         "symbol": market.symbol,
-        "status": status_of(status.rules),
+        "status": status_of(market.status.rules),
         "baseAsset": market.base,
         "baseAssetPrecision": market.base_decimals,
         "quoteAsset": market.quote,
@@ -90,7 +88,7 @@ def symbol_row(status: pb.InstrumentStatusResponse, quote: str) -> dict[str, Any
         "pegInstructionsAllowed": True,
         "isSpotTradingAllowed": True,
         "isMarginTradingAllowed": False,
-        "filters": _filters(market, status),
+        "filters": _filters(market.status),
         "permissions": ["SPOT"],
         "permissionSets": [["SPOT"]],
         "defaultSelfTradePreventionMode": "NONE",
@@ -98,16 +96,16 @@ def symbol_row(status: pb.InstrumentStatusResponse, quote: str) -> dict[str, Any
     }
 
 
-def _filters(market: Market, status: pb.InstrumentStatusResponse) -> list[dict[str, Any]]:
-    rules, lot = status.rules, Decimal(market.lot_size)
+def _filters(status: pb.InstrumentStatusResponse) -> list[dict[str, Any]]:
+    rules, listed, lot = status.rules, status.instrument, Decimal(status.instrument.lot_size)
     most_lots = min(_units(_most(rules.max_quantity), lot), _MOST_UNITS)
     return [
-        {"filterType": "PRICE_FILTER", **_price_filter(Decimal(market.tick_size), rules, status.last_price)},
+        {"filterType": "PRICE_FILTER", **_price_filter(Decimal(listed.tick_size), rules, status.last_price)},
         {
             "filterType": "LOT_SIZE",
-            "minQty": rules.min_quantity or market.lot_size,
+            "minQty": rules.min_quantity or listed.lot_size,
             "maxQty": _text(max(most_lots, 1), lot),
-            "stepSize": market.lot_size,
+            "stepSize": listed.lot_size,
         },
         {
             "filterType": "NOTIONAL",
@@ -159,5 +157,6 @@ def _text(units: int, unit: Decimal) -> str:
     return plain(EXACT.multiply(units, unit))
 
 
-def _decimals(step: str) -> int:
+def decimals(step: str) -> int:
+    """Those of a tick size or a lot size."""
     return len(step.partition(".")[2])

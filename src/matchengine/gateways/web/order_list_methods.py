@@ -18,13 +18,13 @@ from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.order_answers import OrderList
 from matchengine.gateways.web.order_commands import execute, first_answer, send, why
 from matchengine.gateways.web.order_lists import read_lists, read_open_lists
-from matchengine.gateways.web.order_methods import cancel_command, canceled, placed
+from matchengine.gateways.web.order_methods import cancel_command, canceled, filter_failure, placed
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.feeds import oco_leg_number
-from matchengine.venue.client.order_checks import find_order
+from matchengine.venue.client.order_checks import find_order, has_valid_id, read_status
 from matchengine.venue.client.order_tracker import is_open
 from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
@@ -65,11 +65,10 @@ async def _send_legs(
     if name != stop.text_id:
         renaming = pb.ReplaceOrder(orig_text_id=name, text_id=stop.text_id)
         commands.append(call.command(symbol=stop.symbol, replace=renaming, conditions=_LINKED))
-        # The exchange does not know an open list by its name once the stop has another one.
-        _, namesake = await _find_list(gateway.reader_of(call), Target("", 0, name))
-        # A repetition may find the list of its first execution.
-        if namesake and namesake.is_open and not await first_answer(gateway, call, "pair", []):
-            raise rejection("DUPLICATE_CL_ORD_ID", f"client order id {name!r} is that of an open list")
+    refusal = await _refusal(gateway.reader_of(call), name, stop, limit)
+    # A repetition may be refused for the effect of its first execution.
+    if refusal and not await first_answer(gateway, call, "pair", []):
+        raise refusal
     reports = await send(gateway, call, "pair", commands)
     rejected = next((report for report in reports if report.exec_type in REJECTIONS), None)
     if rejected is None:
@@ -78,6 +77,19 @@ async def _send_legs(
     if reports[0].exec_type == ReportType.NEW and (is_open(first) or first.cum_notional):
         await _take_back(gateway, call, first, rejected.reason)
     raise await why(gateway, call, commands[rejected.command], rejected)
+
+
+async def _refusal(reader: ExchangeReader, name: str, stop: pb.NewOrder, limit: pb.NewOrder) -> ApiError | None:
+    """What the exchange would find only after it has entered the stop, or not at all.  A usual list needs no read."""
+    is_usual = limit.time_in_force == pb.TIME_IN_FORCE_GTC and not (limit.display_quantity or limit.peg)
+    if not (is_usual and has_valid_id(stop) and has_valid_id(limit)):
+        market = await read_status(reader, stop.symbol)
+        if market and (failure := filter_failure(stop, market) or filter_failure(limit, market)):
+            return failure
+    namesake = (await _find_list(reader, Target("", 0, name)))[1] if name != stop.text_id else None
+    if namesake and namesake.is_open:
+        return rejection("DUPLICATE_CL_ORD_ID", f"client order id {name!r} is that of an open list")
+    return None
 
 
 async def _take_back(gateway: WebGateway, call: Call, accepted: pb.Report, reason: str) -> None:

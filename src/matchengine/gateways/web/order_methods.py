@@ -55,12 +55,19 @@ async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
     _, market = await asyncio.gather(reader.last_report(), read_status(reader, request.symbol))
     if market is None:
         raise not_listed(request.symbol)
-    if reason := broken_rule(request, market):
-        raise rejection(reason, explain_rejection(pb.Command(new_order=request), reason, RejectionFacts(status=market)))
+    if failure := filter_failure(request, market):
+        raise failure
     if is_reached(request, market.last_price):
         rule = f"has been reached: the last price is {market.last_price}"
         raise rejection("STOP_PRICE_REACHED", wrong("stopPrice", request.stop_price or request.activation_price, rule))
     return for_order(market) if wants_rates else {}
+
+
+def filter_failure(order: pb.NewOrder, market: pb.InstrumentStatusResponse) -> ApiError | None:
+    """The error with which the exchange would reject an order, whatever the book and the account have."""
+    if reason := broken_rule(order, market):
+        return rejection(reason, explain_rejection(pb.Command(new_order=order), reason, RejectionFacts(status=market)))
+    return None
 
 
 def placed(

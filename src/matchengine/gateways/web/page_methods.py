@@ -18,13 +18,13 @@ from matchengine.venue.client.arguments import phase_name
 
 
 def _market_row(status: pb.InstrumentStatusResponse, quote: str) -> dict[str, Any]:
-    market = market_of(status.instrument, quote)
+    market = market_of(status, quote)
     return {
         "symbol": market.symbol,
         "base": market.base,
         "quote": market.quote,
-        "tick": market.tick_size,
-        "lot": market.lot_size,
+        "tick": status.instrument.tick_size,
+        "lot": status.instrument.lot_size,
         "phase": phase_name(status.rules.phase),
         "phaseEnds": milliseconds(status.phase_ends) or None,
         "lastPrice": status.last_price or None,
@@ -67,7 +67,7 @@ async def positions(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
             "fees": position.fees,
             "lastPrice": status.last_price or None,
             "profit": profit,
-            "asset": market_of(status.instrument, gateway.settings.quote).quote,
+            "asset": market_of(status, gateway.settings.quote).quote,
         }
         rows.append(row)
     return rows

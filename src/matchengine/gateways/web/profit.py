@@ -19,7 +19,7 @@ from typing import Final
 import msgspec
 
 from matchengine.errors import ForbiddenError, GapError, MatchEngineError, RefusedError
-from matchengine.gateways.web.markets import Market, market_of
+from matchengine.gateways.web.markets import Market, decimals, market_of
 from matchengine.gateways.web.numbers import EXACT, ZERO, milliseconds, total
 from matchengine.util.printable import spreadsheet_text
 from matchengine.v1 import exchange_pb2 as pb
@@ -142,13 +142,12 @@ class Contest:
     async def ranking(self) -> Ranking:
         """The ranking now; RefusedError if no market is priced in its asset."""
         symbols = dict.fromkeys(each.symbol for each in (await self._reader.instruments()).instruments)
-        statuses = {symbol: await self._reader.instrument_status(symbol) for symbol in symbols}
-        markets = [market_of(status.instrument, self._quote) for status in statuses.values()]
+        markets = [market_of(await self._reader.instrument_status(symbol), self._quote) for symbol in symbols]
         asset = self._asset or next((market.quote for market in markets), self._quote)
         if markets and all(market.quote != asset for market in markets):
             quotes = ", ".join(sorted({market.quote for market in markets}))
             raise RefusedError(f"ranking: no market is priced in {asset[:40]!r}; choose one of {quotes}")
-        marking = _Marking(self.profits, asset, markets, statuses)
+        marking = _Marking(self.profits, asset, markets)
         profits: list[Mapping[str, Decimal]] = []
         for start in range(0, len(self._accounts), _AT_ONCE):
             readers = map(self._reader.for_account, self._accounts[start : start + _AT_ONCE])
@@ -166,23 +165,16 @@ class Contest:
 class _Marking:
     """Profits in ``asset`` at the prices of one moment.  ``left_out`` has the markets that do not count, and why."""
 
-    def __init__(
-        self,
-        profits: Profits,
-        asset: str,
-        markets: Sequence[Market],
-        statuses: Mapping[str, pb.InstrumentStatusResponse],
-    ) -> None:
+    def __init__(self, profits: Profits, asset: str, markets: Sequence[Market]) -> None:
         self._profits = profits
         self._asset = asset
-        self._statuses = statuses
-        self._quotes = {market.symbol: market.quote for market in markets}
-        self._rates = _rates(asset, markets, statuses)
+        self._markets = {market.symbol: market for market in markets}
+        self._rates = _rates(asset, markets)
         self._decimals = max((_decimals(market) for market in markets if market.quote == asset), default=0)
         self.left_out = {
             symbol: f"it books no positions (`matchengine instrument set {symbol} --positions`)"
-            for symbol, status in statuses.items()
-            if not (status.rules.positions or status.instrument.delisted)
+            for symbol, market in self._markets.items()
+            if not (market.status.rules.positions or market.status.instrument.delisted)
         }
 
     async def profits_of(self, reader: ExchangeReader) -> Mapping[str, Decimal]:
@@ -190,16 +182,16 @@ class _Marking:
         found: dict[str, Decimal] = {}
         for position in traded(await reader.account_status()):
             # Otherwise it has been listed meanwhile.
-            if (symbol := position.symbol) in self._statuses:
+            if (symbol := position.symbol) in self._markets:
                 try:
-                    profit = await self._profits.of(reader, position, self._statuses[symbol])
+                    profit = await self._profits.of(reader, position, self._markets[symbol].status)
                     found[symbol] = total(found.get(symbol, ZERO), EXACT.multiply(profit, self._rate(symbol)))
                 except UnknownProfitError as error:
                     self.left_out.setdefault(symbol, str(error))
         return found
 
     def _rate(self, symbol: str) -> Decimal:
-        if (quote := self._quotes[symbol]) not in self._rates:
+        if (quote := self._markets[symbol].quote) not in self._rates:
             raise UnknownProfitError(f"no market has a last price of {quote} against {self._asset}")
         return self._rates[quote]
 
@@ -209,24 +201,22 @@ class _Marking:
         return f"{total(ZERO, *counted):z.{self._decimals}f}"
 
 
-def _rates(
-    asset: str, markets: Sequence[Market], statuses: Mapping[str, pb.InstrumentStatusResponse]
-) -> dict[str, Decimal]:
+def _rates(asset: str, markets: Sequence[Market]) -> dict[str, Decimal]:
     """What one of each asset is worth in ``asset``, by the first listed market between the two that has traded."""
     rates = {asset: Decimal(1)}
     for market in markets:
-        status = statuses[market.symbol]
-        if status.last_price and not status.instrument.delisted:
+        if (price := market.status.last_price) and not market.status.instrument.delisted:
             if market.quote == asset:
-                rates.setdefault(market.base, Decimal(status.last_price))
+                rates.setdefault(market.base, Decimal(price))
             elif market.base == asset:
-                rates.setdefault(market.quote, EXACT.divide(1, Decimal(status.last_price)))
+                rates.setdefault(market.quote, EXACT.divide(1, Decimal(price)))
     return rates
 
 
 def _decimals(market: Market) -> int:
     """Enough for any profit in it but for fees in the base asset."""
-    return max(market.quote_decimals, sum(len(step.partition(".")[2]) for step in (market.tick_size, market.lot_size)))
+    listed = market.status.instrument
+    return max(market.quote_decimals, decimals(listed.tick_size) + decimals(listed.lot_size))
 
 
 def _ranked(profits: Mapping[int, str], traders: Sequence[pb.TraderGrants]) -> list[Row]:

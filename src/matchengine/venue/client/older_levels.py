@@ -32,7 +32,7 @@ async def execute(commands: Sequence[pb.Command], level: int, reader: ExchangeRe
     first, reason = commands[0], ""
     if level < CONDITIONS:
         commands, reason = await (_plain_orders if first.HasField("new_order") else _plain_change)(commands, reader)
-    return [*await step([] if reason else commands)] or [_rejection(first, reason, len(commands) if reason else 0)]
+    return [*await step([] if reason else commands)] or [_rejection(first, reason)]
 
 
 async def cancel_and_place(
@@ -60,12 +60,12 @@ async def cancel_and_place(
     return reports + await execute([order], level, reader, order_step)
 
 
-def _rejection(command: pb.Command, reason: str = "", place: int = 0) -> pb.Report:
+def _rejection(command: pb.Command, reason: str = "") -> pb.Report:
     """Without a ``reason``, the first execution of the request was rejected after a read, and has left no report."""
     if not command.HasField("new_order"):
         return pb.Report(exec_type=ReportType.CANCEL_REJECTED, reason=reason or "UNKNOWN_ORDER")
     usual = "INVALID_LEG_PRICES" if command.conditions.other_leg_price else "STOP_PRICE_REACHED"
-    return pb.Report(exec_type=ReportType.REJECTED, reason=reason or usual, command=place)
+    return pb.Report(exec_type=ReportType.REJECTED, reason=reason or usual)
 
 
 def _without_conditions(commands: Sequence[pb.Command]) -> list[pb.Command]:
@@ -76,25 +76,24 @@ def _without_conditions(commands: Sequence[pb.Command]) -> list[pb.Command]:
 
 
 async def _plain_orders(commands: Sequence[pb.Command], reader: ExchangeReader) -> tuple[list[pb.Command], str]:
-    """The commands for a new order or an OCO pair, and ``""``; or those before one that is rejected, and the reason."""
+    """The commands for a new order or an OCO pair, and the reason to reject them, or ``""``."""
     plain, wanted = _without_conditions(commands), commands[0].conditions
     first, *others = orders = [command.new_order for command in plain if command.HasField("new_order")]
     if not (others or (wanted.reject_if_reached and (first.stop_price or first.activation_price))):
         return plain, ""
     if (status := await read_status(reader, first.symbol)) is None:
-        return [], "UNKNOWN_INSTRUMENT"
-    for place, order in enumerate(orders):
-        if reason := broken_rule(order, status):
-            return plain[:place], reason
+        return plain, "UNKNOWN_INSTRUMENT"
+    if reason := next(filter(None, (broken_rule(order, status) for order in orders)), ""):
+        return plain, reason
     if wanted.reject_if_reached and is_reached(first, status.last_price):
-        return [], "STOP_PRICE_REACHED"
+        return plain, "STOP_PRICE_REACHED"
     prices = [Decimal(price) for price in (first.stop_price, status.last_price, wanted.other_leg_price) if price]
     rising = prices if first.side == pb.SIDE_SELL else prices[::-1]
     if wanted.other_leg_price and any(low >= high for low, high in pairwise(rising)):
-        return [], "INVALID_LEG_PRICES"
+        return plain, "INVALID_LEG_PRICES"
     # The second leg would become the partner of an open order with the name of the first.
     if others and (older := await reader.order(cl_ord_id=first.text_id)).found and client_id(older) == first.text_id:
-        return [], "DUPLICATE_CL_ORD_ID"
+        return plain, "DUPLICATE_CL_ORD_ID"
     return plain, ""
 
 

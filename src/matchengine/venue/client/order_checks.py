@@ -62,6 +62,11 @@ async def read_status(reader: ExchangeReader, symbol: str) -> pb.InstrumentStatu
     return await unless_refused(reader.instrument_status(symbol), None)
 
 
+def has_valid_id(order: pb.NewOrder) -> bool:
+    """Whether the order has a client id that the exchange accepts."""
+    return bool(order.cl_ord_id or number_of(order.text_id))
+
+
 def is_reached(order: pb.NewOrder, last_price: str) -> bool:
     """Whether the last trade has reached the stop price of an order whose numbers are valid."""
     stop_price = order.stop_price or order.activation_price
