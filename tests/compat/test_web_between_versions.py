@@ -5,7 +5,7 @@ import sys
 from contextlib import asynccontextmanager, contextmanager
 
 import pytest
-from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, A, bot_day, code_of, open_market, sign
+from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, A, bot_day, code_of, essence, open_market, sign
 from exchange_under_test import Exchange, get
 from running_gateway import KEYS, Trader, acme_trader, another_gateway
 from websockets.asyncio.client import connect
@@ -69,6 +69,16 @@ async def test_a_bot_gets_the_same_answers(release, tmp_path, monkeypatch):
         expected = await bot_day(trader)
     async with acme_trader() as trader, old_gateway(release, trader) as old:
         assert await bot_day(old) == expected
+        first_ms = (await old.ask("trades"))[0]["time"] // 1000 * 1000
+        seconds = {"interval": "1s", "startTime": first_ms, "endTime": (await old.ask("trades"))[-1]["time"]}
+        for path, values in (
+            ("trades", {}),
+            ("ticker/24hr", {}),
+            ("ticker/24hr", {"type": "MINI"}),
+            ("klines", seconds),
+        ):
+            assert essence(await trader.ask(path, **values)) == essence(await old.ask(path, **values)), path
+        assert (await trader.ask("exchangeInfo"))["symbols"] == (await old.ask("exchangeInfo"))["symbols"]
     with old_node(release, tmp_path) as node:
         async with ExchangeClient(node) as operator, another_gateway(tmp_path, node) as trader:
             await operator.add_instrument("ACME", "0.01", "1")

@@ -70,6 +70,12 @@ async def test_a_signed_request_is_one_round_trip(trips):
         assert await least_trips(trips, requests) == dict.fromkeys(SIGNED, 1)
 
 
+async def test_a_list_is_found_by_its_id_in_one_round_trip(trips):
+    async with acme_trader() as trader:
+        list_id = (await sign(trader, "POST orderList/oco", **OCO)())["orderListId"]
+        assert await least_trips(trips, {"query": sign(trader, "GET orderList", orderListId=list_id)}) == {"query": 1}
+
+
 async def test_public_market_data_needs_no_round_trip(trips):
     async with acme_trader() as trader:
         await open_market(trader.node)

@@ -59,7 +59,7 @@ _PRICE_FILTER: Final = (-1013, "Filter failure: PRICE_FILTER")
 _LOT_SIZE: Final = (-1013, "Filter failure: LOT_SIZE")
 
 #: By the exchange's reason.  The texts are Binance's own where it has one, because ccxt compares them.
-_REJECTIONS: Final = {
+_REJECTIONS: Final[dict[str, tuple[int, str] | tuple[int, str, int]]] = {
     "UNKNOWN_INSTRUMENT": _BAD_SYMBOL,
     "INSTRUMENT_DELISTED": _BAD_SYMBOL,
     "UNKNOWN_ORDER": UNKNOWN_ORDER,
@@ -98,14 +98,11 @@ _REJECTIONS: Final = {
     "POSITION_OUT_OF_LIMITS": (-1013, "Filter failure: MAX_POSITION"),
     "TOO_MANY_ORDERS": (-1013, "Filter failure: MAX_NUM_ORDERS"),
     "ACCOUNT_BLOCKED": (-2010, "This action is disabled on this account."),
+    "ACCOUNT_NOT_GRANTED": NOT_PERMITTED,
+    "TOO_FAST": (-1015, "Too many new orders.", 429),
 }
 
 
 def rejection(reason: str, detail: str = "") -> ApiError:
     """The error for a command that the exchange has rejected for ``reason``."""
-    if reason == "TOO_FAST":
-        return ApiError(-1015, "Too many new orders.", 429, detail=detail)
-    if reason == "ACCOUNT_NOT_GRANTED":
-        return ApiError(*NOT_PERMITTED, detail=detail)
-    code, text = _REJECTIONS.get(reason, (-2010, f"Order rejected: {reason}."))
-    return ApiError(code, text, detail=detail)
+    return ApiError(*_REJECTIONS.get(reason, (-2010, f"Order rejected: {reason}.")), detail=detail)

@@ -78,8 +78,7 @@ async def _with_status(gateway: WebGateway, parameters: Parameters, chosen: list
     """The markets that have the ``symbolStatus``, if one is asked for; ApiError if a single one has another."""
     if not parameters.has("symbolStatus"):
         return chosen
-    choices = {status: status for status in markets.STATUSES.values()}
-    wanted = parameters.choice("symbolStatus", choices, ApiError(-1122, "Invalid symbolStatus."))
+    wanted = parameters.choice("symbolStatus", markets.STATUS_NAMES, ApiError(-1122, "Invalid symbolStatus."))
     found = zip(chosen, await gateway.statuses(chosen), strict=True)
     matching = [symbol for symbol, status in found if markets.status_of(status.rules) == wanted]
     if parameters.has("symbol") and not matching:

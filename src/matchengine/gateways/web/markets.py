@@ -19,16 +19,9 @@ _MOST_UNITS: Final = 2**63 - 1
 #: nautilus_trader from 9.2e9 on in its builds with 64 bits, and from 1.7e13 on in the others.
 _MOST_WITHOUT_RULE: Final = Decimal(9 * 10**9)
 _MOST_WITH_RULE: Final = Decimal(9 * 10**12)
-#: Clients know fewer phases: orders are matched, collected, or not accepted.
-STATUSES: Final = {
-    pb.PHASE_CONTINUOUS: "TRADING",
-    pb.PHASE_PRE_OPEN: "BREAK",
-    pb.PHASE_OPENING_AUCTION: "BREAK",
-    pb.PHASE_CLOSING_AUCTION: "BREAK",
-    pb.PHASE_VOLATILITY_AUCTION: "BREAK",
-    pb.PHASE_CLOSED: "END_OF_DAY",
-    pb.PHASE_HALTED: "HALT",
-}
+#: Clients know fewer phases.  Those in which orders are collected are a ``BREAK``.
+_STATUSES: Final = {pb.PHASE_CONTINUOUS: "TRADING", pb.PHASE_CLOSED: "END_OF_DAY", pb.PHASE_HALTED: "HALT"}
+STATUS_NAMES: Final = {name: name for name in ("BREAK", *_STATUSES.values())}
 
 
 class Market(msgspec.Struct, frozen=True):
@@ -61,7 +54,7 @@ def assets_of(symbol: str, quote: str) -> tuple[str, str]:
 
 def status_of(rules: pb.InstrumentRules) -> str:
     """Binance's word for the phase."""
-    return STATUSES.get(rules.phase, "BREAK")
+    return _STATUSES.get(rules.phase, "BREAK")
 
 
 def symbol_row(market: Market) -> dict[str, Any]:

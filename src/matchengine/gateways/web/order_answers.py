@@ -9,17 +9,13 @@ from typing import Any, Final, NamedTuple
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.markets import assets_of
 from matchengine.gateways.web.numbers import amount, milliseconds, plain, total
-from matchengine.gateways.web.order_requests import PEGS, SELF_TRADES, TIMES_IN_FORCE, WITH_STOP
+from matchengine.gateways.web.order_requests import ORDER_TYPES, PEGS, SELF_TRADES, TIMES_IN_FORCE, WITH_STOP
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import AnyReport, ReportStatus, ReportType, client_id, is_open
 
 _SIDES: Final[dict[int, str]] = {pb.SIDE_BUY: "BUY", pb.SIDE_SELL: "SELL"}
-_TYPES: Final[dict[int, str]] = {
-    pb.ORD_TYPE_MARKET: "MARKET",
-    pb.ORD_TYPE_LIMIT: "LIMIT",
-    pb.ORD_TYPE_STOP: "STOP_LOSS",
-    pb.ORD_TYPE_STOP_LIMIT: "STOP_LOSS_LIMIT",
-}
+#: The first name of each type, which is that without further attributes.
+_TYPES: Final[dict[int, str]] = {value: name for name, value in reversed(ORDER_TYPES.items())}
 _TIMES_IN_FORCE: Final[dict[int, str]] = {value: name for name, value in TIMES_IN_FORCE.items()}
 _SELF_TRADES: Final[dict[int, str]] = {value: name for name, value in SELF_TRADES.items()}
 _PEGS: Final[dict[int, str]] = {value: name for name, value in PEGS.items()}

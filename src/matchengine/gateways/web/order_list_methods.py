@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import deque
 from collections.abc import Sequence
 from contextlib import aclosing, suppress
@@ -17,7 +18,7 @@ from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.order_answers import OrderList
 from matchengine.gateways.web.order_commands import execute, first_answer, send, why
-from matchengine.gateways.web.order_lists import read_lists, read_open_lists
+from matchengine.gateways.web.order_lists import read_lists, read_open_lists, read_order
 from matchengine.gateways.web.order_methods import cancel_command, canceled, filter_failure, placed
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period
@@ -107,8 +108,11 @@ async def _take_back(gateway: WebGateway, call: Call, accepted: pb.Report, reaso
 
 async def _find_list(reader: ExchangeReader, target: Target) -> tuple[pb.OrderResponse, OrderList | None]:
     """The order that ``target`` names, and the list of that name which begins with it, if there is one."""
-    stop = await find_order(reader, *target)
-    listed = (await read_lists(reader, [report_of(stop)])).get(stop.order_id)
+    if target.number:  # then both legs can be read together
+        stop, second = await asyncio.gather(find_order(reader, *target), read_order(reader, target.number + 1))
+    else:
+        stop, second = await find_order(reader, *target), None
+    listed = (await read_lists(reader, [report_of(stop)], [second] if second else [])).get(stop.order_id)
     return stop, listed if listed and listed.id == stop.order_id and target.client_id in ("", listed.name) else None
 
 

@@ -26,7 +26,7 @@ async def read_lists(
         return {}
     known, lists = {order.order_id: order for order in (*beside, *orders)}, {}
     for first in sorted(list_ids):
-        stop, limit = [known.get(each) or await _read_order(reader, each) for each in (first, first + 1)]
+        stop, limit = [known.get(each) or await read_order(reader, each) for each in (first, first + 1)]
         if stop and limit and (name := await _name_of_list(reader, stop, limit)):
             lists[first] = lists[first + 1] = OrderList(name, stop, limit)
     return lists
@@ -37,7 +37,8 @@ async def read_open_lists(reader: ExchangeReader, orders: Sequence[AnyReport]) -
     return await read_lists(reader, [order for order in orders if not order.waiting], orders)
 
 
-async def _read_order(reader: ExchangeReader, order_id: int) -> AnyReport | None:
+async def read_order(reader: ExchangeReader, order_id: int) -> AnyReport | None:
+    """An order of the reader's account, or None."""
     try:
         found = await reader.order(order_id=order_id)
     except ForbiddenError:  # it is that of another account
