@@ -61,6 +61,7 @@ async def test_a_read_sees_what_was_acknowledged_before_it(nodes, engine):
         acknowledged = await node.propose(b"x")
         indexes = await asyncio.gather(*(node.read_index() for _ in range(20)))
         assert min(indexes) >= acknowledged.index
+        assert max(indexes) <= acknowledged.index + 1, "reads that begin together need at most one barrier"
         assert len(node.machine.commands) == number
 
 
