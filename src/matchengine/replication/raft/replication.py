@@ -152,7 +152,7 @@ def send_heartbeat(core: Core, progress: Progress, read_round: int) -> None:
 # answer cost the same for one entry as for many.  So:
 #
 # * non-voters, and voters that a majority does not need, get their entries together;
-# * voters that a majority does not need get one heartbeat for many rounds of reads;
+# * voters that a majority does not need get one heartbeat for many rounds of reads, also without appends;
 # * a new commit index waits for the next entries, which carry it;
 # * a follower acknowledges new entries before it applies older ones.
 #
