@@ -1403,15 +1403,17 @@ class ReportsResponse(_message.Message):
     def __init__(self, sequence: _Optional[int] = ..., gap: _Optional[bool] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., positions: _Optional[_Iterable[_Union[Position, _Mapping]]] = ..., packed: _Optional[_Union[PackedReports, _Mapping]] = ..., complete_since: _Optional[int] = ...) -> None: ...
 
 class ManyReportsRequest(_message.Message):
-    __slots__ = ("number", "begin")
+    __slots__ = ("number", "begin", "in_run")
     NUMBER_FIELD_NUMBER: _ClassVar[int]
     BEGIN_FIELD_NUMBER: _ClassVar[int]
+    IN_RUN_FIELD_NUMBER: _ClassVar[int]
     number: int
     begin: ReportsRequest
-    def __init__(self, number: _Optional[int] = ..., begin: _Optional[_Union[ReportsRequest, _Mapping]] = ...) -> None: ...
+    in_run: bool
+    def __init__(self, number: _Optional[int] = ..., begin: _Optional[_Union[ReportsRequest, _Mapping]] = ..., in_run: _Optional[bool] = ...) -> None: ...
 
 class ManyReportsResponse(_message.Message):
-    __slots__ = ("parts",)
+    __slots__ = ("parts", "run", "numbers", "counts")
     class Part(_message.Message):
         __slots__ = ("number", "response", "refusal")
         NUMBER_FIELD_NUMBER: _ClassVar[int]
@@ -1422,8 +1424,14 @@ class ManyReportsResponse(_message.Message):
         refusal: str
         def __init__(self, number: _Optional[int] = ..., response: _Optional[_Union[ReportsResponse, _Mapping]] = ..., refusal: _Optional[str] = ...) -> None: ...
     PARTS_FIELD_NUMBER: _ClassVar[int]
+    RUN_FIELD_NUMBER: _ClassVar[int]
+    NUMBERS_FIELD_NUMBER: _ClassVar[int]
+    COUNTS_FIELD_NUMBER: _ClassVar[int]
     parts: _containers.RepeatedCompositeFieldContainer[ManyReportsResponse.Part]
-    def __init__(self, parts: _Optional[_Iterable[_Union[ManyReportsResponse.Part, _Mapping]]] = ...) -> None: ...
+    run: PackedReports
+    numbers: _containers.RepeatedScalarFieldContainer[int]
+    counts: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, parts: _Optional[_Iterable[_Union[ManyReportsResponse.Part, _Mapping]]] = ..., run: _Optional[_Union[PackedReports, _Mapping]] = ..., numbers: _Optional[_Iterable[int]] = ..., counts: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class ExecutionsRequest(_message.Message):
     __slots__ = ("account", "first", "limit", "all", "trader")

@@ -31,6 +31,7 @@ from matchengine.venue.server import (
     order_changes,
     price_level_changes,
     subscribers,
+    trade_stream,
 )
 from matchengine.venue.server.instrument_rules import pack_instrument
 
@@ -366,6 +367,22 @@ async def test_without_updates_a_client_is_told_so(market, monkeypatch):
             while (await stream.read()).sequence == 1:
                 pass
             stream.cancel()
+
+
+async def test_changes_of_a_book_without_trades_are_not_sent_one_by_one_to_those_who_follow_trades(market, monkeypatch):
+    monkeypatch.setattr(trade_stream, "_PROGRESS_S", 600)
+    async with market() as (exchange, reader), aclosing(aiter(reader.follow("ACME"))) as books:
+        stream = FeedsStub(reader._channels.get(exchange.nodes[0].served_at)).Trades(pb.TradesRequest(symbol="ACME"))
+        await stream.read()
+        exchange.send(order(1, Side.SELL, 1, 10_000))
+        assert (await stream.read()).sequence == 1
+        for name in (2, 3, 4):
+            exchange.send(order(name, Side.SELL, 1, 10_000))
+            while (await anext(books)).sequence < name:
+                pass
+        exchange.send(order(5, Side.BUY, 1, 10_000, account=2))
+        assert [trade.trade_id for trade in (await stream.read()).trades] == [1]
+        stream.cancel()
 
 
 async def test_a_node_that_is_behind_sends_its_client_away(market, monkeypatch):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from contextlib import aclosing, asynccontextmanager
+from itertools import islice
 
 import grpc
 import pytest
@@ -13,7 +14,7 @@ from feed_market import Market, feeds_service, order, take
 from matchengine.exchange.types import Side
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
-from matchengine.venue.client.feed_batches import ReportBatch
+from matchengine.venue.client.feed_batches import ReportBatch, ReportRun
 from matchengine.venue.server import account_reports, many_reports, subscribers
 from matchengine.venue.server.account_reports import AccountReports
 
@@ -104,6 +105,38 @@ async def test_a_shared_stream_has_packed_reports_unless_they_are_few_and_not_fu
             assert getattr(told if form == "reports" else told.packed, form)
             assert [row.cl_ord_id for row in ReportBatch(told).rows()] == [*names]
         stream.cancel()
+
+
+async def test_the_reports_of_a_commit_come_in_one_run_with_the_followed_accounts_only(market):
+    async with market() as (exchange, reader):
+        stream = FeedsStub(reader._channels.get(exchange.nodes[0].served_at)).ManyReports()
+        for number, account in enumerate((1, 2, 2), 7):
+            begin = pb.ReportsRequest(account=account, packed=True, full=True)
+            await stream.write(pb.ManyReportsRequest(number=number, begin=begin, in_run=True))
+            assert [part.number for part in (await stream.read()).parts] == [number]
+        exchange.send(*(order(name, Side.SELL, 1, 10_000, account) for name, account in enumerate((1, 3, 2, 1), 1)))
+        response = await stream.read()
+        stream.cancel()
+    names = iter([row.cl_ord_id for row in ReportRun(response.run).rows])
+    found = {n: [*islice(names, count)] for n, count in zip(response.numbers, response.counts, strict=True)}
+    assert (found, [*names], response.parts) == ({7: [1, 4], 8: [3], 9: [3]}, [], [])
+
+
+@pytest.mark.parametrize("read_bytes", [1, 2**15])
+async def test_a_run_is_split_into_the_batches_of_its_accounts(market, monkeypatch, read_bytes):
+    monkeypatch.setattr(subscribers.Subscribers, "read_bytes", read_bytes)
+    async with market() as (exchange, reader), shared(reader) as reports:
+        first, second = reports.batches(1, 0), reports.batches(2, 0)
+        async with aclosing(first), aclosing(second):
+            for batches in (first, second):
+                await take(batches, 1)
+            exchange.send(*(order(name, Side.SELL, 1, 10_000, account=1 + name % 2) for name in range(1, 7)))
+            for batches, names in ((first, [2, 4, 6]), (second, [1, 3, 5])):
+                found = await take(batches, 3 if read_bytes == 1 else 1)
+                assert [row.cl_ord_id for batch in found for row in batch.rows()] == names
+                assert [report.cl_ord_id for batch in found for report in batch.reports] == names
+                assert sum(batch.count for batch in found) == found[-1].sequence == 3
+                assert found[-1].last_time == 2_000
 
 
 async def test_accounts_that_are_far_behind_take_turns_and_do_not_hold_up_the_fills_of_others(make_node, monkeypatch):

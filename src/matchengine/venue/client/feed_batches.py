@@ -70,8 +70,6 @@ class ReportBatch:
         self.complete_since = response.complete_since
         self.positions: Sequence[pb.Position] = response.positions
         self._response = response
-        #: It stays when ``reports`` takes it out of the response.
-        self._packed = response.packed
 
     @property
     def count(self) -> int:
@@ -83,40 +81,73 @@ class ReportBatch:
     @property
     def last_time(self) -> int:
         """The exchange time of the last report, or 0 without one; it does not translate them."""
-        if self._packed.full:
-            return unpack_full_report(loops.split(self._packed.full)[-1]).exchange_time
-        records = self._packed.parts or self._response.reports
+        packed = self._response.packed
+        if packed.full:
+            return unpack_full_report(loops.split(packed.full)[-1]).exchange_time
+        records = packed.parts or self._response.reports
         return records[-1].exchange_time if records else 0
 
-    @property
+    @cached_property
     def reports(self) -> Sequence[pb.Report]:
         """The reports, the oldest first."""
-        response = self._response
-        if response.HasField("packed"):
-            add_reports(response.reports, self._unpack())
-            response.ClearField("packed")
-        return response.reports
+        if not self._response.HasField("packed"):
+            return self._response.reports
+        reports = pb.ReportsResponse(reports=self._response.reports).reports
+        add_reports(reports, _rows_in(self._response.packed))
+        return reports
 
     def rows(self) -> Sequence[AnyReport]:
         """What the reports say about orders, for a program that reads very many: packed ones do not become messages."""
         typed = self._response.reports
-        return [*typed, *self._unpack()] if self._response.HasField("packed") else typed
+        return [*typed, *_rows_in(self._response.packed)] if self._response.HasField("packed") else typed
 
     def movements(self) -> list[Movement]:
         """The changes of the account's balances."""
-        packed = self._packed
+        packed = self._response.packed
         assets = {each.asset: each for each in packed.assets}
         return wire_movements(movements_in(packed.full), map(instrument_of, packed.instruments), assets)
 
-    def _unpack(self) -> list[ReportRow]:
-        packed = self._response.packed
-        try:
-            instruments = map(instrument_of, packed.instruments)
-            if packed.parts:
-                return brief_rows(packed, instruments)
-            return full_rows(packed.full, instruments, {each.asset: each for each in packed.assets})
-        except (ValueError, LookupError) as error:
-            raise ValueError(f"packed: the reports do not fit their texts and instruments: {error!r}") from error
+
+class ReportRun:
+    """The reports of several accounts in one response, which are translated together."""
+
+    def __init__(self, packed: pb.PackedReports) -> None:
+        self.packed = packed
+
+    @cached_property
+    def rows(self) -> list[ReportRow]:
+        """All of them."""
+        return _rows_in(self.packed)
+
+
+class RunBatch(ReportBatch):
+    """The ``part`` of a run with the reports of one account, up to ``sequence``."""
+
+    gap, complete_since, positions = False, 0, ()
+
+    def __init__(self, run: ReportRun, part: slice, sequence: int) -> None:
+        self.sequence = sequence
+        self._run, self._part = run, part
+
+    def rows(self) -> Sequence[AnyReport]:
+        """See :class:`ReportBatch`."""
+        return self._run.rows[self._part]
+
+    @cached_property
+    def _response(self) -> pb.ReportsResponse:  # type: ignore[override]
+        run = self._run.packed
+        records = b"".join(loops.split(run.full)[self._part])
+        return pb.ReportsResponse(packed=pb.PackedReports(full=records, instruments=run.instruments, assets=run.assets))
+
+
+def _rows_in(packed: pb.PackedReports) -> list[ReportRow]:
+    try:
+        instruments = map(instrument_of, packed.instruments)
+        if packed.parts:
+            return brief_rows(packed, instruments)
+        return full_rows(packed.full, instruments, {each.asset: each for each in packed.assets})
+    except (ValueError, LookupError) as error:
+        raise ValueError(f"packed: the reports do not fit their texts and instruments: {error!r}") from error
 
 
 def instrument_of(definition: pb.Instrument) -> Instrument:

@@ -20,7 +20,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.v1.journal_pb2 import BatchesResponse
 from matchengine.v1.journal_pb2_grpc import JournalStub
-from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
+from matchengine.venue.client.feed_batches import ReportBatch, ReportRun, RunBatch, TradeBatch
 from matchengine.venue.client.journal_queries import NoJournalError, lacks_journal, no_longer_kept
 from matchengine.venue.client.landmarks import NO_LANDMARK, Landmark, has_reports, has_trades
 from matchengine.venue.client.read_nodes import ReadNodes
@@ -347,9 +347,13 @@ class SharedReports:
         async with aclosing(self._nodes.stream(self._open, lambda: None, self._leader)) as responses:
             async for response in responses:
                 for part in response.parts:
-                    followed = self._followed.get(part.number)
-                    if followed is not None:
+                    if (followed := self._followed.get(part.number)) is not None:
                         followed.take(part)
+                run, end = ReportRun(response.run), 0
+                for number, count in zip(response.numbers, response.counts, strict=True):
+                    end += count
+                    if (followed := self._followed.get(number)) is not None:
+                        followed.take_from(run, end - count, end)
 
     def _open(self, stub: FeedsStub, _after: int | None) -> Any:
         # gRPC does not end the task that waits for the requests of a call that has failed.
@@ -393,6 +397,11 @@ class _Followed:
             self._begin.after = part.response.sequence
             self._received.put_nowait(ReportBatch(part.response))
 
+    def take_from(self, run: ReportRun, start: int, end: int) -> None:
+        """Keep the reports of a run that are the account's next ones."""
+        self._begin.after += end - start
+        self._received.put_nowait(RunBatch(run, slice(start, end), self._begin.after))
+
     async def next_batch(self) -> ReportBatch:
         """The oldest batch that was received; ForbiddenError if the account is not granted."""
         received = await self._received.get()
@@ -402,7 +411,7 @@ class _Followed:
 
     def request(self, number: int) -> pb.ManyReportsRequest:
         """What has to be asked for now."""
-        return pb.ManyReportsRequest(number=number, begin=self._begin)
+        return pb.ManyReportsRequest(number=number, begin=self._begin, in_run=True)
 
 
 async def _taken_from(queue: asyncio.Queue[T | None]) -> AsyncGenerator[T]:

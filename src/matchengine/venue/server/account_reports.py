@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from matchengine.errors import ForbiddenError
 from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.exchange.decimals import format_quantity
@@ -65,6 +66,22 @@ class AccountReports:
     def require_grant(self) -> None:
         """Raise ForbiddenError if the account was revoked."""
         require_account(self._subscribers.node, self._account, self.trader)
+
+    def take_latest(self, max_bytes: int) -> Step | None:
+        """The next reports, if the client keeps up and they are in memory; otherwise see :meth:`next_responses`."""
+        unread, sequence = self.unread, self.sequence
+        if not (self.has_begun and 0 < unread <= _MOST_TO_TRADE):
+            return None
+        try:
+            self.require_grant()
+        except ForbiddenError:
+            return None
+        view = self._subscribers.exchange.journal.view
+        found = next_reports(view, self._account, sequence, sequence + unread, max_bytes, in_memory=True)
+        if not isinstance(found, Step):
+            return None
+        self.sequence = found.sequence
+        return found
 
     async def next_responses(self, new_response: Callable[[], pb.ReportsResponse]) -> list[pb.ReportsResponse]:
         """The next slice of reports, or a gap; at first and without reports, a response with the positions.

@@ -92,12 +92,15 @@ class FeedsService(FeedsServicer):
             sequence = subscribers.sequence_of(feed) if after is None else after
             await subscribers.send(subscribers.share, send, pb.TradesResponse(sequence=sequence))
             while not has_ended(self._engine, instrument.number, sequence):
-                if not await subscribers.updates(feed, sequence):
+                if subscribers.sequence_of(feed) <= sequence and not await subscribers.updates(feed, sequence):
                     await subscribers.send(subscribers.share, send, pb.TradesResponse(sequence=sequence))
                     continue
+                last, volume = subscribers.sequence_of(feed), self._trades.volume(instrument)
                 async for response in self._trades.since(sequence, instrument, is_packed=request.packed):
                     await subscribers.send(subscribers.share, send, response)
                     sequence = response.sequence
+                if sequence >= last:
+                    await self._trades.until_traded(instrument, volume)
 
     @streaming
     async def Reports(self, request: pb.ReportsRequest, send: Callable[[pb.ReportsResponse], Awaitable[None]]) -> None:

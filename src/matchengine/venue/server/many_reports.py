@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Final
@@ -12,6 +13,7 @@ import grpc
 from matchengine.errors import ForbiddenError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.account_reports import AccountReports
+from matchengine.venue.server.packed_reports import set_packed
 from matchengine.venue.server.subscribers import QUIET_S, UPDATES_PER_SLICE, Subscribers
 from matchengine.venue.server.work_share import WorkShare
 
@@ -39,6 +41,8 @@ class ManyReportsStream:
         #: By the client's numbers, with what has to be done when each ends.
         self._accounts: dict[int, AccountReports] = {}
         self._endings: dict[int, ExitStack] = {}
+        #: Numbers of accounts whose reports the client takes in runs.
+        self._in_run: set[int] = set()
         #: Numbers of accounts that may have something to publish.
         self._changed: dict[int, None] = {}
         self._woken = asyncio.Event()
@@ -78,24 +82,28 @@ class ManyReportsStream:
                 self._end(request.number)
                 if request.HasField("begin"):
                     await self._subscribers.readable()
-                    self._begin(request.number, request.begin)
+                    self._begin(request)
                 await asyncio.sleep(0)
 
-    def _begin(self, number: int, request: pb.ReportsRequest) -> None:
+    def _begin(self, request: pb.ManyReportsRequest) -> None:
+        number = request.number
         try:
-            account = AccountReports(self._subscribers, request, _LEAST_PACKED)
+            account = AccountReports(self._subscribers, request.begin, _LEAST_PACKED)
         except ForbiddenError as error:
-            self._refuse(number, request.trader, error)
+            self._refuse(number, request.begin.trader, error)
             return
         ending = ExitStack()
         ending.enter_context(self._subscribers.counted())
         ending.enter_context(self._subscribers.listening_to(account.feed, partial(self._wake, number)))
+        if request.in_run:
+            self._in_run.add(number)
         self._accounts[number], self._endings[number] = account, ending
         self._wake(number)
 
     def _end(self, number: int) -> None:
         if number in self._accounts:
             del self._accounts[number]
+            self._in_run.discard(number)
             self._endings.pop(number).close()
 
     def _refuse(self, number: int, trader: str, error: ForbiddenError) -> None:
@@ -106,11 +114,10 @@ class ManyReportsStream:
         self._woken.set()
 
     def _wake(self, number: int) -> bool:
-        """Look at an account; returns whether nothing was to be looked at before."""
-        was_quiet = not self._changed
+        """See :data:`FeedListener`.  Traders wait for these reports, and all of a commit share one message anyway."""
         self._changed[number] = None
         self._woken.set()
-        return was_quiet
+        return False
 
     async def _write(self) -> None:
         while True:
@@ -126,10 +133,18 @@ class ManyReportsStream:
 
     async def _send_updates(self) -> None:
         """Send the news of the accounts whose traders wait for it, and then a slice of one that is late."""
-        changed, self._changed = self._changed, {}
-        late = []
+        changed, self._changed = deque(self._changed), {}
+        others, late, share = list[int](), [], self._subscribers.traders_share
         await self._subscribers.readable()
-        for place, number in enumerate(changed, 1):
+        while changed:
+            with share.working():
+                response = self._next_run(changed, others)
+            if response.numbers:
+                await self._subscribers.send(share, self._context.write, response)
+            elif changed:
+                await asyncio.sleep(0)
+                await self._subscribers.readable()
+        for place, number in enumerate(others, 1):
             if (account := self._accounts.get(number)) is not None and account.is_late:
                 late.append(number)
             else:
@@ -137,13 +152,33 @@ class ManyReportsStream:
             if place % UPDATES_PER_SLICE == 0:
                 await asyncio.sleep(0)
                 await self._subscribers.readable()
-        await self._send(self._subscribers.traders_share)
+        await self._send(share)
         if late:
             # The others come before it in the next round.
             for number in late[1:]:
                 self._wake(number)
             await self._add(late[0])
             await self._send(self._subscribers.share)
+
+    def _next_run(self, changed: deque[int], others: list[int]) -> pb.ManyReportsResponse:
+        """Take the first accounts out of ``changed``: their reports go into one run, or their numbers to ``others``."""
+        numbers, counts, records, room_bytes = [], [], [], self._subscribers.read_bytes
+        for _ in range(min(len(changed), UPDATES_PER_SLICE)):
+            number = changed.popleft()
+            step = self._accounts[number].take_latest(room_bytes) if number in self._in_run else None
+            if step is None:
+                others.append(number)
+                continue
+            numbers.append(number)
+            counts.append(step.sequence - step.previous)
+            records.append(step.records)
+            if self._accounts[number].unread > 0:
+                self._wake(number)
+            if (room_bytes := room_bytes - len(step.records)) <= 0:
+                break
+        response = pb.ManyReportsResponse(numbers=numbers, counts=counts)
+        set_packed(response.run, b"".join(records), self._subscribers.engine)
+        return response
 
     async def _add(self, number: int) -> None:
         """Add the next slice of an account to the response, and send that if it is full."""

@@ -7,7 +7,7 @@ import math
 import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from enum import Enum, auto
 from itertools import chain
 from typing import TYPE_CHECKING, Final, TypeAlias, TypeVar
@@ -51,7 +51,8 @@ class FeedKind(Enum):
 #: A kind, and the number of the account or instrument.
 Feed: TypeAlias = tuple[FeedKind, int]
 LOG: Final[Feed] = (FeedKind.LOG, 0)
-#: Is called when a feed may have updates; returns whether that causes one more message.
+#: Is called when a feed may have updates; returns whether that causes one more message, after which updates are
+#: gathered.
 FeedListener: TypeAlias = Callable[[], bool]
 
 
@@ -154,28 +155,39 @@ class Subscribers:
         engine may be read afterwards.
         """
         await self.readable()
-        if (behind := self.sequence_of(feed) - sequence) > 0:
-            if behind < UPDATES_PER_SLICE:
-                # They have come while the last message was sent, and a message costs as much as hundreds of records.
-                await asyncio.sleep(_PAUSE_S)
-                await self.readable()
+        if self.sequence_of(feed) - sequence >= UPDATES_PER_SLICE:
             return True
-        listings, woken = self.engine.listings, asyncio.Event()
+        listings = self.engine.listings
 
-        def wake() -> bool:
-            woken.set()
-            return True
+        def has_news() -> bool:
+            return self.sequence_of(feed) > sequence or self.engine.listings != listings
 
-        try:
-            with self.listening_to(feed, wake):
-                async with asyncio.timeout(QUIET_S):
-                    while self.sequence_of(feed) <= sequence and self.engine.listings == listings:
-                        await woken.wait()
-                        woken.clear()
-                        await self.readable()
-        except TimeoutError:
+        if not await self.until(feed, has_news, QUIET_S):
             await self.require_current([(feed, sequence)])
         return self.sequence_of(feed) > sequence
+
+    async def until(self, feed: Feed, condition: Callable[[], bool], timeout_s: float) -> bool:
+        """Wait until an update of the feed makes ``condition()`` true; False after ``timeout_s``.
+
+        The engine must be readable at the call, and it is for the condition and afterwards.
+        """
+        if condition():
+            # It has come while the last message was sent, and a message costs as much as hundreds of records.
+            await asyncio.sleep(_PAUSE_S)
+            await self.readable()
+            return True
+        woken = asyncio.Event()
+
+        def wake() -> bool:
+            if is_met := condition():
+                woken.set()
+            return is_met
+
+        with self.listening_to(feed, wake), suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                await woken.wait()
+        await self.readable()
+        return woken.is_set()
 
     async def require_current(self, reached: Sequence[tuple[Feed, int]]) -> None:
         """Raise an error if the node has lost the cluster, or is behind a sequence that a client has reached."""
@@ -228,7 +240,7 @@ class Subscribers:
             feeds = self._changed(index) if edition == self._edition() else self._listeners
             index, edition = self.exchange.index, self._edition()
             messages = sum([listener() for feed in feeds for listener in self._listeners.get(feed, ())])
-            await asyncio.sleep(max(_PAUSE_S, messages * _MESSAGE_S))
+            await asyncio.sleep(max(_PAUSE_S, messages * _MESSAGE_S) if messages else 0)
 
     def _edition(self) -> tuple[int, object]:
         """What concerns all feeds when it changes."""

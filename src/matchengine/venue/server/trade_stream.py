@@ -13,7 +13,7 @@ from matchengine.venue.feeds.feeds import FeedGap, next_steps
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.records import MARK, Match, Step
 from matchengine.venue.server.instrument_status import wire_instrument
-from matchengine.venue.server.subscribers import READ_BYTES, UPDATES_PER_SLICE, Subscribers
+from matchengine.venue.server.subscribers import READ_BYTES, UPDATES_PER_SLICE, FeedKind, Subscribers
 from matchengine.venue.typed_records import add_trades, trade_rows
 
 if TYPE_CHECKING:
@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
 #: Book updates that are looked through at a time.  A step with more is large.
 _PIECE_BYTES: Final = READ_BYTES // BOOK_UPDATE.size * BOOK_UPDATE.size
+#: While a book changes without trades, its subscribers get an empty response with its sequence at this interval.
+_PROGRESS_S: Final = 0.05
 
 
 class _Steps(list[Step]):
@@ -35,6 +37,15 @@ class TradeStreams:
         #: One batch may make a million trades.  All clients that hang in such a step keep one copy of it, which is
         #: here under the instrument and the sequence before it.
         self._large = WeakValueDictionary[tuple[int, int], _Steps]()
+
+    def volume(self, instrument: Instrument) -> int:
+        """A number that each trade changes."""
+        return self._subscribers.engine.day_statistics(instrument.number).volume
+
+    async def until_traded(self, instrument: Instrument, volume: int) -> None:
+        """Wait for a trade after :meth:`volume` has returned ``volume``, or until an empty response is due."""
+        feed = (FeedKind.BOOK, instrument.number)
+        await self._subscribers.until(feed, lambda: self.volume(instrument) != volume, _PROGRESS_S)
 
     async def since(
         self, sequence: int, instrument: Instrument, *, is_packed: bool
