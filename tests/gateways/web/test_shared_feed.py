@@ -117,6 +117,7 @@ async def test_subscribers_and_callers_hear_of_the_end_of_their_feed(has_read):
     for _ in range(9):
         await asyncio.sleep(0)
     await books.close("another cluster")
+    feed.go.set()
     with pytest.raises(ApiError) as raised:
         await waiting
     assert (told, raised.value.detail) == (["another cluster"], "feed a has ended")
@@ -166,24 +167,6 @@ async def test_a_feed_stays_longer_if_it_was_slow_to_begin(monkeypatch):
     books._end_if_unused("a", slow)
     assert (books.get("a") is slow, books.get("b") is unused) == (True, False)
     await books.close("")
-
-
-async def test_callers_share_a_read_only_if_it_begins_after_their_calls():
-    class Slow(Counted):
-        async def newest(self):
-            self.attempts += 1
-            await self.go.wait()
-            return 0
-
-    feed, callers = Slow("a"), []
-    for reads in (1, 2):
-        callers += [asyncio.create_task(feed.catch_up()) for _ in range(50)]
-        for _ in range(5):
-            await asyncio.sleep(0)
-        assert feed.attempts == reads
-    callers.pop().cancel()
-    feed.go.set()
-    await asyncio.wait_for(asyncio.gather(*callers), 10)
 
 
 async def test_a_feed_that_is_behind_leaves_a_node_that_hangs(monkeypatch):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from abc import ABC, abstractmethod
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Hashable, Iterable
@@ -82,9 +83,6 @@ class SharedFeed(ABC):
         self._stalled_s = _STALLED_S
         #: Callers of :meth:`catch_up` that wait.
         self._callers = 0
-        #: The reads for them, and the one among these that has not begun.
-        self._reads: set[asyncio.Task[int]] = set()
-        self._next_read: asyncio.Task[int] | None = None
 
     def start(self) -> None:
         """Begin to follow."""
@@ -98,11 +96,9 @@ class SharedFeed(ABC):
         """Follow no longer; callers that wait get ApiError."""
         self._has_stopped = True
         self._advanced.set()
-        tasks = [*self._tasks, *self._reads]
-        for task in tasks:
+        for task in self._tasks:
             task.cancel()
-        self._next_read = None
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await asyncio.gather(*self._tasks, return_exceptions=True)
 
     async def _keep_up(self, job: Callable[[], Awaitable[None]]) -> None:
         told: tuple[str, int] | None = None
@@ -159,49 +155,25 @@ class SharedFeed(ABC):
         self._advanced = asyncio.Event()
 
     async def catch_up(self) -> None:
-        """Wait until the feed has everything that the exchange has done before this call."""
+        """Wait until the feed has all that the exchange has done before this call; ApiError if that takes too long."""
         self._callers += 1
         try:
-            await asyncio.wait([read := self._shared_read()])
-            self._require_running()
-            await self.reach(read.result())
+            await self._reach(await self.newest())
         finally:
             self._callers -= 1
 
-    def _require_running(self) -> None:
-        if self._has_stopped:
-            raise ApiError(*TIMEOUT, detail=f"{self} has ended")
-
-    def _shared_read(self) -> asyncio.Task[int]:
-        """A read of :meth:`newest` that has not begun.  Hundreds of clients may subscribe at the same time."""
-        if self._next_read is None:
-            self._next_read = asyncio.create_task(self._read())
-            self._next_read.add_done_callback(self._forget_read)
-            self._reads.add(self._next_read)
-        return self._next_read
-
-    async def _read(self) -> int:
-        self._next_read = None
-        return await self.newest()
-
-    def _forget_read(self, read: asyncio.Task[int]) -> None:
-        self._reads.remove(read)
-        if not read.cancelled():
-            read.exception()  # it would be logged if all its callers have given up
-
-    async def reach(self, newest: int) -> None:
-        """Wait until the feed has come to a sequence that the exchange has had; ApiError if that takes too long."""
-        now_s = asyncio.get_running_loop().time
-        began_s = now_s()
+    async def _reach(self, newest: int) -> None:
+        began_s = time.monotonic()
         try:
             async with asyncio.timeout(_TIMEOUT_S):
-                while self.sequence < newest:
+                while not self._has_stopped and self.sequence < newest:
                     await self._advance_or_move()
-                    self._require_running()
         except TimeoutError:
             raise ApiError(*TIMEOUT) from None
         finally:
-            self.waited_s = max(self.waited_s, now_s() - began_s)
+            self.waited_s = max(self.waited_s, time.monotonic() - began_s)
+        if self._has_stopped:
+            raise ApiError(*TIMEOUT, detail=f"{self} has ended")
 
     async def _advance_or_move(self) -> None:
         """Wait for news that are known to exist.  The stream cannot tell so soon whether its node hangs or is quiet."""
