@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from matchengine.errors import ForbiddenError
 from matchengine.exchange.client_ids import FIRST_TEXT
 from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.exchange.decimals import format_quantity
 from matchengine.exchange.full_reports import MIN_FULL_BYTES, unpack_full_report
 from matchengine.exchange.types import Rule
+from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.feeds.feeds import FeedGap, Lots, earlier_positions, next_reports
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.records import Step
@@ -23,7 +22,6 @@ from matchengine.venue.typed_records import Assets, add_reports, full_row, full_
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
-    from matchengine.v1 import exchange_pb2 as pb
 
 #: An account with more new reports than this has a program that sends thousands of orders together, and does not wait
 #: for their reports.
@@ -49,9 +47,8 @@ class AccountReports:
         self.sequence = request.after if request.HasField("after") else subscribers.sequence_of(self.feed)
         #: Whether the client has had a response.
         self.has_begun = False
-        #: Where the work for the last responses counts, and how much of a message they fill.
+        #: Where the work for the last responses counts.
         self.share = subscribers.traders_share
-        self.filled = 0.0
 
     @property
     def unread(self) -> int:
@@ -63,38 +60,44 @@ class AccountReports:
         """Whether the client has more to hear than a trader waits for."""
         return self.unread > _MOST_TO_TRADE
 
+    @property
+    def max_bytes(self) -> int:
+        """The size of the records that fill a message."""
+        if self._is_full:
+            return self._subscribers.read_bytes
+        # Python takes steps for each of these.
+        return UPDATES_PER_SLICE * MIN_FULL_BYTES * (2 if self._is_packed else 1)
+
     def require_grant(self) -> None:
         """Raise ForbiddenError if the account was revoked."""
         require_account(self._subscribers.node, self._account, self.trader)
 
-    def take_latest(self, max_bytes: int) -> Step | None:
-        """The next reports, if the client keeps up and they are in memory; otherwise see :meth:`next_responses`."""
-        unread, sequence = self.unread, self.sequence
+    def take_latest(self) -> Step | None:
+        """The next reports, if the client keeps up and they are in memory; otherwise see :meth:`next_responses`.
+
+        Raises ForbiddenError if the account was revoked.
+        """
+        self.require_grant()
+        unread, sequence, view = self.unread, self.sequence, self._subscribers.exchange.journal.view
         if not (self.has_begun and 0 < unread <= _MOST_TO_TRADE):
             return None
-        try:
-            self.require_grant()
-        except ForbiddenError:
-            return None
-        view = self._subscribers.exchange.journal.view
-        found = next_reports(view, self._account, sequence, sequence + unread, max_bytes, in_memory=True)
+        found = next_reports(view, self._account, sequence, sequence + unread, self.max_bytes, in_memory=True)
         if not isinstance(found, Step):
             return None
         self.sequence = found.sequence
         return found
 
-    async def next_responses(self, new_response: Callable[[], pb.ReportsResponse]) -> list[pb.ReportsResponse]:
+    async def next_responses(self) -> list[pb.ReportsResponse]:
         """The next slice of reports, or a gap; at first and without reports, a response with the positions.
 
         Raises ForbiddenError if the account was revoked.
         """
         subscribers, unread = self._subscribers, self.unread
         self.share = subscribers.share if self.is_late else subscribers.traders_share
-        is_packed = self._is_full or (self._is_packed and unread >= self._least_packed)
-        found, max_bytes, last = None, self._max_bytes(is_packed=is_packed), self.sequence + unread
+        found, last = None, self.sequence + unread
         held: Lots | None = self._held() if unread == 0 or not self.has_begun else None
         if unread > 0:
-            found = await subscribers.read(self.share, next_reports, self._account, self.sequence, last, max_bytes)
+            found = await subscribers.read(self.share, next_reports, self._account, self.sequence, last, self.max_bytes)
         if isinstance(found, FeedGap):
             self.sequence, held, last = found.sequence, self._held(), subscribers.sequence_of(self.feed)
         if held and self.sequence < last:
@@ -107,26 +110,18 @@ class AccountReports:
         self.require_grant()
         if unread < 0:
             return []
-        responses, self.filled = [], 1 / UPDATES_PER_SLICE
+        responses = []
         with self.share.working():
             if isinstance(found, FeedGap):
-                responses.append(response := self._stand(new_response(), held or {}))
+                responses.append(response := self._stand(held or {}))
                 response.gap, response.complete_since = True, found.complete_since
             elif held is not None:
-                responses.append(self._stand(new_response(), held))
+                responses.append(self._stand(held))
             if isinstance(found, Step):
-                responses.append(response := new_response())
-                self._add(response, found.records, is_packed=is_packed)
-                response.sequence = self.sequence = found.sequence
-                self.filled += len(found.records) / max_bytes
+                responses.append(self.response_with(found))
+                self.sequence = found.sequence
         self.has_begun = True
         return responses
-
-    def _max_bytes(self, *, is_packed: bool) -> int:
-        if self._is_full:
-            return self._subscribers.read_bytes
-        # Python takes steps for each of these.
-        return UPDATES_PER_SLICE * MIN_FULL_BYTES * (2 if is_packed else 1)
 
     def _held(self) -> Lots:
         """The account's positions of now, in the instruments that book them."""
@@ -135,25 +130,27 @@ class AccountReports:
         positions = ((number, engine.position(self._account, number)) for number in booking)
         return {number: held.bought - held.sold for number, held in positions if held is not None}
 
-    def _stand(self, response: pb.ReportsResponse, held: Lots) -> pb.ReportsResponse:
-        """Publish the client's sequence, and the positions there."""
-        response.sequence = self.sequence
+    def _stand(self, held: Lots) -> pb.ReportsResponse:
+        """A response with the client's sequence, and the positions there."""
+        response = pb.ReportsResponse(sequence=self.sequence)
         for number, lots in held.items():
             instrument = self._subscribers.engine.instruments[number - 1]
             response.positions.add(symbol=instrument.symbol, quantity=format_quantity(instrument, lots))
         return response
 
-    def _add(self, response: pb.ReportsResponse, records: bytes, *, is_packed: bool) -> None:
-        engine = self._subscribers.engine
-        if is_packed and self._is_full:
-            set_packed(response.packed, records, engine)
-            return
-        instruments, assets = named_in(engine, records)
-        if is_packed:
+    def response_with(self, step: Step) -> pb.ReportsResponse:
+        """Reports in the form that the client has asked for."""
+        engine, response = self._subscribers.engine, pb.ReportsResponse(sequence=step.sequence)
+        if self._is_full:
+            set_packed(response.packed, step.records, engine)
+            return response
+        instruments, assets = named_in(engine, step.records)
+        if self._is_packed and step.sequence - step.previous >= self._least_packed:
             response.packed.instruments.extend([wire_instrument(engine, each) for each in instruments])
-            _add_parts(response.packed, records, engine, assets)
+            _add_parts(response.packed, step.records, engine, assets)
         else:
-            add_reports(response.reports, full_rows(records, instruments, assets))
+            add_reports(response.reports, full_rows(step.records, instruments, assets))
+        return response
 
 
 def _add_parts(packed: pb.PackedReports, records: bytes, engine: MatchingEngine, assets: Assets) -> None:

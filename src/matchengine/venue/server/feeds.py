@@ -110,7 +110,7 @@ class FeedsService(FeedsServicer):
         account = AccountReports(self._subscribers, request)
         with self._subscribers.counted():
             while True:
-                for response in await account.next_responses(pb.ReportsResponse):
+                for response in await account.next_responses():
                     await self._subscribers.send(account.share, send, response)
                 await self._subscribers.updates(account.feed, account.sequence)
 

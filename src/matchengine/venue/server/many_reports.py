@@ -6,7 +6,7 @@ import asyncio
 from collections import deque
 from contextlib import ExitStack, suppress
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 import grpc
 
@@ -15,12 +15,18 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.account_reports import AccountReports
 from matchengine.venue.server.packed_reports import set_packed
 from matchengine.venue.server.subscribers import QUIET_S, UPDATES_PER_SLICE, Subscribers
-from matchengine.venue.server.work_share import WorkShare
 
 #: The client's next requests wait until the node has carried out these.
 _REQUESTS: Final = 256
 #: Fewer reports of an account are typed, unless they are full ones: older clients pay more for their instruments.
 _LEAST_PACKED: Final = 8
+
+
+class _Followed(NamedTuple):
+    account: AccountReports
+    is_in_run: bool
+    #: What has to be done when the client follows the account no longer.
+    ending: ExitStack
 
 
 class ManyReportsStream:
@@ -38,17 +44,13 @@ class ManyReportsStream:
         self._subscribers = subscribers
         self._context = context
         self._requests = asyncio.Queue[pb.ManyReportsRequest](_REQUESTS)
-        #: By the client's numbers, with what has to be done when each ends.
-        self._accounts: dict[int, AccountReports] = {}
-        self._endings: dict[int, ExitStack] = {}
-        #: Numbers of accounts whose reports the client takes in runs.
-        self._in_run: set[int] = set()
+        #: By the client's numbers.
+        self._accounts: dict[int, _Followed] = {}
         #: Numbers of accounts that may have something to publish.
         self._changed: dict[int, None] = {}
         self._woken = asyncio.Event()
-        self._response = pb.ManyReportsResponse()
-        #: How much of a message the response fills with its reports, and with the accounts that begin there.
-        self._filled = 0.0
+        #: Refusals that have not been sent yet.
+        self._refusals: list[pb.ManyReportsResponse.Part] = []
 
     async def run(self) -> None:
         """Serve the client until it ends the stream."""
@@ -95,22 +97,19 @@ class ManyReportsStream:
         ending = ExitStack()
         ending.enter_context(self._subscribers.counted())
         ending.enter_context(self._subscribers.listening_to(account.feed, partial(self._wake, number)))
-        if request.in_run:
-            self._in_run.add(number)
-        self._accounts[number], self._endings[number] = account, ending
+        self._accounts[number] = _Followed(account, request.in_run, ending)
         self._wake(number)
 
     def _end(self, number: int) -> None:
         if number in self._accounts:
-            del self._accounts[number]
-            self._in_run.discard(number)
-            self._endings.pop(number).close()
+            self._accounts.pop(number).ending.close()
 
     def _refuse(self, number: int, trader: str, error: ForbiddenError) -> None:
         """Report that an account is not granted.  That ends the stream, unless it is only one trader of a gateway."""
         if not trader:
             raise error
-        self._response.parts.add(number=number, refusal=str(error))
+        self._end(number)
+        self._refusals.append(pb.ManyReportsResponse.Part(number=number, refusal=str(error)))
         self._woken.set()
 
     def _wake(self, number: int) -> bool:
@@ -127,86 +126,83 @@ class ManyReportsStream:
                 async with asyncio.timeout(QUIET_S):
                     await self._woken.wait()
             except TimeoutError:
-                accounts = list(self._accounts.values())
+                accounts = [each.account for each in self._accounts.values()]
                 await self._subscribers.require_current([(each.feed, each.sequence) for each in accounts])
                 await self._context.write(pb.ManyReportsResponse())
 
     async def _send_updates(self) -> None:
         """Send the news of the accounts whose traders wait for it, and then a slice of one that is late."""
+        subscribers, others, late = self._subscribers, list[int](), []
         changed, self._changed = deque(self._changed), {}
-        others, late, share = list[int](), [], self._subscribers.traders_share
-        await self._subscribers.readable()
-        while changed:
-            with share.working():
-                response = self._next_run(changed, others)
-            if response.numbers:
-                await self._subscribers.send(share, self._context.write, response)
-            elif changed:
+        await subscribers.readable()
+        while changed or self._refusals:
+            with subscribers.traders_share.working():
+                response = self._take_latest(changed, others)
+            if response.numbers or response.parts:
+                await subscribers.send(subscribers.traders_share, self._context.write, response)
+            if changed:
                 await asyncio.sleep(0)
-                await self._subscribers.readable()
-        for place, number in enumerate(others, 1):
-            if (account := self._accounts.get(number)) is not None and account.is_late:
+                await subscribers.readable()
+        for number in others:
+            if number in self._accounts and self._accounts[number].account.is_late:
                 late.append(number)
             else:
-                await self._add(number)
-            if place % UPDATES_PER_SLICE == 0:
-                await asyncio.sleep(0)
-                await self._subscribers.readable()
-        await self._send(share)
+                await self._send_slice(number)
+        # The others come before it in the next round.
+        for number in late[1:]:
+            self._wake(number)
         if late:
-            # The others come before it in the next round.
-            for number in late[1:]:
-                self._wake(number)
-            await self._add(late[0])
-            await self._send(self._subscribers.share)
+            await self._send_slice(late[0])
 
-    def _next_run(self, changed: deque[int], others: list[int]) -> pb.ManyReportsResponse:
-        """Take the first accounts out of ``changed``: their reports go into one run, or their numbers to ``others``."""
-        numbers, counts, records, room_bytes = [], [], [], self._subscribers.read_bytes
-        for _ in range(min(len(changed), UPDATES_PER_SLICE)):
+    def _take_latest(self, changed: deque[int], others: list[int]) -> pb.ManyReportsResponse:
+        """One message for the first accounts in ``changed``; those that need one of their own go to ``others``."""
+        response, run, filled = pb.ManyReportsResponse(), [], 0.0
+        while changed and filled < 1:
             number = changed.popleft()
-            step = self._accounts[number].take_latest(room_bytes) if number in self._in_run else None
-            if step is None:
-                others.append(number)
+            if number not in self._accounts:
                 continue
-            numbers.append(number)
-            counts.append(step.sequence - step.previous)
-            records.append(step.records)
-            if self._accounts[number].unread > 0:
+            account, is_in_run, _ = self._accounts[number]
+            filled += 1 / UPDATES_PER_SLICE
+            try:
+                step = account.take_latest()
+            except ForbiddenError as error:
+                self._refuse(number, account.trader, error)
+                continue
+            if step is None:
+                if account.unread > 0 or not account.has_begun:
+                    others.append(number)
+                continue
+            if is_in_run:
+                response.numbers.append(number)
+                response.counts.append(step.sequence - step.previous)
+                run.append(step.records)
+            else:
+                response.parts.add(number=number, response=account.response_with(step))
+            filled += len(step.records) / account.max_bytes
+            if account.unread > 0:
                 self._wake(number)
-            if (room_bytes := room_bytes - len(step.records)) <= 0:
-                break
-        response = pb.ManyReportsResponse(numbers=numbers, counts=counts)
-        set_packed(response.run, b"".join(records), self._subscribers.engine)
+        if run:
+            set_packed(response.run, b"".join(run), self._subscribers.engine)
+        response.parts.extend(self._refusals)
+        self._refusals.clear()
         return response
 
-    async def _add(self, number: int) -> None:
-        """Add the next slice of an account to the response, and send that if it is full."""
-        account = self._accounts.get(number)
-        if account is None:
-            return  # the client does not follow it any more
-        try:
-            account.require_grant()
-            if account.unread <= 0 and account.has_begun:
-                return
-            await account.next_responses(partial(self._new_part, number, account))
-        except ForbiddenError as error:
-            if self._accounts.get(number) is account:
-                self._refuse(number, account.trader, error)
-                self._end(number)
+    async def _send_slice(self, number: int) -> None:
+        """Send the first response of an account, a gap, or reports that are many or on the disk."""
+        if (followed := self._accounts.get(number)) is None:
             return
-        self._filled += account.filled
+        account = followed.account
+        try:
+            responses = await account.next_responses()
+        except ForbiddenError as error:
+            if self._accounts.get(number) is followed:
+                self._refuse(number, account.trader, error)
+            return
         if account.unread > 0:
             self._wake(number)
-        if self._filled >= 1:
-            await self._send(account.share)
-
-    def _new_part(self, number: int, account: AccountReports) -> pb.ReportsResponse:
         # The client may have given the number to another account during a read from the disk.
-        is_followed = self._accounts.get(number) is account
-        return self._response.parts.add(number=number).response if is_followed else pb.ReportsResponse()
-
-    async def _send(self, share: WorkShare) -> None:
-        if self._response.parts:
-            response, self._response, self._filled = self._response, pb.ManyReportsResponse(), 0.0
-            await self._subscribers.send(share, self._context.write, response)
+        if responses and self._accounts.get(number) is followed:
+            parts = [pb.ManyReportsResponse.Part(number=number, response=each) for each in responses]
+            await self._subscribers.send(account.share, self._context.write, pb.ManyReportsResponse(parts=parts))
+        await asyncio.sleep(0)
+        await self._subscribers.readable()
