@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 
-from matchengine.gateways.fix import link as link_module
+from matchengine.gateways.fix import client_connection
 from matchengine.gateways.fix.codec import Decoder, frame, pack
 from matchengine.gateways.fix.fix_client import FixClient
 from matchengine.gateways.fix.link import FixLink
@@ -101,9 +101,10 @@ class Gateway:
             "X", "ALICE", SessionSettings(1), exchange, exchange, exchange, exchange, tasks, self.changed
         )
         self.clients = {"ALICE": self.client}
+        self.links = set()
 
-    def admit(self, _link):
-        return True
+    def free_links(self):
+        return 1
 
     def changed(self, client):
         asyncio.get_running_loop().call_soon(client.flush)
@@ -116,7 +117,7 @@ class Gateway:
 
 
 async def test_a_client_that_reads_slowly_gets_all_reports_that_it_has_missed(monkeypatch):
-    monkeypatch.setattr(link_module, "_MOST_UNREAD", 20_000)
+    monkeypatch.setattr(client_connection, "_MOST_UNREAD", 20_000)
     others = asyncio.all_tasks()
     async with asyncio.TaskGroup() as tasks:
         link = FixLink(Gateway(Exchange(1_000), tasks))

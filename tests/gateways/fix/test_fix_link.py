@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from matchengine.gateways.fix import client_connection
 from matchengine.gateways.fix import link as link_module
 from matchengine.gateways.fix.codec import frame, pack
 from matchengine.gateways.fix.fix_session import SECOND, FixSession
@@ -57,7 +58,7 @@ def ignore(*_):
 
 @pytest.fixture
 def connected():
-    gateway = SimpleNamespace(clients={"ALICE"}, admit=lambda _: True, log_on=ignore, changed=ignore)
+    gateway = SimpleNamespace(clients={"ALICE"}, links=set(), free_links=lambda: 1, log_on=ignore)
     link, transport = FixLink(gateway), Transport()
     link.connection_made(transport)
     return link, transport
@@ -67,7 +68,8 @@ def connected():
 def clock(monkeypatch):
     """Its ``now`` is the time of connections, in nanoseconds."""
     clock = SimpleNamespace(now=1_800_000_000 * SECOND)
-    monkeypatch.setattr(link_module, "time", SimpleNamespace(time_ns=lambda: clock.now))
+    for module in (link_module, client_connection):
+        monkeypatch.setattr(module, "time", SimpleNamespace(time_ns=lambda: clock.now))
     return clock
 
 
@@ -80,7 +82,7 @@ def test_what_comes_too_late_is_not_sent(connected):
 
 
 def test_a_client_that_does_not_read_is_disconnected(connected, monkeypatch):
-    monkeypatch.setattr(link_module, "_MOST_UNREAD", 10)
+    monkeypatch.setattr(client_connection, "_MOST_UNREAD", 10)
     link, transport = connected
     link.write(b"1234567890")
     assert transport.said == []
@@ -118,7 +120,7 @@ def test_a_client_is_not_silent_while_nothing_is_read_from_it(clock, connected, 
     link.read_on()
     session = FixSession("X", "ALICE", DICTIONARY)
     client = nullcontext()
-    vars(client).update(log_on=ignore, receive=ignore, is_busy=is_busy)
+    vars(client).update(log_on=ignore, receive=ignore, on_change=ignore, is_busy=is_busy)
     link.begin(client, session)
     for _ in range(20):
         clock.now += SECOND

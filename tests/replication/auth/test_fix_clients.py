@@ -29,12 +29,8 @@ class FixGateway:
         self.links = set()
         self.server = None
 
-    def admit(self, link):
-        self.links.add(link)
-        return True
-
-    def discard(self, link):
-        self.links.discard(link)
+    def free_links(self):
+        return 1
 
     def log_on(self, link, logon):
         session = self.clients[logon.get(49)]
@@ -42,6 +38,7 @@ class FixGateway:
         vars(client).update(
             receive=lambda _: None,
             is_busy=False,
+            on_change=lambda: self.changed(client),
             log_on=lambda link: link.write(bytes(session.output)),
             log_off=lambda *_: session.disconnected("gone"),
         )

@@ -25,24 +25,11 @@ class FixConnection:
         self.session: FixSession | None = None
         self.decoder = Decoder()
         self.comp_id = ""
+        #: The Logon and the messages after it, until :meth:`begin`.
+        self.waiting: list[Message] = []
         self._clients = clients
         self._began = now
-        self._waiting: list[Message] = []
         self._refusal = ""
-
-    def admit_only(self, comp_id: str) -> None:
-        """Accept only this client, whose certificate has been checked."""
-        self._clients = [name for name in self._clients if name == comp_id]
-
-    @property
-    def logon(self) -> Message:
-        """The Logon, while messages wait for :meth:`begin`."""
-        return self._waiting[0]
-
-    @property
-    def has_more(self) -> bool:
-        """Whether messages wait behind the Logon."""
-        return len(self._waiting) > 1
 
     @property
     def reason(self) -> str:
@@ -56,10 +43,10 @@ class FixConnection:
         messages = self.decoder.feed(data)
         if self.session is not None:
             return self._process(self.session, messages, now)
-        self._waiting += messages
+        self.waiting += messages
         if not self.comp_id:
-            if self._waiting:
-                self._meet(self._waiting[0])
+            if self.waiting:
+                self._meet(self.waiting[0])
             elif self.decoder.garbled:
                 self._refusal = "no Logon"
         return []
@@ -75,8 +62,8 @@ class FixConnection:
 
     def begin(self, session: FixSession, now: int) -> list[Message]:
         """Log the client on; returns those of its messages that are for the application."""
-        logon, *others = self._waiting
-        self._waiting.clear()
+        logon, *others = self.waiting
+        self.waiting.clear()
         if session.is_connected:
             self._refusal = f"{session.peer_id} is logged on already"
         elif session.log_on(logon, now):
@@ -95,9 +82,12 @@ class FixConnection:
             found += session.receive(message, now)
         return found
 
-    def refuse(self, reason: str) -> None:
-        """Close the connection of a client that cannot log on."""
-        self._refusal = reason
+    def end(self, reason: str, now: int) -> None:
+        """Log the client out, or close the connection if it has not logged on."""
+        if self.session is None:
+            self._refusal = reason
+        else:
+            self.session.log_out(reason, now)
 
     def tick(self, now: int, *, is_reading: bool = True) -> None:
         """See :meth:`matchengine.gateways.fix.fix_session.FixSession.tick`."""

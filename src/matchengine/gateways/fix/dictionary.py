@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from matchengine.gateways.fix.codec import DATA_FIELDS, Message
 from matchengine.gateways.fix.tags import Tag
-from matchengine.gateways.fix.times import check_time, parse_date
+from matchengine.gateways.fix.times import parse_date, parse_time
 
 #: Longer values are checked anew each time, so that they take no memory.
 _SHORT: Final = 24
@@ -91,7 +91,7 @@ WHOLE: Final = Format(r"-?+[0-9]{1,18}+")
 DECIMAL: Final = Format(r"-?+(?:[0-9]{1,40}+(?:\.[0-9]{0,40}+|)|\.[0-9]{1,40}+)")
 FLAG: Final = Format(r"[YN]")
 # There is no 31st of June.
-TIME: Final = Format(r"[0-9]{8}+-[0-9]{2}+:[0-9]{2}+:[0-9]{2}+(?:\.[0-9]{3,12}+|)", parse=check_time)
+TIME: Final = Format(r"[0-9]{8}+-[0-9]{2}+:[0-9]{2}+:[0-9]{2}+(?:\.[0-9]{3,12}+|)", parse=parse_time)
 DATE: Final = Format(r"[0-9]{8}", parse=parse_date)
 
 

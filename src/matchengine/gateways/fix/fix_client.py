@@ -68,7 +68,7 @@ class FixClient:
         self._all_reports = all_reports
         self._log = log
         self._tasks = tasks
-        self._on_change: Callable[[], None] = partial(on_change, self)
+        self.on_change: Callable[[], None] = partial(on_change, self)
         #: There is one from the first Logon until another gateway has the session.
         self._trader: FixTrader | None = None
         self._epoch = 0
@@ -235,7 +235,7 @@ class FixClient:
             self._log,
             claimed,
             last_known,
-            self._on_change,
+            self.on_change,
             self.settings,
         )
         try:
@@ -300,7 +300,7 @@ class FixClient:
             self._trader.tick(now)
             if self._seat is not None and self._period_at(now) != self._period:
                 self._trader.session.log_out("the period of the session has ended", now, is_orderly=True)
-                self._on_change()
+                self.on_change()
 
     async def log_out(self, text: str) -> None:
         """End the connection, and store the numbers that the session has then."""
@@ -310,7 +310,7 @@ class FixClient:
         # It asks what the client has read, and notes the answer the next time.
         trader.tick(time.time_ns())
         trader.session.log_out(text, time.time_ns(), is_orderly=True)
-        self._on_change()
+        self.on_change()
         await self._is_away.wait()
         trader.tick(time.time_ns())
         with suppress(SessionLostError):
@@ -328,8 +328,9 @@ class FixClient:
         self._untold = []
         following = self.start(self._trader.feed.follow(link))
         renewing = self.start(self._trader.renew()) if self._cancels else None
-        market_data = MarketData(self._trader.session, self._reader, self.start, link.until_read, self._on_change)
-        self._seat = Seat(link, following, self.start(self._trader.send_trades(link)), renewing, market_data)
+        market_data = MarketData(self._trader.session, self._reader, self.start, link.until_read, self.on_change)
+        sending_trades = self.start(self._trader.queries.send_trades(link, self._trader.feed.send))
+        self._seat = Seat(link, following, sending_trades, renewing, market_data)
         self._is_away.clear()
         logger.info("%(client)s: logged on", {"client": self.comp_id})
 
@@ -347,10 +348,8 @@ class FixClient:
         if self._seat is not None:
             if self._seat.link.is_open:
                 self._seat.link.abort()
-            self._seat.following.cancel()
-            self._seat.sending_trades.cancel()
-            if self._seat.renewing is not None:
-                self._seat.renewing.cancel()
+            for task in filter(None, (self._seat.following, self._seat.sending_trades, self._seat.renewing)):
+                task.cancel()
             self._seat.market_data.close()
             self._seat = None
         self._is_away.set()

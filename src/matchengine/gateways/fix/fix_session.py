@@ -12,7 +12,7 @@ lets a message pass in silence: one that cannot be executed safely is answered w
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 import msgspec
@@ -426,16 +426,25 @@ class FixSession:
 
     def _answer(self, message: Message, number: int, now: int) -> None:
         """Act on a correct message of the session layer."""
-        answer: Callable[[Message, int, int], None] | None = {
-            HEARTBEAT: self._note_read,
-            TEST_REQUEST: self._answer_test,
-            RESEND_REQUEST: self._answer_resend_request,
-            SEQUENCE_RESET: self._reset_sequence,
-            LOGOUT: self._answer_logout,
-            LOGON: self._log_on_again,
-        }.get(message.type)
-        if answer is not None:
-            answer(message, number, now)
+        kind = message.type
+        if kind == HEARTBEAT:
+            self._note_read(message.get(Tag.TestReqID))
+        elif kind == TEST_REQUEST:
+            self.send(HEARTBEAT, [(112, message.get(112))], now)
+        elif kind == RESEND_REQUEST:
+            self._answer_resend_request(message, number, now)
+        elif kind == SEQUENCE_RESET:
+            self._reset_sequence(message, number, now)
+        elif kind == LOGOUT:
+            # If both sides have sent one at the same time, the other one may not have read the last messages.
+            if not self._left:
+                self.send(LOGOUT, [], now)
+                self.reason = "logged out"
+            self.is_connected = False
+        elif kind == LOGON and _is_reset(message):
+            self._answer_logon(message, now)
+        elif kind == LOGON:
+            self.log_out("already logged on; a second Logon must have ResetSeqNumFlag(141)=Y", now)
 
     def _pass_on(self, message: Message, now: int) -> list[Message]:
         """The message for the application, if that can have such a message."""
@@ -448,14 +457,10 @@ class FixSession:
             self.send(BUSINESS_REJECT, business_reject(message, 3, "Unsupported Message Type"), now, is_kept=True)
         return []
 
-    def _note_read(self, message: Message, _number: int, _now: int) -> None:
-        """A Heartbeat may answer :meth:`ask_whether_read`."""
-        text = message.get(Tag.TestReqID)
+    def _note_read(self, text: str) -> None:
+        """The TestReqID of a Heartbeat may answer :meth:`ask_whether_read`."""
         if text.isascii() and text.isdigit() and len(text) < 19 and int(text) < self.next_out:
             self.read = max(self.read, int(text))
-
-    def _answer_test(self, message: Message, _number: int, now: int) -> None:
-        self.send(HEARTBEAT, [(112, message.get(112))], now)
 
     def _answer_resend_request(self, message: Message, number: int, now: int) -> None:
         last = int(message.get(Tag.EndSeqNo))
@@ -495,19 +500,6 @@ class FixSession:
                 text = "a reset of the numbers has skipped this message, and it was not executed"
                 self.send(BUSINESS_REJECT, business_reject(message, 0, text), now, is_kept=True)
 
-    def _answer_logout(self, _message: Message, _number: int, now: int) -> None:
-        # If both sides have sent one at the same time, the other one may not have read the last messages.
-        if not self._left:
-            self.send(LOGOUT, [], now)
-            self.reason = "logged out"
-        self.is_connected = False
-
-    def _log_on_again(self, message: Message, _number: int, now: int) -> None:
-        if _is_reset(message):
-            self._answer_logon(message, now)
-            return
-        self.log_out("already logged on; a second Logon must have ResetSeqNumFlag(141)=Y", now)
-
     # --- numbers and checks ------------------------------------------------------------------
 
     def _wait_for_earlier(self, number: int, message: Message | None, now: int) -> None:
@@ -530,10 +522,8 @@ class FixSession:
             return Problem(INVALID_TYPE)
         if message.type not in self.dictionary:
             return None
-        return self.dictionary.check(message) or self._header_problem(message, now)
-
-    def _header_problem(self, message: Message, now: int) -> Problem | None:
-        """What is wrong with the sender, the receiver or the time of a message whose fields are correct."""
+        if problem := self.dictionary.check(message):
+            return problem
         values = message.values
         if values[Tag.SenderCompID] != self.peer_id or values[Tag.TargetCompID] != self.own_id:
             return Problem(COMP_ID)

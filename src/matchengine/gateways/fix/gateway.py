@@ -69,12 +69,12 @@ class FixGateway:
         self._client_tls = TlsDirectory(config.client_tls) if config.client_tls else None
         if self._client_tls is not None:
             contexts = server_contexts(self._client_tls)
-            self._make_link = Handshakes(contexts, self._make_link, self._free_links)
+            self._make_link = Handshakes(contexts, self._make_link, self.free_links)
         self._cluster = ClusterIdentity()
         self._tasks = asyncio.TaskGroup()
         self.is_serving = False
         self.clients: dict[str, FixClient] = {}
-        self._links: set[FixLink] = set()
+        self.links: set[FixLink] = set()
         #: Clients with something to send.
         self._changed: dict[FixClient, None] = {}
 
@@ -135,7 +135,7 @@ class FixGateway:
                 client.dismiss(f"the gateway has lost the exchange: {error}")
             raise error from None
         finally:
-            for link in [link for link in self._links if link.is_open]:
+            for link in [link for link in self.links if link.is_open]:
                 link.abort()
 
     def _reader(self, account: int, max_unread_bytes: int | None) -> ExchangeReader:
@@ -189,26 +189,16 @@ class FixGateway:
         while True:
             await asyncio.sleep(_TICK_S)
             expired = None if self._client_tls is None else self._client_tls.expired()
-            for link in list(self._links):
+            for link in list(self.links):
                 link.tick(expired)
             for client in self.clients.values():
                 client.tick(time.time_ns())
 
     # --- the links' side -----------------------------------------------------------------------
 
-    def _free_links(self) -> int:
-        return len(self.clients) + _MOST_STRANGERS - len(self._links)
-
-    def admit(self, link: FixLink) -> bool:
-        """Take a new connection, unless there are too many."""
-        if self._free_links() <= 0:
-            return False
-        self._links.add(link)
-        return True
-
-    def discard(self, link: FixLink) -> None:
-        """Forget a connection that has ended."""
-        self._links.discard(link)
+    def free_links(self) -> int:
+        """How many more connections may be open."""
+        return len(self.clients) + _MOST_STRANGERS - len(self.links)
 
     def log_on(self, link: FixLink, logon: Message) -> None:
         """Claim the session of a client whose Logon has come, and then begin it."""

@@ -138,12 +138,13 @@ class MarketData:
         """Fix where the trades begin before anything is sent: to the client, any message confirms the subscription."""
         publishers: list[_Publisher] = []
         if wish.types & market.OF_BOOK:
-            publishers.append(partial(self._publish_book, wish))
+            publishers.append(partial(self._publish, wish, self._books(wish), None))
         if market.TRADE in wish.types:
             sequence = (await self._reader.depth(wish.symbol, 1)).sequence
             publishers.append(partial(self._publish_trades, wish, sequence))
         if wish.types & market.OF_DAY:
-            publishers.append(partial(self._publish_day, wish))
+            # Only changes, because a client replaces its book by a snapshot.
+            publishers.append(partial(self._publish, wish._replace(is_incremental=True), self._days(wish), {}))
         self._subscriptions[_name_of(request)].tasks.update(self._run(request, publishers))
 
     async def _follow_all(self, request: Message) -> None:
@@ -207,10 +208,6 @@ class MarketData:
         self._session.send(kind, body, time.time_ns())
         self._on_change()
 
-    def _send_changes(self, wish: _Wish, before: MarketEntries, now: MarketEntries) -> None:
-        if changes := market.difference(before, now, wish.symbol):
-            self._send(_CHANGES, [(262, wish.name), *changes])
-
     # --- what happens ----------------------------------------------------------------------------
 
     async def _books(self, wish: _Wish) -> AsyncGenerator[MarketEntries]:
@@ -224,6 +221,11 @@ class MarketData:
                 async for book in books:
                     yield market.book_of(*book.best(wish.levels), wish.types)
 
+    async def _days(self, wish: _Wish) -> AsyncGenerator[MarketEntries]:
+        async with aclosing(self._reader.follow_status(wish.symbol)) as statuses:
+            async for status in statuses:
+                yield market.day_of(status, wish.types)
+
     async def _publish_once(self, wish: _Wish) -> None:
         now: MarketEntries = {}
         if wish.types & market.OF_BOOK:
@@ -233,15 +235,15 @@ class MarketData:
             now |= market.day_of(await self._reader.instrument_status(wish.symbol), wish.types)
         self._send(_SNAPSHOT, market.snapshot(wish.name, wish.symbol, now))
 
-    async def _publish_book(self, wish: _Wish) -> None:
-        before: MarketEntries | None = None
-        async with aclosing(self._books(wish)) as books:
-            async for now in books:
-                if before is None or not wish.is_incremental:
+    async def _publish(self, wish: _Wish, states: AsyncGenerator[MarketEntries], before: MarketEntries | None) -> None:
+        """Send each state or its changes; ``before`` is what the client has, or None if it needs a snapshot."""
+        async with aclosing(states):
+            async for now in states:
+                if before is None:
                     self._send(_SNAPSHOT, market.snapshot(wish.name, wish.symbol, now))
-                else:
-                    self._send_changes(wish, before, now)
-                before = now
+                elif changes := market.difference(before, now, wish.symbol):
+                    self._send(_CHANGES, [(262, wish.name), *changes])
+                before = now if wish.is_incremental else None
                 await self._until_read()
 
     async def _publish_trades(self, wish: _Wish, after: int) -> None:
@@ -251,16 +253,6 @@ class MarketData:
                 entry: Body = [(279, market.NEW), (269, market.TRADE), (278, trade.trade_id), (55, wish.symbol)]
                 entry += [(270, trade.price), (271, trade.quantity), (272, date), (273, clock)]
                 self._send(_CHANGES, [(262, wish.name), (268, 1), *entry])
-                await self._until_read()
-
-    async def _publish_day(self, wish: _Wish) -> None:
-        """Send only changes, because a client replaces its book by a snapshot."""
-        before: MarketEntries = {}
-        async with aclosing(self._reader.follow_status(wish.symbol)) as statuses:
-            async for status in statuses:
-                now = market.day_of(status, wish.types)
-                self._send_changes(wish, before, now)
-                before = now
                 await self._until_read()
 
     async def _publish_status(self, request: Message, symbol: str) -> None:

@@ -30,29 +30,19 @@ NEW: Final = 0
 _CHANGED: Final = 1
 _DELETED: Final = 2
 
-#: SecurityTradingStatus (326).  FIX 4.4 has no auctions but the opening; the others are a "price indication".
-_TRADING_STATUSES: Final = {
-    pb.PHASE_CONTINUOUS: 17,
-    pb.PHASE_PRE_OPEN: 21,
-    pb.PHASE_OPENING_AUCTION: 22,
-    pb.PHASE_CLOSING_AUCTION: 5,
-    pb.PHASE_VOLATILITY_AUCTION: 5,
-    pb.PHASE_CLOSED: 18,
-    pb.PHASE_HALTED: 2,
-    pb.PHASE_DELISTED: 19,
+#: SecurityTradingStatus (326) and TradSesStatus (340) of each phase.  For the first, FIX 4.4 has no auctions but the
+#: opening; the others are a "price indication".  The second is 1 to 5: halted, open, closed, pre-open and pre-close.
+_STATUSES: Final = {
+    pb.PHASE_CONTINUOUS: (17, 2),
+    pb.PHASE_PRE_OPEN: (21, 4),
+    pb.PHASE_OPENING_AUCTION: (22, 4),
+    pb.PHASE_CLOSING_AUCTION: (5, 5),
+    pb.PHASE_VOLATILITY_AUCTION: (5, 4),
+    pb.PHASE_CLOSED: (18, 3),
+    pb.PHASE_HALTED: (2, 1),
+    pb.PHASE_DELISTED: (19, 3),
 }
 UNKNOWN_STATUS: Final = 20
-#: TradSesStatus (340): halted, open, closed, pre-open and pre-close.
-_SESSION_STATUSES: Final = {
-    pb.PHASE_HALTED: 1,
-    pb.PHASE_CONTINUOUS: 2,
-    pb.PHASE_CLOSED: 3,
-    pb.PHASE_DELISTED: 3,
-    pb.PHASE_PRE_OPEN: 4,
-    pb.PHASE_OPENING_AUCTION: 4,
-    pb.PHASE_VOLATILITY_AUCTION: 4,
-    pb.PHASE_CLOSING_AUCTION: 5,
-}
 
 
 class EntryName(NamedTuple):
@@ -145,12 +135,12 @@ def _phase(status: pb.InstrumentStatusResponse) -> tuple[int, str]:
 
 def session_status(status: pb.InstrumentStatusResponse) -> Body:
     """The fields of a TradingSessionStatus behind its request's id.  Each instrument is a trading session."""
-    return [(336, status.instrument.symbol), _phase(status), (340, _SESSION_STATUSES[status.rules.phase])]
+    return [(336, status.instrument.symbol), _phase(status), (340, _STATUSES[status.rules.phase][1])]
 
 
 def security_status(status: pb.InstrumentStatusResponse) -> Body:
     """The fields of a SecurityStatus behind its request's id: the phase, and the result of an auction now."""
-    body: Body = [(55, status.instrument.symbol), _phase(status), (326, _TRADING_STATUSES[status.rules.phase])]
+    body: Body = [(55, status.instrument.symbol), _phase(status), (326, _STATUSES[status.rules.phase][0])]
     if status.auction_price:
         for tag, side in ((330, pb.SIDE_BUY), (331, pb.SIDE_SELL)):
             surplus = status.surplus if status.surplus_side == side else 0

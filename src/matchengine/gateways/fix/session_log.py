@@ -28,8 +28,7 @@ class SessionLog:
 
     def __init__(self, exchange: ExchangeClient) -> None:
         self._exchange = exchange
-        self._waiting: list[tuple[pb.GatewaySessionChange, asyncio.Future[pb.GatewaySession]]] = []
-        self._has_waiting = asyncio.Event()
+        self._waiting = asyncio.Queue[tuple[pb.GatewaySessionChange, asyncio.Future[pb.GatewaySession]]]()
 
     async def require_level(self, *, has_schedules: bool) -> None:
         """Raise RefusedError, in :meth:`run`, if the exchange cannot keep such sessions yet."""
@@ -68,17 +67,14 @@ class SessionLog:
 
     async def _change(self, action: pb.SessionAction, session: pb.GatewaySession) -> pb.GatewaySession:
         answered: asyncio.Future[pb.GatewaySession] = asyncio.get_running_loop().create_future()
-        self._waiting.append((pb.GatewaySessionChange(action=action, session=session), answered))
-        self._has_waiting.set()
+        self._waiting.put_nowait((pb.GatewaySessionChange(action=action, session=session), answered))
         return await answered
 
     async def run(self) -> None:
         """Send what waits, until cancelled."""
         while True:
-            await self._has_waiting.wait()
-            some, self._waiting = self._waiting[:_MOST_TOGETHER], self._waiting[_MOST_TOGETHER:]
-            if not self._waiting:
-                self._has_waiting.clear()
+            some = [await self._waiting.get()]
+            some += [self._waiting.get_nowait() for _ in range(min(self._waiting.qsize(), _MOST_TOGETHER - 1))]
             sessions = await self._exchange.change_gateway_sessions([change for change, _ in some])
             for (_, answered), session in zip(some, sessions, strict=True):
                 if not answered.done():

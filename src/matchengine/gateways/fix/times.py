@@ -37,12 +37,6 @@ def parse_time(text: str) -> int:
 
 
 @lru_cache(maxsize=256)
-def check_time(text: str) -> None:
-    """Raise ValueError for a timestamp that has the right form, but no such day or time of day."""
-    _parse_second(text[:17])
-
-
-@lru_cache(maxsize=256)
 def _parse_second(text: str) -> int:
     second = int(text[15:17])
     leap = second == 60

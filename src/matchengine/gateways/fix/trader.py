@@ -72,7 +72,6 @@ class FixTrader:
         settings: SessionSettings,
     ) -> None:
         self.session = session
-        self.settings = settings
         self._exchange = exchange
         self._reader = reader
         self._log = log
@@ -81,7 +80,7 @@ class FixTrader:
             session, reader, all_reports, account_of(settings), claimed.reported, last_known, on_change
         )
         self._execution = MessageExecutor(self._submit, reader, self.feed, settings)
-        self._queries = Queries(reader, self._execution, settings)
+        self.queries = Queries(reader, self._execution, settings)
         self._waiting: deque[Message] = deque()
         self._has_waiting = asyncio.Event()
         self._link: ClientLink | None = None
@@ -215,10 +214,6 @@ class FixTrader:
         await self.feed.go_back(self._read.reported)
         await self.feed.follow(link)
 
-    async def send_trades(self, link: ClientLink) -> None:
-        """See :meth:`Queries.send_trades`."""
-        await self._queries.send_trades(link, self.feed.send)
-
     async def renew(self) -> None:
         """Put off the end of the account's orders, until cancelled; it comes soon after that."""
         end = pb.CancelAll(after=round(OUTLIVED_S * SECOND))
@@ -238,7 +233,7 @@ class FixTrader:
                 await self._execution.execute(together)
             elif self._waiting[0].type in QUERIES:
                 is_reading = self.session.is_connected and self._link is not None and not self._link.is_behind
-                for answer in await self._queries.answer(self._waiting[0], is_behind=not is_reading):
+                for answer in await self.queries.answer(self._waiting[0], is_behind=not is_reading):
                     self.feed.send(answer)
             else:
                 await self._execution.query_and_execute(self._waiting[0])

@@ -6,7 +6,7 @@ import asyncio
 from collections import Counter
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 import grpc
 
@@ -21,17 +21,15 @@ from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.v1.journal_pb2 import BatchesResponse
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.feed_batches import ReportBatch, ReportRun, RunBatch, TradeBatch
-from matchengine.venue.client.journal_queries import NoJournalError, lacks_journal, no_longer_kept
+from matchengine.venue.client.journal_queries import NoJournalError, no_longer_kept
 from matchengine.venue.client.landmarks import NO_LANDMARK, Landmark, has_reports, has_trades
 from matchengine.venue.client.read_nodes import ReadNodes
-from matchengine.venue.client.reads_in_turn import ReadsInTurn, journal_status, still_repairing
+from matchengine.venue.client.reads_in_turn import ReadsInTurn, journal_status, lacks_journal, still_repairing
 
 #: Opens a stream (a grpc.aio.UnaryStreamCall) on a stub, which begins after a sequence, or now for None.
 StreamOpener: TypeAlias = Callable[[Any, int | None], Any]
 #: Whether a node has what a stream has delivered so far; see :mod:`matchengine.venue.client.landmarks`.
 HistoryCheck: TypeAlias = Callable[[grpc.aio.Channel], Awaitable[bool | None]]
-
-T = TypeVar("T")
 
 #: Without updates, nodes send an empty response every few seconds; after this time, a node is taken for lost.
 SILENCE_S: Final = 12
@@ -414,7 +412,7 @@ class _Followed:
         return pb.ManyReportsRequest(number=number, begin=self._begin, in_run=True)
 
 
-async def _taken_from(queue: asyncio.Queue[T | None]) -> AsyncGenerator[T]:
+async def _taken_from(queue: asyncio.Queue[pb.ManyReportsRequest | None]) -> AsyncGenerator[pb.ManyReportsRequest]:
     while (item := await queue.get()) is not None:
         yield item
 

@@ -6,11 +6,8 @@ neither a beginning nor an id, and then it has ``complete_since``.  Everything e
 
 from __future__ import annotations
 
-from collections.abc import Awaitable
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, TypeVar
-
-import grpc
 
 from matchengine.errors import GapError, RefusedError
 from matchengine.exchange.client_ids import FIRST_TEXT
@@ -18,10 +15,9 @@ from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.arguments import Duration, PageArguments, ReportArguments, Time, duration_ns, time_ns
-from matchengine.venue.client.reads_in_turn import ReadsInTurn
+from matchengine.venue.client.reads_in_turn import ReadsInTurn, unless_older
 
 AnyPage = TypeVar("AnyPage", pb.ReportPage, pb.MovementPage, pb.TradePage, pb.CandlePage)
-T = TypeVar("T")
 
 MAX_PAGE_ROWS: Final = 10_000
 #: Longer than for other reads, because a node may have to read a slow disk.
@@ -64,11 +60,6 @@ def no_longer_kept(what: str, complete_since: int, *, has_loss: bool = False) ->
     text = time.replace(tzinfo=None).isoformat(timespec="milliseconds").removesuffix(".000")
     loss = "; the journal has lost entries, which `matchengine cluster status` names" if has_loss else ""
     return GapError(f"{what}: no longer kept, complete since {text}Z{loss}", complete_since)
-
-
-def lacks_journal(error: Exception) -> bool:
-    """Whether a call of the Journal service has met a node of a version without it."""
-    return isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.UNIMPLEMENTED
 
 
 class JournalQueries:
@@ -126,7 +117,7 @@ class JournalQueries:
     async def statuses(self, *, required: bool) -> dict[str, pb.JournalStatus]:
         """The status of each node that answers and has a journal."""
         answers: dict[str, pb.JournalStatus | None] = await self._reads.read_each(
-            lambda stub: _unless_older(stub.Status(pb.JournalStatusRequest(), timeout=ATTEMPT_S)), JournalStub
+            lambda stub: unless_older(stub.Status(pb.JournalStatusRequest(), timeout=ATTEMPT_S)), JournalStub
         )
         if required and (older := [address for address, status in answers.items() if status is None]):
             raise RefusedError(f"{', '.join(older)}: no journal; upgrade all nodes to this version first")
@@ -141,7 +132,7 @@ class JournalQueries:
         complete_since, has_loss = 0, False
         while True:
             page = await self._reads.read_remembered(
-                lambda stub: _unless_older(getattr(stub, method)(query, timeout=_QUERY_S)),
+                lambda stub: unless_older(getattr(stub, method)(query, timeout=_QUERY_S)),
                 lambda page: NEVER if page is None else page.complete_since,
                 JournalStub,
             )
@@ -156,16 +147,6 @@ class JournalQueries:
                 return page
             # A node bounds its work for a page, and may not have come to the first row.
             query.paging.after = page.next
-
-
-async def _unless_older(call: Awaitable[T]) -> T | None:
-    """The answer; None from a node without a journal."""
-    try:
-        return await call
-    except grpc.aio.AioRpcError as error:
-        if lacks_journal(error):
-            return None
-        raise
 
 
 def _names_beginning(query: Any) -> bool:

@@ -37,15 +37,17 @@ class _Live(ABC, Generic[R, L]):
         self.exchange_time = 0
         #: How often the whole book was read.
         self.readings = 0
+        #: Whether the book is as it was at ``sequence``; not while parts of a response are still to come.
+        self.is_whole = False
         self._nodes = nodes
         self._bids: dict[int, L] = {}
         self._asks: dict[int, L] = {}
-        self._is_known = False
 
     async def __aiter__(self) -> AsyncGenerator[Self]:
         published: int | None = None
         while True:
-            async with aclosing(self._nodes.stream(self._open, self._after)) as responses:
+            stream = self._nodes.stream(self._open, lambda: self.sequence if self.is_whole else None)
+            async with aclosing(stream) as responses:
                 async for response in responses:
                     if not self._take(response):
                         break
@@ -55,17 +57,9 @@ class _Live(ABC, Generic[R, L]):
                         yield self
             await pause()
 
-    @property
-    def is_whole(self) -> bool:
-        """Whether the book is as it was at ``sequence``; not while parts of a response are still to come."""
-        return self._is_known
-
-    def _after(self) -> int | None:
-        return self.sequence if self._is_known else None
-
     def _take(self, response: R) -> bool:
         """Apply a response; False if the book is wrong then."""
-        self._is_known = False
+        self.is_whole = False
         if response.whole:
             self.readings += 1
             self._forget()
@@ -73,8 +67,8 @@ class _Live(ABC, Generic[R, L]):
         if response.more:
             return True
         self.sequence, self.exchange_time = response.sequence, response.exchange_time
-        self._is_known = not response.HasField("checksum") or response.checksum == self.checksum()
-        return self._is_known
+        self.is_whole = not response.HasField("checksum") or response.checksum == self.checksum()
+        return self.is_whole
 
     def _forget(self) -> None:
         """Empty the book, because the whole of it follows."""
@@ -87,7 +81,7 @@ class _Live(ABC, Generic[R, L]):
 
     @abstractmethod
     def _open(self, stub: FeedsStub, after: int | None) -> Any:
-        """See :data:`matchengine.venue.client.feeds.Open`."""
+        """See :data:`matchengine.venue.client.feeds.StreamOpener`."""
 
     @abstractmethod
     def _apply(self, response: R) -> None:

@@ -23,15 +23,24 @@ T = TypeVar("T")
 StubCall = Callable[[Any], Awaitable[T]]
 
 
+def lacks_journal(error: Exception) -> bool:
+    """Whether a call of the Journal service has met a node of a version without it."""
+    return isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.UNIMPLEMENTED
+
+
+async def unless_older(call: Awaitable[T]) -> T | None:
+    """The answer; None from a node without a journal."""
+    try:
+        return await call
+    except grpc.aio.AioRpcError as error:
+        if lacks_journal(error):
+            return None
+        raise
+
+
 async def journal_status(stub: JournalStub) -> JournalStatus:
     """That of a node; an empty one if it has no journal."""
-    try:
-        status: JournalStatus = await stub.Status(JournalStatusRequest(), timeout=ATTEMPT_S)
-    except grpc.aio.AioRpcError as error:
-        if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
-            raise
-        return JournalStatus()
-    return status
+    return await unless_older(stub.Status(JournalStatusRequest(), timeout=ATTEMPT_S)) or JournalStatus()
 
 
 def still_repairing(timeout_s: float) -> NoLeaderError:

@@ -38,13 +38,6 @@ class Reading(NamedTuple, Generic[C]):
     last_price: str = ""
 
 
-class _Published(NamedTuple, Generic[R]):
-    """The response behind a sequence, for all subscribers that have come that far."""
-
-    previous: int
-    response: R
-
-
 class BookChanges(ABC, Generic[C, S, R]):
     """Reads books for those who follow them.
 
@@ -57,8 +50,8 @@ class BookChanges(ABC, Generic[C, S, R]):
     def __init__(self, subscribers: Subscribers) -> None:
         self._subscribers = subscribers
         self._engine = subscribers.engine
-        #: By instrument.
-        self._published: dict[int, _Published[R]] = {}
+        #: By instrument: the last response, for all subscribers that have come to its ``previous`` sequence.
+        self._published: dict[int, R] = {}
 
     async def whole(self, instrument: Instrument) -> Iterable[R]:
         """The whole book."""
@@ -80,7 +73,7 @@ class BookChanges(ABC, Generic[C, S, R]):
         subscribers, engine, number = self._subscribers, self._engine, instrument.number
         published = self._published.get(number)
         if published is not None and published.previous == sequence:
-            return (published.response,)
+            return (published,)
         steps: list[Step] | FeedGap = []
         if (last := engine.book_sequence(number)) > sequence:
             if not every_change and self._is_far_behind(engine, number, last - sequence):
@@ -95,7 +88,7 @@ class BookChanges(ABC, Generic[C, S, R]):
         responses = self._responses(instrument, sequence, change, whole=False)
         first = next(responses)
         if first.sequence > sequence and not first.more:
-            self._published[number] = _Published(sequence, first)
+            self._published[number] = first
         return chain((first,), responses)
 
     def _read(self, engine: MatchingEngine, instrument: Instrument, content: C) -> Reading[C]:

@@ -9,8 +9,8 @@ from matchengine.exchange.full_reports import SIZE_AT
 from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.util.answers import CHUNK_BYTES, pieces
 from matchengine.v1 import journal_pb2 as pb
-from matchengine.v1.exchange_pb2 import Asset
 from matchengine.venue.journal.cursors import Batches, batches_after
+from matchengine.venue.server.balances import wire_asset
 from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.subscribers import LOG, Subscribers
 
@@ -34,9 +34,7 @@ async def send_batches(
         until = node.applied if end is None else min(node.applied, end)
         found = await subscribers.read(share, batches_after, after, until, subscribers.read_bytes)
         instruments = [wire_instrument(engine, each) for each in engine.instruments[named:]]
-        assets = [
-            Asset(asset=one.number, symbol=one.symbol, decimals=one.decimals) for one in engine.assets[named_assets:]
-        ]
+        assets = [wire_asset(each) for each in engine.assets[named_assets:]]
         responses = batch_responses(
             found, request, pb.BatchesResponse(index=after, instruments=instruments, assets=assets)
         )

@@ -79,20 +79,7 @@ class Subscribers:
     @contextmanager
     def counted(self) -> Iterator[None]:
         """Count a stream while it is open; BusyError if there are too many."""
-        client = CLIENT.get()
-        self._require_room(client)
-        self._count += 1
-        self._counts[client] += 1
-        try:
-            yield
-        finally:
-            self._count -= 1
-            self._counts[client] -= 1
-            if not self._counts[client]:
-                del self._counts[client]
-
-    def _require_room(self, client: str) -> None:
-        config = self.node.config
+        client, config = CLIENT.get(), self.node.config
         if client and 0 < config.client_subscriptions <= self._counts[client]:
             raise BusyError(
                 f"subscriptions: {client} has {config.client_subscriptions}, the limit for one client "
@@ -103,6 +90,15 @@ class Subscribers:
                 f"subscriptions: {config.subscriptions} are open, the limit for all clients "
                 "(--subscriptions of the node); use another node"
             )
+        self._count += 1
+        self._counts[client] += 1
+        try:
+            yield
+        finally:
+            self._count -= 1
+            self._counts[client] -= 1
+            if not self._counts[client]:
+                del self._counts[client]
 
     # --- reading ---------------------------------------------------------------------------
 
