@@ -20,7 +20,9 @@ def make_backend(directory):
 
 async def test_a_read_whose_leader_is_replaced_has_no_unknown_outcome(tmp_path):
     engine, found = make_backend(tmp_path), []
+    engine._loop = asyncio.get_running_loop()
     engine.read_index(found.append)
+    await asyncio.sleep(0)  # the barrier begins in the next turn
     (number,) = engine._requests
     engine._take_outcome(BridgeOutcome(number, Code.UNKNOWN, 0, b"leadership lost while committing log"))
     assert [type(each.error) for each in found] == [NotLeaderError]
