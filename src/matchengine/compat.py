@@ -16,6 +16,7 @@ from functools import partial, wraps
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
+from itertools import chain
 from types import FrameType, ModuleType, SimpleNamespace
 from typing import Annotated, Any, Final, TypeVar, cast
 
@@ -208,6 +209,18 @@ MOVED: Final = {
     "matchengine.web.signed_calls": "matchengine.gateways.web.operations",
 }
 
+#: The public modules; see the head of :mod:`matchengine`.  The facades define none of their names themselves.
+_FACADES: Final = ("matchengine", "matchengine.client", "matchengine.service")
+_OTHER_PUBLIC_MODULES: Final = (
+    "matchengine.cli.serving",
+    "matchengine.cluster.local",
+    "matchengine.data",
+    "matchengine.exchange.codec",
+    "matchengine.sync",
+    "matchengine.testing",
+    "matchengine.testing.simulator",
+)
+
 #: Flags that are gone, by command: each stands for this value of another option.
 FLAGS: Final = {"submit": {"ioc": ("tif", "ioc")}}
 
@@ -284,11 +297,18 @@ def _moved_name(module: str, name: str) -> Any:
     if not new:
         raise AttributeError(f"module {module!r} has no attribute {name!r}")
     place, _, advice = new.partition("; ")
-    found, library = _find(place), _find("matchengine")
-    if name in library.__all__ and getattr(library, name) is found:
-        place = f"matchengine:{name}"
-    _warn(f"{module}.{name}", advice or place.replace(":", "."))
-    return found
+    _warn(f"{module}.{name}", advice or _public_place(place).replace(":", "."))
+    return _find(place)
+
+
+def _public_place(place: str) -> str:
+    """Where a public module offers the object at ``module:name``; ``place`` itself if none does."""
+    found, name = _find(place), place.partition(":")[2]
+    # The others count only if they are loaded: importing them here would load optional packages.
+    for module in chain(map(import_module, _FACADES), map(sys.modules.get, _OTHER_PUBLIC_MODULES)):
+        if module and name in getattr(module, "__all__", ()) and getattr(module, name) is found:
+            return f"{module.__name__}:{name}"
+    return place
 
 
 def _has_moved(*prefixes: str) -> bool:

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from exchange_under_test import COMMAND, ENVIRONMENT
 from library_nodes import Cluster
+from surface_of_code import PUBLIC
 
 import matchengine
 from command_line import run_here
@@ -27,7 +28,7 @@ ROOT = Path(__file__).resolve().parents[2]
 @contextlib.contextmanager
 def deprecated(text):
     with pytest.warns(DeprecationWarning, match=re.escape(text)) as caught:
-        yield
+        yield caught
     assert {each.filename for each in caught} == {__file__}
 
 
@@ -67,6 +68,22 @@ def test_a_moved_module_can_be_imported_in_every_way():
         assert execute("from matchengine.raft.config import *")["Timing"] is matchengine.Timing
     with deprecated("use matchengine.SnapshotPolicy"):
         assert pickle.loads(b"cmatchengine.node.policy\nSnapshotPolicy\n.") is matchengine.SnapshotPolicy
+
+
+def test_a_warning_names_the_public_place_of_every_name_that_has_one():
+    public = {}
+    for module in map(importlib.import_module, PUBLIC):
+        for name in module.__all__:
+            public.setdefault((name, id(getattr(module, name))), set()).add(f"{module.__name__}.{name}")
+    checked = set()
+    for old, new in compat.MOVED.items():
+        for name, found in [] if ":" in old else [*vars(importlib.import_module(new)).items()]:
+            if (places := public.get((name, id(found)))) and name not in vars(importlib.import_module(old)):
+                with deprecated(f"{old}.{name} is deprecated") as caught:
+                    getattr(sys.modules[old], name)
+                assert str(caught[0].message).rpartition("use ")[2] in places
+                checked |= places
+    assert {"matchengine.client.channel_target", "matchengine.service.retriable", "matchengine.data.book"} <= checked
 
 
 def test_a_package_takes_its_modules_along():
