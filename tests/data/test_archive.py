@@ -15,7 +15,7 @@ import pyarrow.parquet as pq
 import pytest
 
 from matchengine.data.archive import Archiver
-from matchengine.data.archive_feeds import ArchivedBooks, ArchivedFeed, FeedRows
+from matchengine.data.archive_feeds import ArchivedBooks, ArchivedFeed, ArchivedTrades, FeedRows
 from matchengine.data.archive_files import ArchiveFiles
 from matchengine.data.archive_format import read_rows
 from matchengine.data.tables import decimals, joined, trade_table
@@ -376,6 +376,16 @@ def test_older_files_get_the_columns_of_a_newer_version(directory):
     files_in(directory).add(trades(1, 3).drop_columns(["price"]), 5)
     files_in(directory).add(trades(1, 33), 55)
     assert pq.read_table(directory)["price"].to_pylist() == [None] * 3 + [Decimal("1.25")] * 30
+
+
+def test_files_of_an_earlier_version_get_new_columns_without_new_rows():
+    fs, feed = SimulatedFileSystem(), RecordedFeed()
+    ArchiveFiles(fs, ROOT, FEED, feed.row_id).add(trades(1, TRADES).drop_columns("busted"), TRADES // 3 * 5)
+    feed.schema = ArchivedTrades.schema
+    archive(fs, feed)
+    stored = [pq.ParquetFile(io.BytesIO(fs.peek(DIRECTORY / name))).read(use_threads=False) for name in found(fs)]
+    assert pa.concat_tables(stored).equals(trades(1, TRADES))
+    assert gaps(fs, feed) == []
 
 
 @pytest.mark.parametrize("order", [1, -1])

@@ -6,6 +6,7 @@ import shutil
 import sys
 import urllib.request
 
+import pyarrow as pa
 import pyarrow.compute as pc
 import pyarrow.parquet as pq
 import pytest
@@ -60,12 +61,19 @@ async def follow(address, directory, what):
 def compare(addresses, directory, what):
     """The files have what the node knows."""
     with ExchangeReader(addresses, account=MAKER) as reader:
-        trades = data.trades(reader, "ACME").drop_columns("busted")
-        reports = data.executions(reader, all_reports=True).drop_columns("busted")
+        trades = data.trades(reader, "ACME")
+        reports = data.executions(reader, all_reports=True)
         depth = reader.depth("ACME")
     assert trades.num_rows > 20 and depth.bids
     places = ("trades/ACME", f"reports/{MAKER}", "books/ACME") if what else ("all/trades", "all/reports", "all/books")
     archived_trades, archived_reports, changes = (pq.read_table(directory / place) for place in places)
+    if what:
+        for archived, live in ((archived_trades, trades), (archived_reports, reports)):
+            assert pa.concat_tables([archived, live])["busted"].to_pylist() == [None] * len(live) + [False] * len(live)
+        archived_trades, archived_reports = (
+            each.drop_columns("busted") for each in (archived_trades, archived_reports)
+        )
+    trades, reports = trades.drop_columns("busted"), reports.drop_columns("busted")
     if not what:
         assert len(set(archived_reports["account"].to_pylist())) > 2
         archived_trades = archived_trades.drop_columns(["log_index", "symbol"])

@@ -29,6 +29,7 @@ def check(addresses):
         assert trades["taker"].to_pylist() == ["buy"] * (FILLS + 1)
         sequence = reader.depth("ACME").sequence
         assert data.trades(reader, "ACME", after=sequence).num_rows == 0
+        assert data.trades(reader, "ACME", after=sequence).column_names == data.trades(reader, "ACME").column_names
         fills = data.executions(reader)
         assert fills["last_px"].to_pylist() == trades["price"].to_pylist()
         assert fills["trade_id"].to_pylist() == trades["trade_id"].to_pylist()

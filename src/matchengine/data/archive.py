@@ -126,6 +126,7 @@ class Archiver:
             self._tell(gap)
         end = await feed.end()
         files.cluster = feed.cluster
+        files.add_columns(feed.schema)
         try:
             for file in [*files.lost]:
                 await self._write_again(file, end)

@@ -18,7 +18,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from matchengine.data.archive_format import ArchivedFile
-from matchengine.data.tables import column_table, joined, order_table, report_table, trade_table
+from matchengine.data.tables import column_table, joined, order_table, report_table, trade_table, with_unknown_busts
 from matchengine.errors import RefusedError
 from matchengine.export import rows as journal_rows
 from matchengine.export.following import last_index, portions
@@ -60,6 +60,8 @@ class ArchivedFeed(ABC):
 
     kind: str
     row_id: str
+    #: Columns that the files of earlier versions get even if no row is added.
+    schema = pa.schema([])
 
     def __init__(self, reader: ExchangeReader, name: str, nodes: FeedNodes) -> None:
         self.name = name
@@ -157,6 +159,7 @@ class ArchivedTrades(ArchivedFeed):
 
     kind = "trades"
     row_id = "trade_id"
+    schema = trade_table([]).schema
 
     async def end(self) -> int | None:
         """See :class:`ArchivedFeed`."""
@@ -179,6 +182,7 @@ class ArchivedReports(ArchivedFeed):
 
     kind = "reports"
     row_id = "sequence"
+    schema = with_unknown_busts(report_table([])).schema
 
     async def end(self) -> int:
         """See :class:`ArchivedFeed`."""
@@ -195,7 +199,7 @@ class ArchivedReports(ArchivedFeed):
 
     def _rows(self, batch: ReportBatch) -> pa.Table:
         reports = batch.rows()
-        return report_table(reports, batch.sequence - len(reports) + 1)
+        return with_unknown_busts(report_table(reports, batch.sequence - len(reports) + 1))
 
     async def _check(self, channel: grpc.aio.Channel, position: int, last: Landmark) -> bool | None:
         return await landmarks.has_reports(channel, self._reader.account, "", position, last)
@@ -205,6 +209,7 @@ class ArchivedMovements(ArchivedReports):
     """The changes of the balances of the reader's account.  Those of one report have its sequence."""
 
     kind = "movements"
+    schema = column_table(MOVEMENT_COLUMNS, []).schema
 
     def _rows(self, batch: ReportBatch) -> pa.Table:
         return column_table(MOVEMENT_COLUMNS, batch.movements())

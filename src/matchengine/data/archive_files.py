@@ -120,6 +120,11 @@ class ArchiveFiles:
         self.save()
         return int(new.num_rows)
 
+    def add_columns(self, schema: pa.Schema) -> None:
+        """Rewrite the files if they lack columns of the schema, which are null in their rows."""
+        if self._files:
+            self._fit(schema.empty_table())
+
     def skip(self, until: int, complete_since: int) -> ArchiveGap:
         """Record that the feed is lost up to a sequence.  Later rows begin a new file, and move the position.
 

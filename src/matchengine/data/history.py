@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypedDict, Unpack, cast
 
 import pyarrow as pa
 
-from matchengine.data.tables import candle_table, column_table, joined, report_table, trade_table
+from matchengine.data.tables import candle_table, column_table, joined, report_table, trade_table, with_unknown_busts
 from matchengine.errors import GapError
 from matchengine.venue.client.arguments import Duration, Time
 from matchengine.venue.client.columns import BUSTED, MOVEMENT_COLUMNS, REPORT_COLUMNS, STATEMENT_COLUMNS, TRADE_COLUMNS
@@ -48,7 +48,7 @@ def trades(
 ) -> pa.Table:
     """The trades of an instrument, the oldest first: from the time ``since`` on and before ``until``.
 
-    In the place of these, ``after`` is a sequence of the instrument's feed, which lacks the column ``busted``.
+    In the place of these, ``after`` is a sequence of the instrument's feed; ``busted`` is then null.
     """
     has_range = since is not None or until is not None
     if after and has_range:
@@ -147,7 +147,8 @@ def _executions_of_older_nodes(reader: ExchangeReader, *, all_reports: bool) -> 
     while more:
         page = reader.executions(first=first, limit=MAX_PAGE_ROWS, all_reports=all_reports)
         what = f"the account's reports before sequence {page.known_from}"
-        yield report_table(page.reports), no_longer_kept(what, page.complete_since) if page.known_from else None
+        table = with_unknown_busts(report_table(page.reports))
+        yield table, no_longer_kept(what, page.complete_since) if page.known_from else None
         first, more = page.next, page.more
 
 

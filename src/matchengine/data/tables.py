@@ -16,7 +16,7 @@ import pyarrow.compute as pc
 
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Candle
-from matchengine.venue.client.columns import CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
+from matchengine.venue.client.columns import BUSTED, CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
 from matchengine.venue.typed_records import AnyReport, TradeRow
 
 if TYPE_CHECKING:
@@ -55,8 +55,13 @@ def _array(kind: CellType, values: list[Any]) -> pa.Array:
 
 
 def trade_table(trades: Sequence[pb.Trade | TradeRow]) -> pa.Table:
-    """One row for each trade; ``taker`` is the side that came last, and null in an auction."""
-    return column_table(TRADE_COLUMNS, list(trades))
+    """One row for each trade of a feed; ``taker`` is the side that came last, and null in an auction."""
+    return with_unknown_busts(column_table(TRADE_COLUMNS, list(trades)))
+
+
+def with_unknown_busts(table: pa.Table) -> pa.Table:
+    """Rows of a feed with the columns of the journal's.  ``busted`` is null, because a bust may come after the row."""
+    return table.append_column(BUSTED.name, pa.nulls(table.num_rows, _TYPES[BUSTED.kind]))
 
 
 def report_table(reports: Sequence[AnyReport], first: int = 0) -> pa.Table:
