@@ -27,6 +27,8 @@ def words_go_through_leaders_of_each_kind(cluster):
         leader = cluster.let_lead(cluster.of_kind(kind)[0])
         cluster.add_words(leader, f"{kind}-led-{next(_numbers)}-", 10)
         cluster.check()
+        ours = [node for node in cluster.members if node.is_ours]
+        until(lambda ours=ours: {n.status().leader_id for n in ours} == {cluster.leader().id}, "ours name the leader")
 
 
 def leadership_goes_back_and_forth(cluster):
@@ -46,6 +48,19 @@ def kill_a_follower(cluster, kind):
     victim = cluster.of_kind(kind)[-1]
     cluster.let_lead(next(node for node in cluster.members if node is not victim))
     _killed(cluster, victim, signal.SIGKILL)
+
+
+def only_one_can_be_elected(cluster, heir):
+    """Of three members the leader dies, and ``heir`` has a longer log than the third, whose vote it needs."""
+    leader, voter = (node for node in cluster.members if node is not heir)
+    cluster.let_lead(leader)
+    voter.end()
+    cluster.add_words(leader, f"inherited-{next(_numbers)}-", 3)
+    leader.end()
+    voter.start()
+    cluster.leader([heir])
+    leader.start()
+    cluster.check()
 
 
 def kill_all(cluster):
@@ -107,8 +122,8 @@ def snapshots_travel_both_ways(cluster):
 def members_come_and_go(cluster, raftadmins):
     """By ``raftadmin`` of the day at a leader of ours, and by ours at one of theirs."""
     for kind in kinds_of(cluster):
-        run = raftadmins["py" if kind == "py" else "go"]
         leader = cluster.let_lead(cluster.of_kind(kind)[0])
+        run = raftadmins["py" if leader.is_ours else "go"]
 
         def raftadmin(*words, run=run, leader=leader):
             cluster.led_by(leader, lambda node: run(node, *words), words[0])
@@ -130,18 +145,18 @@ def members_come_and_go(cluster, raftadmins):
             raftadmin(command)
 
 
-def ours_replace_theirs(cluster):
-    """One after the other, each under a new id, under load; none of theirs is left."""
+def all_members_are_replaced(cluster, kind):
+    """By nodes of ``kind``: one after the other, each under a new id, under load."""
+    moves = [(node, cluster.new_node(kind, f"moved{next(_numbers)}")) for node in cluster.members]
     with cluster.hammered(f"moved-{next(_numbers)}-") as hammer:
-        for leaving in [node for node in cluster.members if node.kind != "py"]:
+        for leaving, newcomer in moves:
             others = [node for node in cluster.members if node is not leaving]
             if cluster.leader() is leaving:
                 cluster.let_lead(others[0])
             cluster.leave(leaving)
-            newcomer = cluster.new_node("py", f"ours{next(_numbers)}")
             cluster.join(newcomer.start(), "AddNonvoter")
             cluster.catches_up(newcomer)
             cluster.change("AddVoter", id=newcomer.id, address=newcomer.address)
             hammer.goes_on()
     cluster.check()
-    assert {node.kind for node in cluster.members} == {"py"}
+    assert kinds_of(cluster) == [kind]

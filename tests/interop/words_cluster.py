@@ -1,4 +1,4 @@
-"""Clusters of the word tracker whose nodes run on HashiCorp Raft ("go", "go-1.5.0") or on ours ("py")."""
+"""Clusters of the word tracker whose nodes are Go programs ("go", "go-1.5.0") or ours (see ``OURS``)."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ from pathlib import Path
 
 import grpc
 
+from matchengine import NodeConfig
 from matchengine.cluster.processes import free_addresses
+from matchengine.replication.backends.choose import open_files
 from matchengine.replication.raft.types import EntryType
-from matchengine.replication.storage.storage import open_storage
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.wire import raft_admin_pb2 as admin
@@ -27,6 +28,8 @@ from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT / "src")}
+#: The kinds of our nodes, and their backends.
+OURS = {"py": "matchengine", "py-hashicorp": "hashicorp"}
 TIMEOUT_S = 60
 CALL_S = 10
 SNAPSHOT_ENTRIES = 100_000  # only when asked for
@@ -71,6 +74,10 @@ class WordsNode:
     def data_dir(self):
         return self.directory / self.id
 
+    @property
+    def is_ours(self):
+        return self.kind in OURS
+
     def start(self, *, bootstrap=False):
         more = ["--raft_bootstrap"] if bootstrap else []
         with self.log.open("ab") as log:
@@ -78,9 +85,9 @@ class WordsNode:
         return self
 
     def command(self):
-        if self.kind == "py":
+        if self.is_ours:
             flags = [self.id, self.address, self.directory, self.audit, SNAPSHOT_ENTRIES, TRAILING_ENTRIES]
-            return [sys.executable, str(HERE / "words_node.py"), *map(str, flags)]
+            return [sys.executable, str(HERE / "words_node.py"), OURS[self.kind], *map(str, flags)]
         return [
             str(self.programs[self.kind] / "wordtracker"),
             f"--raft_id={self.id}",
@@ -112,6 +119,10 @@ class WordsNode:
     def stats(self):
         return dict(self.admin.Stats(admin.StatsRequest(), timeout=CALL_S).stats)
 
+    def status(self):
+        """Only our nodes have this call."""
+        return ClusterStub(self.channel).Status(StatusRequest(), timeout=CALL_S)
+
     def servers(self):
         """Id to suffrage, as this node has it."""
         answer = self.admin.GetConfiguration(admin.GetConfigurationRequest(), timeout=CALL_S)
@@ -127,8 +138,8 @@ class WordsNode:
         """Take a snapshot; whether the log now begins after ``index``."""
         last = self.last()
         self.operate("Snapshot")
-        if self.kind == "py":
-            return ClusterStub(self.channel).Status(StatusRequest(), timeout=CALL_S).first_index > index
+        if self.is_ours:
+            return self.status().first_index > index
         # It keeps just the trailing ones, and does not say where its log begins.
         return min(int(self.stats()["last_snapshot_index"]), last - TRAILING_ENTRIES) >= index
 
@@ -165,12 +176,11 @@ class WordsNode:
 
     def entries(self):
         """Index to (term, type, data) of the log of a node that does not run."""
-        if self.kind == "py":
-            storage = open_storage(self.data_dir, self.id, create=False)
-            try:
-                return {e.index: (e.term, EntryType(e.type).name, e.data) for e in storage.restore().entries}
-            finally:
-                storage.close()
+        if self.is_ours:
+            config = NodeConfig(self.id, self.address, self.data_dir, engine=OURS[self.kind])
+            with contextlib.closing(open_files(config)) as files:
+                entries = files.restore().entries if self.kind == "py" else files.read(1)
+                return {e.index: (e.term, EntryType(e.type).name, e.data) for e in entries}
         command = [self.programs[self.kind] / "raftlog", self.data_dir]
         out = subprocess.run(command, check=True, capture_output=True, text=True, timeout=TIMEOUT_S).stdout
         lines = [json.loads(line) for line in out.splitlines()]

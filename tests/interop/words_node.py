@@ -1,6 +1,6 @@
 """``examples/words.py`` with a journal of what it applied, and with bounds that bring snapshots early.
 
-python words_node.py RAFT_ID ADDRESS DIRECTORY AUDIT SNAPSHOT_ENTRIES TRAILING_ENTRIES [--raft_bootstrap]
+python words_node.py ENGINE RAFT_ID ADDRESS DIRECTORY AUDIT SNAPSHOT_ENTRIES TRAILING_ENTRIES [--raft_bootstrap]
 
 Each applied command is one line of AUDIT, as the Go node writes it: index, term, hex of the data.
 """
@@ -39,13 +39,14 @@ def audited(tracker_class, path):
     return AuditedTracker()
 
 
-def main(raft_id, address, directory, audit, snapshot_entries, trailing_entries, *more):
+def main(engine, raft_id, address, directory, audit, snapshot_entries, trailing_entries, *more):
     words = example()
     config = NodeConfig(
         raft_id,
         address,
         Path(directory) / raft_id,
         bootstrap="--raft_bootstrap" in more,
+        engine=engine,
         timing=HASHICORP,
         snapshots=SnapshotPolicy(entries=int(snapshot_entries)),
         trailing_entries=int(trailing_entries),

@@ -22,13 +22,13 @@ type peerTransport interface {
 // Requests pass one at a time, so no entry arrives between the check of a snapshot and its installation.  Heartbeats do not
 // pass here, and do not touch the log.
 type installGuard struct {
-	peerTransport
+	*oldPeerTransport
 	logs     *clearedLog
 	requests chan raft.RPC
 }
 
 func newInstallGuard(peers raft.Transport, logs raft.LogStore) *installGuard {
-	return &installGuard{peers.(peerTransport), &clearedLog{LogStore: logs}, make(chan raft.RPC)}
+	return &installGuard{&oldPeerTransport{peerTransport: peers.(peerTransport)}, &clearedLog{LogStore: logs}, make(chan raft.RPC)}
 }
 
 // Consumer implements raft.Transport.
@@ -37,7 +37,9 @@ func (g *installGuard) Consumer() <-chan raft.RPC {
 }
 
 func (g *installGuard) relay(r *raft.Raft) {
+	g.raft.Store(r)
 	for rpc := range g.peerTransport.Consumer() {
+		g.complete(rpc)
 		switch request := rpc.Command.(type) {
 		case *raft.InstallSnapshotRequest:
 			g.install(r, rpc, request)

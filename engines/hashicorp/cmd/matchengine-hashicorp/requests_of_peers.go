@@ -57,7 +57,8 @@ func requireWellFormed(request any) error {
 	case *pb.AppendEntriesRequest:
 		err = requireEntries(found.GetEntries(), found.GetPrevLogEntry())
 	case *pb.InstallSnapshotRequest:
-		if found.GetSnapshotVersion() > 0 { // before, the members were in another field
+		// Version 0 has the members in another field, unless an old transport has dropped the version.
+		if found.GetSnapshotVersion() > 0 || len(found.GetConfiguration()) > 0 {
 			err = requireConfiguration(found.GetConfiguration())
 		}
 	}

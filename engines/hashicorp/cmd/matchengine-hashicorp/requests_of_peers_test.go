@@ -67,13 +67,18 @@ func TestAMalformedRequestOfAPeerIsRefused(t *testing.T) {
 			t.Errorf("in a pipeline: expected %q, got %v", problem, err)
 		}
 	}
-	snapshot, err := peer.InstallSnapshot(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = snapshot.Send(&pb.InstallSnapshotRequest{RpcHeader: header, SnapshotVersion: 1})
-	if _, err := snapshot.CloseAndRecv(); err == nil || !strings.Contains(err.Error(), "configuration: ") {
-		t.Errorf("a snapshot without members: %v", err)
+	for problem, request := range map[string]*pb.InstallSnapshotRequest{
+		"without members":                       {RpcHeader: header, SnapshotVersion: 1},
+		"without a version or readable members": {RpcHeader: header, Configuration: []byte{0xc1}},
+	} {
+		snapshot, err := peer.InstallSnapshot(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = snapshot.Send(request)
+		if _, err := snapshot.CloseAndRecv(); err == nil || !strings.Contains(err.Error(), "configuration: ") {
+			t.Errorf("a snapshot %s: %v", problem, err)
+		}
 	}
 }
 
