@@ -192,7 +192,7 @@ class LocalReplica(Protocol):
 
     @property
     def machine_is_readable(self) -> bool:
-        """False between two steps of a long command, and while a snapshot replaces the state."""
+        """False between two steps of a long command, and while ``snapshot`` or ``restore`` runs."""
         ...
 
 

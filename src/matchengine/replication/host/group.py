@@ -55,6 +55,11 @@ class Group:
         self._proposals = GroupedProposals(self._propose, soon)
         self._reader = LeaderReader(config.timing.election_timeout_ms / 1000, tls)
         self._on_stop = on_stop
+        #: One copy of the state at a time, because each is as large as the state.
+        self._copying = asyncio.Lock()
+        #: Cleared while :meth:`examine_copy` calls a method of the machine.
+        self._copied = asyncio.Event()
+        self._copied.set()
         self._watchers: list[Callable[[bool], None]] = [self.clock.leadership_changed]
         self._logged_leader: tuple[Term, ServerId] = (0, "")
         self._leading = self._has_left = self.has_opened = False
@@ -221,6 +226,7 @@ class Group:
 
     async def reach(self, index: Index) -> None:
         """See :class:`ingress.contracts.ReadSource`."""
+        await self._copied.wait()
         await self._index(lambda done: self.backend.replica.wait_applied(index, done))
 
     async def snapshot(self) -> Index:
@@ -237,6 +243,16 @@ class Group:
             return look()
 
         return await shield(self._ask(lambda done: self.backend.replica.examine(look_if_wanted, done)), given_up.set)
+
+    async def examine_copy(self, copy: Callable[[], Callable[[], T]]) -> tuple[Index, T]:
+        """As :meth:`examine`; entries and reads wait for ``copy()``, but not for the function that it returns."""
+        async with self._copying:
+            self._copied.clear()
+            try:
+                index, look = await self.examine(copy)
+            finally:
+                self._copied.set()
+            return index, await shield(asyncio.to_thread(look))
 
     async def _index(self, ask: Callable[[Done], None]) -> Index:
         return (await self._ask(ask)).index
@@ -288,8 +304,8 @@ class Group:
 
     @property
     def machine_is_readable(self) -> bool:
-        """False while a command is half executed, or a snapshot replaces the state."""
-        return self.backend.replica.machine_is_readable
+        """False while a command is half executed, or another thread copies or replaces the state."""
+        return self.backend.replica.machine_is_readable and self._copied.is_set()
 
 
 def _future_of(ask: Callable[[Settle[T]], None]) -> asyncio.Future[T]:

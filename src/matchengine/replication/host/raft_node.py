@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import inspect
 import time
 from collections.abc import Callable, Sequence
@@ -19,7 +18,6 @@ from matchengine.replication.host.group import Group
 from matchengine.replication.host.host import Host
 from matchengine.replication.host.measurements import Metric, ReadMetric
 from matchengine.replication.raft.types import Index, Term
-from matchengine.util.shielding import shield
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -71,7 +69,6 @@ class RaftNode(compat.OldRaftNodeMembers):
         #: Quotas that hold for gRPC and for other endpoints together.
         self.session_limit = self.admission.sessions
         self.request_memory = self.admission.memory
-        self._copying = asyncio.Lock()
 
     start = _method("_host", Host.start)
     stop = _method("_host", Host.stop)
@@ -130,8 +127,7 @@ class RaftNode(compat.OldRaftNodeMembers):
             return await self.group.examine(turn.timed(look))
 
     async def examine_copy(self, copy: Callable[[], Callable[[], T]]) -> tuple[Index, T]:
-        """As :meth:`examine`, but entries wait only for ``copy()``; the function that it returns runs beside them."""
-        # One copy at a time, because each is as large as the state.
-        async with self.admission.pauses.turn() as turn, self._copying:
-            index, look = await self.group.examine(turn.timed(copy, is_copy=True))
-            return index, await shield(asyncio.to_thread(turn.timed(look)))
+        """As :meth:`examine`; entries and reads wait for ``copy()``, but not for the function that it returns."""
+        async with self.admission.pauses.turn() as turn:
+            timed_copy = turn.timed(copy, is_copy=True)
+            return await self.group.examine_copy(lambda: turn.timed(timed_copy()))

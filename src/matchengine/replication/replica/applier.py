@@ -2,7 +2,7 @@
 
 A machine's ``snapshot`` and ``restore``, and examinations of it, may take seconds.  They run on the worker, and newly
 committed entries wait meanwhile.  They do not wait for a finished snapshot to be written to disk, nor for the jobs
-of the machine's keeper, unless that is overfull.
+of the machine's keeper, unless that is overfull.  Reads wait for ``snapshot`` and ``restore`` as well.
 
 An interruptible machine executes a large command in steps, and the node's thread is free between them.  Everything else
 waits for the end of the command, except a restore, which abandons it.
@@ -176,8 +176,9 @@ class Applier:
 
     @property
     def is_readable(self) -> bool:
-        """Whether the state is that of :attr:`applied`: no command is half executed, and no restore is running."""
-        return self._begun is None and not self.restoring and not self._stopped  # a stop may leave half a command
+        """Whether the state is that of :attr:`applied`, and neither ``snapshot`` nor ``restore`` is running."""
+        # A stop may leave half a command.
+        return self._begun is None and not (self.restoring or self._capturing or self._stopped)
 
     def _ask_for_more(self) -> None:
         if self.has_more and not self._more_asked:
@@ -402,6 +403,8 @@ class Applier:
             self._on_captured()
             # Not among the machine's jobs: an examination would wait for the disk, and entries for the examination.
             self._worker.write(frozen, persisted)
+            if self.is_readable:  # unless a restore has begun meanwhile
+                self._reads.release(self.applied)
             self._ask_for_more()
 
         def persisted(written: SnapshotMeta | Failure) -> None:
