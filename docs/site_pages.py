@@ -27,6 +27,7 @@ LINK = re.compile(r"\]\(([^)#:\s]+)(#[^)\s]*)?\)")
 MODULES = (
     "matchengine",
     "matchengine.sync",
+    "matchengine.store",
     "matchengine.client",
     "matchengine.data",
     "matchengine.exchange.codec",

@@ -3,6 +3,7 @@
 The names in ``__all__`` are the library, and those of these modules:
 
 - :mod:`matchengine.sync`: clients without ``async``;
+- :mod:`matchengine.store`: a key-value store with leases, locks and elections;
 - :mod:`matchengine.data`: trades, books and candles as tables;
 - :mod:`matchengine.exchange.codec`: orders and reports in the packed layout;
 - :mod:`matchengine.cluster.local`: a cluster on this machine, for tests and notebooks;

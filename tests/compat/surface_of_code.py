@@ -29,6 +29,7 @@ PUBLIC = {
     "matchengine.data",
     "matchengine.exchange.codec",
     "matchengine.service",
+    "matchengine.store",
     "matchengine.sync",
     "matchengine.testing",
     "matchengine.testing.simulator",

@@ -1,0 +1,32 @@
+"""A ready-made state machine: a key-value store with leases, locks and elections.
+
+It uses only the public names of :mod:`matchengine`, so it is also an example of a machine.
+"""
+
+from matchengine.store.machine import (
+    Acquire,
+    Delete,
+    DeletePrefix,
+    Expire,
+    Grant,
+    Holder,
+    KeepAlive,
+    KeyValue,
+    Put,
+    Revoke,
+    Store,
+)
+
+__all__ = [
+    "Acquire",
+    "Delete",
+    "DeletePrefix",
+    "Expire",
+    "Grant",
+    "Holder",
+    "KeepAlive",
+    "KeyValue",
+    "Put",
+    "Revoke",
+    "Store",
+]

@@ -1,0 +1,266 @@
+"""The store's state machine: keys, leases, and a queue of leases for each lock.
+
+Rules of this file.  A lease's id is the revision at which it was granted, and a lock passes from lease to lease in the
+order of their ids.  The id of the holder's lease therefore only rises, and is the lock's fencing token.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right, insort
+from typing import Final, Literal, TypeAlias
+
+from msgspec import Struct, field
+
+from matchengine import Machine, RejectedError, query
+
+MAX_KEY_LENGTH: Final = 1024
+MIN_TTL_MS: Final = 100
+MAX_TTL_MS: Final = 365 * 24 * 3600 * 1000
+
+
+class Put(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True):
+    """Set a key, which is deleted when ``lease`` ends.  Returns the new revision.
+
+    With ``if_revision``, it changes nothing and returns 0 unless the key has that revision; a missing key has 0.  With
+    ``fence``, it is rejected unless that is the token of a lock's present holder.
+    """
+
+    key: str
+    value: str
+    lease: int = 0
+    if_revision: int | None = None
+    fence: int | None = None
+
+
+class Delete(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True):
+    """Delete a key, under the conditions of :class:`Put`.  Returns the number of deleted keys."""
+
+    key: str
+    if_revision: int | None = None
+    fence: int | None = None
+
+
+class DeletePrefix(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True):
+    """Delete all keys that begin with ``prefix``.  Returns their number."""
+
+    prefix: str
+    fence: int | None = None
+
+
+class Grant(Struct, tag=True, forbid_unknown_fields=True):
+    """Begin a lease, which expires ``ttl_ms`` after its last :class:`KeepAlive`.  Returns its id."""
+
+    ttl_ms: int
+
+
+class Acquire(Struct, tag=True, forbid_unknown_fields=True):
+    """Begin a lease that waits for the lock ``name``, and then holds it until the lease ends.  Returns its id."""
+
+    name: str
+    ttl_ms: int
+    value: str = ""
+
+
+class KeepAlive(Struct, tag=True, forbid_unknown_fields=True):
+    """Restart the time of a lease.  Returns 1, or 0 if the lease has ended."""
+
+    lease: int
+
+
+class Revoke(Struct, tag=True, forbid_unknown_fields=True):
+    """End a lease, which deletes its keys and releases its lock.  Returns 1, or 0 if it has ended before."""
+
+    lease: int
+
+
+class Expire(Struct, tag=True, forbid_unknown_fields=True):
+    """End the leases that have expired, as every other command does first.  Returns 0."""
+
+
+Command: TypeAlias = Put | Delete | DeletePrefix | Grant | Acquire | KeepAlive | Revoke | Expire
+
+
+class KeyValue(Struct, frozen=True, gc=False):
+    """A key with its value, the revision of its last change, and the id of its lease or 0."""
+
+    key: str
+    value: str
+    revision: int
+    lease: int = 0
+
+
+class Holder(Struct, frozen=True):
+    """The holder of a lock, or the leader of an election: its fencing token, and the value that it has announced."""
+
+    token: int
+    value: str
+
+
+class _Lease(Struct):
+    ttl_ms: int
+    lock: str
+    value: str
+    deadline_ns: int = 0
+    #: A set that has the same order on all nodes.
+    keys: dict[str, None] = field(default_factory=dict)
+
+
+class Store(Machine[Command, int]):
+    """A key-value store with leases and locks.  Run it with ``Node(config, Store())``."""
+
+    revision: int = 0
+    values: dict[str, KeyValue] = field(default_factory=dict)
+    #: The keys in ascending order, for prefixes.
+    keys: list[str] = field(default_factory=list)
+    leases: dict[int, _Lease] = field(default_factory=dict)
+    #: The deadline and the id of each lease, in ascending order.
+    deadlines: list[tuple[int, int]] = field(default_factory=list)
+    #: The leases of each lock.  The first holds it, and the others wait.
+    queues: dict[str, list[int]] = field(default_factory=dict)
+    #: The time of the last command.
+    stamp_ns: int = 0
+    #: The clock of the deadlines.  It adds up the forward steps of the log's time, so it neither goes back with a
+    #: leader's clock nor stands still until that has caught up.
+    elapsed_ns: int = 0
+
+    def execute(self, command: Command) -> int:
+        """See the classes of the commands.  Time passes, and leases expire, even if the command is rejected."""
+        self._pass_time(self.entry.appended_at)
+        match command:
+            case Put():
+                return self._put(command)
+            case Delete(key, if_revision, fence):
+                _check_key("key", key)
+                self._check_fence(fence)
+                return self._delete([key]) if self._has_revision(key, if_revision) and key in self.values else 0
+            case DeletePrefix(prefix, fence):
+                _check_key("prefix", prefix)
+                self._check_fence(fence)
+                return self._delete([found.key for found in self.get_prefix(prefix)])
+            case Grant(ttl_ms):
+                return self._grant(_Lease(ttl_ms, "", ""))
+            case Acquire(name, ttl_ms, value):
+                _check_key("name", name)
+                return self._grant(_Lease(ttl_ms, name, value))
+            case KeepAlive(lease) if lease in self.leases:
+                self._drop_deadline(lease)
+                self._set_deadline(lease)
+                return 1
+            case Revoke(lease) if lease in self.leases:
+                self._revoke(lease)
+                return 1
+        return 0
+
+    def next_expiry(self) -> tuple[int, Command] | None:
+        """When the leader has to send a command, so that a lease expires although no client sends one."""
+        if not self.deadlines:
+            return None
+        return self.stamp_ns + self.deadlines[0][0] - self.elapsed_ns, Expire()
+
+    # --- queries ---------------------------------------------------------------------------
+
+    @query
+    def get(self, key: str) -> KeyValue | None:
+        """The key with its value, if it exists."""
+        return self.values.get(key)
+
+    @query
+    def get_prefix(self, prefix: str, after: str = "", limit: int | None = None) -> list[KeyValue]:
+        """The keys that begin with ``prefix`` and are greater than ``after``, in order, and at most ``limit``."""
+        if limit is not None and limit < 1:
+            raise ValueError(f"limit: {limit} is not at least 1")
+        start = max(bisect_left(self.keys, prefix), bisect_right(self.keys, after))
+        end = bisect_right(self.keys, prefix, key=lambda key: key[: len(prefix)])
+        return [self.values[key] for key in self.keys[start : end if limit is None else min(end, start + limit)]]
+
+    @query
+    def holder(self, name: str) -> Holder | None:
+        """Who holds the lock, if anyone does."""
+        queue = self.queues.get(name)
+        return Holder(queue[0], self.leases[queue[0]].value) if queue else None
+
+    @query
+    def standing(self, token: int) -> Literal["holds", "waits", "ended"]:
+        """Whether the lease that :class:`Acquire` has returned holds its lock."""
+        lease = self.leases.get(token)
+        if lease is None or not lease.lock:
+            return "ended"
+        return "holds" if self.queues[lease.lock][0] == token else "waits"
+
+    # --- keys ------------------------------------------------------------------------------
+
+    def _put(self, put: Put) -> int:
+        _check_key("key", put.key)
+        self._check_fence(put.fence)
+        if put.lease and put.lease not in self.leases:
+            raise RejectedError(f"lease: {put.lease} has ended, or was never granted")
+        if not self._has_revision(put.key, put.if_revision):
+            return 0
+        if (old := self.values.get(put.key)) is None:
+            insort(self.keys, put.key)
+        elif old.lease:
+            del self.leases[old.lease].keys[put.key]
+        if put.lease:
+            self.leases[put.lease].keys[put.key] = None
+        self.revision += 1
+        self.values[put.key] = KeyValue(put.key, put.value, self.revision, put.lease)
+        return self.revision
+
+    def _delete(self, keys: list[str]) -> int:
+        for key in reversed(keys):  # from the end, which moves fewer of the remaining keys
+            del self.keys[bisect_left(self.keys, key)]
+            if lease := self.values.pop(key).lease:
+                del self.leases[lease].keys[key]
+        self.revision += bool(keys)
+        return len(keys)
+
+    def _has_revision(self, key: str, revision: int | None) -> bool:
+        if revision is None:
+            return True
+        if revision < 0:
+            raise RejectedError(f"if_revision: {revision} is negative; 0 stands for a missing key")
+        return revision == (self.values[key].revision if key in self.values else 0)
+
+    def _check_fence(self, token: int | None) -> None:
+        if token is not None and self.standing(token) != "holds":
+            raise RejectedError(f"fence: {token} is not the token of a lock's present holder")
+
+    # --- leases ----------------------------------------------------------------------------
+
+    def _pass_time(self, stamp_ns: int) -> None:
+        if stamp_ns:  # 0: the entry has no time
+            self.elapsed_ns += max(0, stamp_ns - self.stamp_ns)
+            self.stamp_ns = stamp_ns
+        while self.deadlines and self.deadlines[0][0] <= self.elapsed_ns:
+            self._revoke(self.deadlines[0][1])
+
+    def _grant(self, lease: _Lease) -> int:
+        if not MIN_TTL_MS <= lease.ttl_ms <= MAX_TTL_MS:
+            raise RejectedError(f"ttl_ms: {lease.ttl_ms} is not from {MIN_TTL_MS} to {MAX_TTL_MS}")
+        self.revision += 1
+        self.leases[self.revision] = lease
+        self._set_deadline(self.revision)
+        if lease.lock:
+            self.queues.setdefault(lease.lock, []).append(self.revision)
+        return self.revision
+
+    def _revoke(self, lease_id: int) -> None:
+        self._delete(list(self.leases[lease_id].keys))
+        self._drop_deadline(lease_id)
+        if name := self.leases.pop(lease_id).lock:
+            self.queues[name].remove(lease_id)
+            if not self.queues[name]:
+                del self.queues[name]
+
+    def _set_deadline(self, lease_id: int) -> None:
+        lease = self.leases[lease_id]
+        lease.deadline_ns = self.elapsed_ns + lease.ttl_ms * 1_000_000
+        insort(self.deadlines, (lease.deadline_ns, lease_id))
+
+    def _drop_deadline(self, lease_id: int) -> None:
+        del self.deadlines[bisect_left(self.deadlines, (self.leases[lease_id].deadline_ns, lease_id))]
+
+
+def _check_key(name: str, key: str) -> None:
+    if not 1 <= len(key) <= MAX_KEY_LENGTH:
+        raise RejectedError(f"{name}: {key[:40]!r} has {len(key)} characters, not from 1 to {MAX_KEY_LENGTH}")
