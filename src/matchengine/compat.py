@@ -54,7 +54,7 @@ MOVED: Final = {
     "matchengine.client.live_books": "matchengine.venue.client.live_books",
     "matchengine.client.order_entry_stream": "matchengine.venue.client.order_entry_stream",
     "matchengine.client.partners": "matchengine.venue.client.feeds",
-    "matchengine.client.reads_in_turn": "matchengine.venue.client.reads_in_turn",
+    "matchengine.client.reads_in_turn": "matchengine.venue.client.exchange_reads",
     "matchengine.client.rejections": "matchengine.venue.client.rejections",
     "matchengine.client.session:Client": "matchengine:Client",
     "matchengine.client.targets": "matchengine.replication.client.leader_finder",

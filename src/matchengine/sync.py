@@ -11,6 +11,7 @@ event loop runs the node: the node could not answer.
 from __future__ import annotations
 
 import asyncio
+import os
 import threading
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterator, Sequence
 from concurrent.futures import CancelledError, Future
@@ -52,6 +53,8 @@ class _Blocking(Generic[X]):
         self._giving = threading.Lock()
         #: The client whose thread does the work: another one for a reader that shares its connections.
         self._owner: _Blocking[Any] = self
+        #: The process in which it was opened.  A forked child has the client, but not its thread.
+        self._process = 0
 
     def open(self) -> None:
         """Connect.  A client opens once: RefusedError for one that was closed or could not connect."""
@@ -59,6 +62,7 @@ class _Blocking(Generic[X]):
             return
         if self._thread is not None:
             raise RefusedError("the client was open before, and a client opens only once; make a new one")
+        self._process = os.getpid()
         self._loop = loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=loop.run_forever, name="matchengine-sync", daemon=True)
         self._thread.start()
@@ -69,8 +73,8 @@ class _Blocking(Generic[X]):
             raise
 
     def close(self) -> None:
-        """End the session, the connections and the thread."""
-        if self._loop is not None:
+        """End the session, the connections and the thread.  In a forked child it leaves them to the parent."""
+        if self._loop is not None and not self._is_inherited():
             try:
                 self._run(_leave(self._client))
             finally:
@@ -85,6 +89,9 @@ class _Blocking(Generic[X]):
     ) -> None:
         self.close()
 
+    def _is_inherited(self) -> bool:
+        return self._owner._process not in (0, os.getpid())
+
     def _run(self, work: Coroutine[Any, Any, T]) -> T:
         """The result of ``work``, which runs on the client's thread; Ctrl-C cancels it."""
         if threading.current_thread() is self._owner._thread:
@@ -98,6 +105,9 @@ class _Blocking(Generic[X]):
 
     def _give(self, work: Coroutine[Any, Any, T]) -> Future[T]:
         """Begin ``work`` on the client's thread."""
+        if self._is_inherited():
+            work.close()
+            raise RefusedError("the client was opened before this process was forked; open clients only after the fork")
         with self._giving:
             if (loop := self._owner._loop) is None:
                 work.close()
@@ -124,7 +134,9 @@ class _Blocking(Generic[X]):
             while found := self._run(advance()):
                 yield found[0]
         finally:
-            if self._owner._loop is not None:  # otherwise the end of the client has ended them
+            if (
+                self._owner._loop is not None and not self._is_inherited()
+            ):  # otherwise the end of the client has ended them
                 self._run(end())
 
     def _end_loop(self) -> None:

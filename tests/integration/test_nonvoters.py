@@ -10,7 +10,8 @@ from running_nodes import started
 
 from matchengine.cluster.local import ClusterEngine, LocalCluster, engine_of
 from matchengine.cluster.processes import NodeProcess, free_addresses
-from matchengine.venue.client import feeds, read_nodes
+from matchengine.replication.client import known_nodes
+from matchengine.venue.client import feeds
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.server.subscribers import QUIET_S
 
@@ -28,7 +29,7 @@ def subscribers_at(metrics):
 async def test_streams_find_a_new_nonvoter_leave_it_when_it_fails_and_return(engine, tmp_path, monkeypatch, request):
     if engine is ClusterEngine.HASHICORP:
         request.getfixturevalue("go_programs")
-    monkeypatch.setattr(read_nodes, "SURVEY_S", 0.1)
+    monkeypatch.setattr(known_nodes, "SURVEY_S", 0.1)
     monkeypatch.setattr(feeds, "SILENCE_S", QUIET_S / 2)
     address, metrics = free_addresses(2)
     nonvoter = NodeProcess("reads", address, tmp_path, bootstrap=False, engine=engine_of(engine, 1))

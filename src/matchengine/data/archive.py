@@ -36,11 +36,12 @@ from matchengine.errors import (
 from matchengine.export.following import last_index
 from matchengine.export.monitor import ExportMonitor
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
+from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.storage.files import OsFileSystem, make_directory
+from matchengine.venue.client.exchange_reads import is_current
 from matchengine.venue.client.feeds import FeedNodes
 from matchengine.venue.client.landmarks import NO_LANDMARK, Landmark
-from matchengine.venue.client.read_nodes import ReadNodes
 from matchengine.venue.client.reader import ExchangeReader
 
 #: So many rows are written at once, however little time has passed.  Two such writes do not fit one file, so an archive
@@ -262,7 +263,7 @@ async def archive(
             monitor = ExportMonitor()
             await stack.enter_async_context(monitor.serving(settings.probes, addresses, tls))
             reader = ExchangeReader(addresses, timeout_s=_TIMEOUT_S, tls=tls, cluster=cluster)
-            read_nodes = ReadNodes(parse_addresses(addresses), Channels(tls, cluster=cluster))
+            read_nodes = KnownNodes(parse_addresses(addresses), Channels(tls, cluster=cluster), is_current)
             stack.push_async_callback(reader.close)
             stack.push_async_callback(read_nodes.close)
             feeds = _feeds(settings, reader, FeedNodes(read_nodes, _TIMEOUT_S))

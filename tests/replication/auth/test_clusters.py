@@ -129,8 +129,10 @@ async def test_what_a_client_may_not_do_is_an_error_that_names_the_role(certific
     cluster = Cluster(tmp_path, IDS, certificates / "ours")
     async with cluster.make("a"), cluster.make("b"):
         await cluster.leader()
-        with pytest.raises(SessionRefusedError, match="Open needs the role trader or funder; this is viewer vera"):
-            await cluster.client("vera").open()
+        async with cluster.client("vera") as viewer:
+            assert (await viewer.query(Words.copy)).counts == {}
+            with pytest.raises(SessionRefusedError, match="need the role trader or funder; this is viewer vera"):
+                await viewer.apply("x")
 
 
 def test_a_client_learns_that_tls_is_why_no_node_answers(certificates, tmp_path, portal):

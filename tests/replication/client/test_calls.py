@@ -10,6 +10,7 @@ import pytest
 from matchengine.errors import BusyError, NotLeaderError, StoppedError, UnknownOutcomeError
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.grpc_calls import Calls, failure
+from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import connect
 from matchengine.replication.server.errors import failure_of
 
@@ -34,14 +35,14 @@ def test_a_client_knows_whether_a_node_has_taken_its_command(error, is_refusal):
 
 
 async def test_a_timer_that_has_struck_is_forgotten():
-    calls, struck = Calls(Channels(), tuple, pytest.fail), asyncio.Event()
+    calls, struck = Calls(KnownNodes((), Channels()), 1.0, tuple, pytest.fail), asyncio.Event()
     calls.later(0, struck.set)
     await struck.wait()
     assert not calls._timers
 
 
 async def test_what_is_in_flight_ends_with_the_client():
-    calls, struck = Calls(Channels(), tuple, pytest.fail), asyncio.Event()
+    calls, struck = Calls(KnownNodes((), Channels()), 1.0, tuple, pytest.fail), asyncio.Event()
     calls.later(0, struck.set)
     waiting = calls.spawn(asyncio.Event().wait())
     await calls.close()

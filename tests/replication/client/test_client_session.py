@@ -7,6 +7,7 @@ import grpc
 import pytest
 
 from matchengine.client import Client
+from matchengine.cluster.processes import free_addresses
 from matchengine.errors import (
     NoLeaderError,
     RefusedError,
@@ -17,9 +18,10 @@ from matchengine.errors import (
 )
 from matchengine.replication.client import failover
 from matchengine.replication.client import grpc_calls as calls
-from matchengine.replication.client import leader_finder as leader_module
-from matchengine.replication.client.channel_pool import ClusterIdentity
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.reads_in_turn import ReadsInTurn
 from matchengine.replication.sessions import SessionLimits, close_envelope
 from matchengine.v1 import exchange_pb2
 from matchengine.v1 import machine_pb2 as pb
@@ -383,26 +385,23 @@ async def test_an_idle_session_is_kept_alive(memory_cluster, monkeypatch):
 
 async def test_a_read_in_vain_reports_what_the_nodes_that_run_said():
     async def leaderless(channel):
-        if channel == "127.0.0.1:1":
+        if channel is nodes.channels.get(down):
             raise grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), grpc.aio.Metadata(), "refused")
         reason = grpc.aio.Metadata(("matchengine-reason", "no-quorum"))
         raise grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), reason, "no leader is known")
 
-    class Addresses:
-        cluster = ClusterIdentity()
-
-        def get(self, address):
-            return address
-
-    for order in (("127.0.0.1:1", "127.0.0.1:2"), ("127.0.0.1:2", "127.0.0.1:1")):
+    down, running = free_addresses(2)
+    nodes = KnownNodes([down, running], Channels())
+    for order in ((down, running), (running, down)):
         with pytest.raises(NoLeaderError, match=r"no node could answer within 0.1 s: no leader is known"):
-            await leader_module.read_any(order, Addresses(), leaderless, 0.1)
+            await ReadsInTurn(nodes, 0.1).ask(order, leaderless, lambda channel: channel)
+    await nodes.close()
 
 
 async def test_queries_go_to_any_node_that_answers(memory_cluster, monkeypatch):
     from matchengine.replication.client import client as session
 
-    monkeypatch.setattr(session, "ATTEMPT_S", 0.1)
+    monkeypatch.setattr(session, "PROBE_S", 0.1)
     async with memory_cluster(2) as cluster, Client(addresses(cluster)) as client:
         await client.apply(b"x")
         assert await client.query(b"count") == b"1"

@@ -113,7 +113,7 @@ async def test_a_foreign_address_is_passed_over_while_the_own_cluster_answers(fo
 async def test_a_successor_answers_at_most_addresses_and_the_own_cluster_at_none(monkeypatch, nodes, successor):
     """The client's cluster is a.  A node is down (-), has no identity (.), or answers for a cluster."""
 
-    async def status_at(address, _channels):
+    async def status_at(address, *_):
         node = nodes[int(address)]
         return None if node == "-" else StatusResponse(cluster_id=node.strip(".") * 16)
 

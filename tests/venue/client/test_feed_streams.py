@@ -11,15 +11,25 @@ import pytest
 
 from matchengine.errors import NoLeaderError
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
+from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.venue.client import feeds
 from matchengine.venue.client.feeds import FeedNodes
-from matchengine.venue.client.read_nodes import ReadNodes
+
+
+class GivenNodes(KnownNodes):
+    """The channels of these tests carry nothing but feeds."""
+
+    async def learn_members(self, _address, _timeout_s):
+        return ()
+
+    async def _probe(self, _address):
+        pass
 
 
 def feed_nodes(addresses, channels, timeout_s, turn=1) -> FeedNodes:
-    return FeedNodes(ReadNodes(addresses, channels, prefer_nonvoters=False), timeout_s, turn)
+    return FeedNodes(GivenNodes(addresses, channels), timeout_s, turn)
 
 
 class Call:

@@ -9,8 +9,8 @@ from feed_market import Market, order, take
 from matchengine.data.archive_feeds import ArchivedBooks
 from matchengine.errors import BusyError
 from matchengine.exchange.types import Side
+from matchengine.replication.client import known_nodes
 from matchengine.replication.raft.types import Server, Suffrage
-from matchengine.venue.client import read_nodes
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.server import subscribers
 
@@ -20,7 +20,7 @@ VOTERS, NONVOTERS = {0, 1}, {2, 3}
 @pytest.fixture
 def cluster(serving, make_node, monkeypatch):
     """``async with cluster() as (exchange, reader)``; the reader has the addresses of the nodes ``given``."""
-    monkeypatch.setattr(read_nodes, "SURVEY_S", 3600)
+    monkeypatch.setattr(known_nodes, "SURVEY_S", 3600)
 
     @asynccontextmanager
     async def start(given=VOTERS, identity="a" * 16, **options):
@@ -44,7 +44,7 @@ async def survey(reader):
     """Let the first survey end, and take another one."""
     await reader.instruments()
     await reader._read_nodes.discovered()
-    await reader._read_nodes._take_survey()
+    await reader._read_nodes._take_survey("")
 
 
 async def asked(exchange, work):
@@ -110,7 +110,7 @@ async def test_streams_spread_stay_and_leave_a_nonvoter_that_lags(cluster):
         assert await asked(exchange, publish(2)) == set()
         exchange.nodes[2].group.ask_read_index = lambda _leader: asyncio.sleep(0, 2**40)
         exchange.nodes[2].group.reach = lambda _index: asyncio.Event().wait()
-        await reader._read_nodes._take_survey()
+        await reader._read_nodes._take_survey("")
         assert await asked(exchange, publish(3)) == {3}
 
 

@@ -13,11 +13,15 @@ import grpc
 from matchengine.replication.auth.contexts import client_context
 from matchengine.replication.auth.directory import TlsDirectory, current
 from matchengine.replication.auth.expiry import CertificateExpiry
-from matchengine.replication.auth.identity import session_name
+from matchengine.replication.auth.identity import AccessRole, session_name
 from matchengine.replication.auth.probe import explain_silence
+from matchengine.replication.client.contracts import PROBE_S
+from matchengine.replication.client.forking import connected, require_no_inherited_connections
 from matchengine.replication.client.shared_reads import SharingChannel
 from matchengine.replication.transport.cluster_calls import for_cluster
 from matchengine.replication.transport.grpc_endpoints import service_channel
+from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
 #: The directory of a client's certificate (``docs/security.md``); if it is empty, connections are not encrypted.
 TlsPath: TypeAlias = str | os.PathLike[str]
@@ -80,9 +84,29 @@ class Channels:
             self._channels.clear()
         channel = self._channels.get(address)
         if channel is None:
+            require_no_inherited_connections()
+            connected[os.getpid()] += not (self._channels or self._outdated)
             naming = for_cluster(service_channel(address, self._tls, self._max_unread_bytes), lambda: self.cluster.id)
             channel = self._channels[address] = SharingChannel(naming, lambda: self.cluster.id)
         return channel
+
+    async def is_occupied(self, address: str) -> bool:
+        """Whether the node's process runs, while its event loop answers nothing, as during a long query.
+
+        gRPC's own threads accept a new connection then.  A process that is paused or cut off accepts none.
+        """
+        async with service_channel(address, self._tls) as channel:
+            try:
+                await ClusterStub(channel).Status(StatusRequest(), timeout=PROBE_S)
+            except grpc.aio.AioRpcError as error:
+                is_connected = channel.get_state() is grpc.ChannelConnectivity.READY
+                return is_connected and error.code() is grpc.StatusCode.DEADLINE_EXCEEDED
+        return False
+
+    def viewer(self) -> str:
+        """The identity in the client's certificate if that has the role viewer, otherwise ``""``."""
+        identity = None if self._tls is None else self._tls.current.identity
+        return str(identity) if identity is not None and identity.role is AccessRole.VIEWER else ""
 
     def tls_context(self) -> ssl.SSLContext | None:
         """For a connection to a node without gRPC; None without a certificate."""
@@ -104,5 +128,6 @@ class Channels:
         """Close all of them."""
         for channel in (*self._channels.values(), *self._outdated):
             await channel.close()
+        connected[os.getpid()] -= bool(self._channels or self._outdated)
         self._channels.clear()
         self._outdated.clear()

@@ -8,12 +8,12 @@ from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 import grpc
 
-from matchengine.errors import RefusedError
+from matchengine.errors import RefusedError, SessionRefusedError
 from matchengine.replication.client.channel_pool import TlsPath
-from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.leader_finder import read_any
+from matchengine.replication.client.contracts import PROBE_S
+from matchengine.replication.client.leader_finder import LeaderFinder
+from matchengine.replication.client.reads_in_turn import ReadsInTurn
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
-from matchengine.replication.client.shared_reads import stub_on
 from matchengine.replication.contracts.machine import Machine, codec_of
 from matchengine.replication.sessions import MAX_COMMAND_BYTES
 from matchengine.v1 import machine_pb2 as pb
@@ -96,6 +96,19 @@ class Client(SessionClient[bytes, bytes]):
         tls: TlsPath = "",
     ) -> None:
         super().__init__(MachineWire(), addresses, name=name, timeout_s=timeout_s, window=window, tls=tls)
+        self._reads = ReadsInTurn(self.nodes, timeout_s, may_be_long=True)
+
+    async def open(self) -> None:
+        """Find the leader and open the session.  A viewer gets none, and can only read."""
+        if viewer := self.channels.viewer():
+            await self.nodes.meet(
+                await LeaderFinder(self.addresses, self.channels).find(self.timeout_s), self.timeout_s
+            )
+            self.session.forgo(
+                SessionRefusedError(f"session: commands need the role trader or funder; this is {viewer}")
+            )
+        else:
+            await super().open()
 
     def check(self, command: bytes) -> None:
         """TypeError for what is not ``bytes``, RefusedError for a command that no entry can hold.
@@ -110,14 +123,15 @@ class Client(SessionClient[bytes, bytes]):
     async def query(self, request: bytes) -> bytes:
         """A linearizable read, from any node; RefusedError when the machine cannot answer it."""
         self.session.require_open()
-
-        async def ask(channel: grpc.aio.Channel) -> pb.QueryResponse:
-            response: pb.QueryResponse = await stub_on(channel, MachineStub).Query(
-                pb.QueryRequest(query=request), timeout=ATTEMPT_S
-            )
-            return response
-
-        return (await read_any(self.addresses, self.channels, ask, self.timeout_s)).answer
+        message, reads = pb.QueryRequest(query=request), self._reads
+        reads.timeout_s = self.timeout_s
+        response: pb.QueryResponse = await reads.ask(
+            reads.next_nodes(self.session.leader),
+            lambda stub: stub.Query(message, timeout=self.timeout_s),
+            MachineStub,
+            PROBE_S,
+        )
+        return response.answer
 
 
 class MachineClient(Generic[C, R]):

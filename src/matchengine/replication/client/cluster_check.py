@@ -28,10 +28,10 @@ _OTHERS_S: Final = 0.25
 ASK_AGAIN_S: Final = 10.0
 
 
-async def status_at(address: str, channels: Channels) -> StatusResponse | None:
+async def status_at(address: str, channels: Channels, timeout_s: float = ATTEMPT_S) -> StatusResponse | None:
     """The status of a node of any cluster; None if it does not answer."""
     try:
-        status: StatusResponse = await ClusterStub(channels.get(address)).Status(StatusRequest(), timeout=ATTEMPT_S)
+        status: StatusResponse = await ClusterStub(channels.get(address)).Status(StatusRequest(), timeout=timeout_s)
     except grpc.aio.AioRpcError:
         return None
     return status
@@ -43,11 +43,11 @@ def cluster_of(status: StatusResponse) -> str | None:
     return status.cluster_id if status.cluster_id or knows_all else None
 
 
-async def learn_cluster(addresses: Sequence[str], channels: Channels) -> None:
+async def learn_cluster(addresses: Sequence[str], channels: Channels, timeout_s: float = ATTEMPT_S) -> None:
     """Keep to the cluster at ``addresses``, unless the client has one; WrongClusterError if they are of several."""
     cluster = channels.cluster
     cluster.ask_again_s = time.monotonic() + ASK_AGAIN_S
-    found = {} if cluster.id else await _statuses_at(addresses, channels)
+    found = {} if cluster.id else await _statuses_at(addresses, channels, timeout_s)
     # Another client with the same ClusterIdentity may have learned it meanwhile.
     own = cluster.id or next((status.cluster_id for status in found.values() if status.cluster_id), "")
     for address, status in found.items():
@@ -59,6 +59,15 @@ async def learn_cluster(addresses: Sequence[str], channels: Channels) -> None:
     if not any(cluster.has_answered or is_leader(status) for status in lacking):
         cluster.id = own
     cluster.has_answered |= bool(own or found)
+
+
+async def adopt_identity(addresses: Sequence[str], channels: Channels) -> None:
+    """For a client that no node has served yet: keep to the cluster of the nodes at ``addresses``, if they agree."""
+    cluster = channels.cluster
+    if not (cluster.id or cluster.has_answered):
+        found = {status.cluster_id for status in (await _statuses_at(addresses, channels)).values()}
+        if len(found) == 1:
+            cluster.id = cluster.id or found.pop()
 
 
 async def notice_upgrade(address: str, addresses: Sequence[str], channels: Channels) -> None:
@@ -113,7 +122,9 @@ async def successor_of(addresses: Sequence[str], channels: Channels) -> str:
     return next((other for other, nodes in found.items() if 2 * nodes > len(set(addresses))), "")
 
 
-async def _statuses_at(addresses: Sequence[str], channels: Channels) -> dict[str, StatusResponse]:
+async def _statuses_at(
+    addresses: Sequence[str], channels: Channels, timeout_s: float = ATTEMPT_S
+) -> dict[str, StatusResponse]:
     """The status of each node that answers, in their order; ends early when one is of the client's cluster."""
     own, found = channels.cluster.id, dict[str, StatusResponse]()
     loop = asyncio.get_running_loop()
@@ -121,7 +132,7 @@ async def _statuses_at(addresses: Sequence[str], channels: Channels) -> dict[str
     silent = set(addresses)
 
     async def ask(address: str) -> None:
-        status = await status_at(address, channels)
+        status = await status_at(address, channels, timeout_s)
         silent.remove(address)
         if status is not None:
             found[address] = status

@@ -13,8 +13,10 @@ from matchengine.errors import MatchEngineError
 
 T_contra = TypeVar("T_contra", contravariant=True)
 
-#: Time limit for one call to one node, in seconds.
+#: After so many seconds without an answer, a client looks for another node.  Also the time limit of a probe.
 ATTEMPT_S: Final = 1.0
+#: A query waits so long before it probes its node, and so long for that probe.
+PROBE_S: Final = ATTEMPT_S / 2
 
 
 class NodeStatus(NamedTuple):
@@ -68,7 +70,7 @@ class Nodes(Protocol):
         ...
 
     def ask_status(self, address: str, done: Callable[[NodeStatus | None], None]) -> None:
-        """The status of the node; None if it does not answer within ``ATTEMPT_S``."""
+        """The status of the node; None if it does not answer in time."""
         ...
 
 
@@ -88,7 +90,7 @@ class SessionWorld(Nodes, Protocol):
     """Calls for sessions."""
 
     def open_session(self, address: str, done: Callable[[Opened | CallFailure], None]) -> None:
-        """Open a session, within ``ATTEMPT_S``."""
+        """Open a session; it fails if the node does not answer in time, or is replaced as the leader."""
         ...
 
     def keep_alive(self, address: str, session_id: int, done: Callable[[int | CallFailure], None]) -> None:

@@ -18,7 +18,7 @@ Each change of state begins an attempt, and callbacks of earlier attempts are ig
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final, Generic, TypeVar
 
 from matchengine.errors import MatchEngineError, SessionRefusedError
@@ -52,16 +52,22 @@ class SessionDriver(Generic[C, T]):
     """Drives one session, whose commands are in ``commands``.
 
     ``leader`` is the address of the last known leader, ``streams`` the number of streams so far.  ``is_over`` after the
-    end of the session.
+    end of the session.  It looks for the leader at ``addresses`` and at the ``members()`` that its owner has learned.
     """
 
-    def __init__(self, addresses: Sequence[str], cluster: SessionWorld, owner: SessionOwner[T]) -> None:
+    def __init__(
+        self,
+        addresses: Sequence[str],
+        cluster: SessionWorld,
+        owner: SessionOwner[T],
+        members: Callable[[], Sequence[str]] = tuple,
+    ) -> None:
         self.commands: CommandQueue[C, T] = CommandQueue()
         self.leader = ""
         self.streams = 0
         self._cluster = cluster
         self._owner = owner
-        self._search = LeaderSearch(addresses, cluster)
+        self._search = LeaderSearch(addresses, cluster, members=members)
         self._stream: CommandStream | None = None
         #: The number of the current attempt; callbacks of earlier ones are ignored.
         self._attempt = 0

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import random
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final
@@ -10,28 +11,40 @@ from typing import Any, Final
 import grpc
 
 from matchengine.errors import ForbiddenError, RefusedError, WrongClusterError
-from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.cluster_check import is_usable, status_at
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, NodeStatus, Opened
+from matchengine.replication.client.known_nodes import KnownNodes
+from matchengine.replication.client.leader_search import pause_s
 from matchengine.replication.client.server_role import is_leader
 from matchengine.replication.contracts.failures import FailureReason, read_leader, read_reason
 from matchengine.v1 import machine_pb2 as pb
+from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.machine_pb2_grpc import SessionsStub
+
+logger = logging.getLogger(__name__)
 
 
 class Calls:
     """See :class:`matchengine.replication.client.contracts.Nodes`; there are no callbacks after :meth:`cancel`.
 
-    ``on_wrong_cluster`` is called when only nodes of other clusters answer at the ``addresses()`` of the owner.
+    ``on_wrong_cluster`` is called when only nodes of other clusters answer at the ``addresses()`` of the owner.  A call
+    may take the owner's ``timeout_s``: with a shorter limit, a busy node would only answer calls that were given up.
     """
 
     def __init__(
         self,
-        channels: Channels,
+        nodes: KnownNodes,
+        timeout_s: float,
         addresses: Callable[[], Sequence[str]],
         on_wrong_cluster: Callable[[WrongClusterError], object],
     ) -> None:
-        self.channels = channels
+        self.nodes = nodes
+        self.channels = nodes.channels
+        self.timeout_s = timeout_s
+        #: Who waits for the status of each node.  A new search takes over the call of the one before.
+        self._asking: dict[str, Callable[[NodeStatus | None], None]] = {}
+        #: The term of the last leader that was found.
+        self._term = 0
         self._addresses = addresses
         self._on_wrong_cluster = on_wrong_cluster
         self._tasks: set[asyncio.Task[None]] = set()
@@ -44,6 +57,7 @@ class Calls:
         for timer in self._timers:
             timer.cancel()
         self._timers.clear()
+        self._asking.clear()
 
     # --- Nodes -----------------------------------------------------------------------------
 
@@ -63,16 +77,29 @@ class Calls:
 
     def ask_status(self, address: str, done: Callable[[NodeStatus | None], None]) -> None:
         """See :class:`matchengine.replication.client.contracts.Nodes`."""
-        self.spawn(self._ask_status(address, done))
+        if address not in self._asking:
+            self.spawn(self._ask_status(address))
+        self._asking[address] = done
 
-    async def _ask_status(self, address: str, done: Callable[[NodeStatus | None], None]) -> None:
-        status, found = await status_at(address, self.channels), None
+    async def _ask_status(self, address: str) -> None:
+        status, found = await status_at(address, self.channels, max(self.timeout_s, ATTEMPT_S)), None
         try:
-            if status is not None and await is_usable(address, status, self._addresses(), self.channels):
+            if status is not None and await self._is_usable(address, status):
                 found = NodeStatus(is_leader(status), status.leader_address)
+                if found.leads:
+                    self._term = status.term
+                elif not found.leader_address:
+                    self.nodes.ask_for_members(address)
         except WrongClusterError as error:
             self._on_wrong_cluster(error)
-        done(found)
+        if done := self._asking.pop(address, None):
+            done(found)
+
+    async def _is_usable(self, address: str, status: StatusResponse) -> bool:
+        if self.channels.cluster.id and address not in self.nodes.given:
+            # Behind NAT, a stranger may answer at a member's address.  That says nothing about the client's cluster.
+            return self.nodes.accept(address, status)
+        return await is_usable(address, status, self._addresses(), self.channels)
 
     # --- tasks -----------------------------------------------------------------------------
 
@@ -94,27 +121,106 @@ class SessionCalls(Calls):
 
     def __init__(
         self,
-        channels: Channels,
+        nodes: KnownNodes,
+        timeout_s: float,
         addresses: Callable[[], Sequence[str]],
         on_wrong_cluster: Callable[[WrongClusterError], object],
         name: str,
     ) -> None:
-        super().__init__(channels, addresses, on_wrong_cluster)
+        super().__init__(nodes, timeout_s, addresses, on_wrong_cluster)
         self._name = name
+        #: Why the last attempt to open a session has failed, if the node has said it.
+        self.open_failure = ""
+        #: The calls that open a session.  They outlive :meth:`cancel`, because only their answer has the id to close.
+        self._openings: list[asyncio.Task[Opened | CallFailure]] = []
 
     def open_session(self, address: str, done: Callable[[Opened | CallFailure], None]) -> None:
         """See :class:`matchengine.replication.client.contracts.SessionWorld`."""
-        self.spawn(self._open_session(address, done))
+        self._openings = [each for each in self._openings if not each.done() or _session_of(each)]
+        self._openings.append(opening := asyncio.create_task(self._open(address)))
 
-    async def _open_session(self, address: str, done: Callable[[Opened | CallFailure], None]) -> None:
-        stub = SessionsStub(self.channels.get(address))
-        result: Opened | CallFailure
+        async def report() -> None:
+            successor = await self._wait_while_leading(opening)
+            done(CallFailure(f"{address} no longer leads", hint=successor) if successor else opening.result())
+
+        self.spawn(report())
+
+    async def _open(self, address: str) -> Opened | CallFailure:
+        stub, request = SessionsStub(self.channels.get(address)), pb.OpenSessionRequest(client_name=self._name)
         try:
-            response = await stub.Open(pb.OpenSessionRequest(client_name=self._name), timeout=ATTEMPT_S)
-            result = Opened(response.session_id, response.status, response.detail)
+            response = await stub.Open(request, timeout=self.timeout_s + ATTEMPT_S)
         except grpc.aio.AioRpcError as error:
-            result = failure(error)
-        done(result)
+            self.open_failure = failure_text(address, error)
+            return failure(error)
+        return Opened(response.session_id, response.status, response.detail)
+
+    async def close_sessions(self, leader: str) -> None:
+        """Close each session that was opened, also one whose answer came too late to be used."""
+        openings, self._openings = self._openings, []
+        try:
+            if pending := [each for each in openings if not each.done()]:
+                await asyncio.wait(pending, timeout=min(self.timeout_s, ATTEMPT_S))
+        finally:
+            for opening in openings:
+                opening.cancel()  # the node closes a session whose caller has gone
+        try:
+            async with asyncio.timeout(self.timeout_s):
+                for session_id in filter(None, map(_session_of, openings)):
+                    while leader and not await self._close(leader, session_id):
+                        await asyncio.sleep(pause_s(self.jitter()))
+                        leader = await self._next_to_ask(leader)
+        except TimeoutError:
+            logger.warning(
+                "the session was not closed within %(timeout)g s; it will expire", {"timeout": self.timeout_s}
+            )
+
+    async def _close(self, address: str, session_id: int) -> bool:
+        """Whether the node has given a final answer."""
+        call = SessionsStub(self.channels.get(address)).Close(pb.CloseSessionRequest(session_id=session_id))
+        closing = asyncio.ensure_future(call)
+        try:
+            if await self._wait_while_leading(closing):
+                return False
+            closing.result()
+        except grpc.aio.AioRpcError as error:
+            return not may_retry(error)
+        finally:
+            closing.cancel()
+        return True
+
+    async def _next_to_ask(self, last: str) -> str:
+        """The leader, or ``last`` during an election; ``""`` if too few nodes run to wait for one."""
+        statuses = await self._statuses()
+        if leaders := [address for address, status in statuses.items() if is_leader(status)]:
+            leader = max(leaders, key=lambda address: statuses[address].term)
+            self._term = statuses[leader].term
+            return leader
+        return last if len({status.id for status in statuses.values()}) > 1 else ""
+
+    async def _wait_while_leading(self, call: asyncio.Future[Any]) -> str:
+        """Wait for a call to the leader; if a later term has a leader first, returns its address instead of ``""``."""
+
+        async def successor() -> str:
+            while True:
+                await asyncio.sleep(ATTEMPT_S)
+                for status in (await self._statuses()).values():
+                    if status.term > self._term and status.leader_address:
+                        return status.leader_address
+
+        search = asyncio.create_task(successor())
+        try:
+            await asyncio.wait([call, search], return_when=asyncio.FIRST_COMPLETED)
+            return "" if call.done() else search.result()
+        finally:
+            search.cancel()
+
+    async def _statuses(self) -> dict[str, StatusResponse]:
+        """The status of each node of the client's cluster that answers."""
+        addresses, own = self._addresses(), self.channels.cluster.id
+        found = zip(
+            addresses, await asyncio.gather(*(status_at(each, self.channels) for each in addresses)), strict=True
+        )
+        return {address: status for address, status in found if status is not None and own in ("", status.cluster_id)}
 
     def keep_alive(self, address: str, session_id: int, done: Callable[[int | CallFailure], None]) -> None:
         """See :class:`matchengine.replication.client.contracts.SessionWorld`."""
@@ -125,9 +231,16 @@ class SessionCalls(Calls):
         result: int | CallFailure
         try:
             result = (await stub.KeepAlive(pb.KeepAliveRequest(session_id=session_id), timeout=ATTEMPT_S)).status
+            self.nodes.answered(address)
         except grpc.aio.AioRpcError as error:
             result = failure(error)
         done(result)
+
+
+def _session_of(opening: asyncio.Task[Opened | CallFailure]) -> int:
+    """The id of the session that a call has opened, or 0."""
+    result = opening.result() if opening.done() and not opening.cancelled() else None
+    return result.session_id if isinstance(result, Opened) and result.status == pb.SESSION_STATUS_OK else 0
 
 
 _RETRY: Final = frozenset(

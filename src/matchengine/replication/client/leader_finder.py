@@ -1,4 +1,4 @@
-"""Finds a node among some addresses: the leader, any that serves a read, or the first that is healthy.
+"""Finds a node among some addresses: the leader, or the first that is healthy.
 
 A plain gRPC channel reaches the leader by health checks, with :func:`channel_target` and :func:`leader_options`.  This
 works with every node that reports leadership in the health service, HashiCorp Raft's included.
@@ -11,8 +11,8 @@ import contextlib
 import json
 import random
 import socket
-from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, TypeVar
+from collections.abc import Sequence
+from typing import Final
 
 import grpc
 from grpc_health.v1.health_pb2 import HealthCheckRequest, HealthCheckResponse
@@ -20,20 +20,16 @@ from grpc_health.v1.health_pb2_grpc import HealthStub
 
 from matchengine.errors import NoLeaderError
 from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.cluster_check import (
-    confirm_cluster,
-    learn_cluster,
-    notice_upgrade,
-    require_cluster,
-    status_at,
-)
-from matchengine.replication.client.grpc_calls import Calls, is_silence, may_retry, refusal
+from matchengine.replication.client.cluster_check import learn_cluster, require_cluster, status_at
+from matchengine.replication.client.forking import require_no_inherited_connections
+from matchengine.replication.client.grpc_calls import Calls, may_retry, refusal
+from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_search import LeaderSearch, pause_s
+from matchengine.replication.client.server_role import is_leader
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.config import check_address
 from matchengine.replication.contracts.failures import FailureReason, read_reason
-
-T = TypeVar("T")
+from matchengine.v1.cluster_pb2 import StatusResponse
 
 #: How users of github.com/Jille/grpc-multi-resolver write a list of addresses.
 MULTI: Final = "multi:///"
@@ -77,13 +73,16 @@ class LeaderFinder:
 
     async def find(self, timeout_s: float) -> str:
         """The address of a node that leads now; raises NoLeaderError after ``timeout_s``."""
+        require_no_inherited_connections()
         found: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+        nodes = KnownNodes(self.addresses, self._channels)
         calls = Calls(
-            self._channels,
+            nodes,
+            timeout_s,
             lambda: search.known_addresses,
             lambda error: None if found.done() else found.set_exception(error),
         )
-        search: LeaderSearch = LeaderSearch(self.addresses, calls, self._hints)
+        search: LeaderSearch = LeaderSearch(self.addresses, calls, self._hints, nodes.members)
         search.begin(lambda address: None if found.done() else found.set_result(address))
         try:
             async with asyncio.timeout(timeout_s):
@@ -93,27 +92,38 @@ class LeaderFinder:
         finally:
             search.stop()
             calls.cancel()
+            nodes.cancel()
         await learn_cluster([*self.addresses, leader], self._channels)
         return leader
 
 
 async def no_leader(addresses: Sequence[str], channels: Channels, timeout_s: float) -> NoLeaderError:
     """The error for a search that found none, with what each node says about itself when asked once more."""
-    found = await asyncio.gather(*(_describe(address, channels) for address in addresses))
+    statuses = dict(
+        zip(addresses, await asyncio.gather(*(status_at(each, channels) for each in addresses)), strict=True)
+    )
+    for address, status in statuses.items():
+        if status is not None and is_leader(status) and channels.cluster.id in ("", status.cluster_id):
+            return NoLeaderError(
+                f"the leader at {address} answered only after the timeout of {timeout_s:g} s: "
+                "it was just elected, or a machine is overloaded; try again, or allow more time"
+            )
+    found = await asyncio.gather(*(_describe(address, status, channels) for address, status in statuses.items()))
     return NoLeaderError(
         f"no leader was found through {', '.join(addresses)} within {timeout_s:g} s: {'; '.join(found)}"
     )
 
 
-async def _describe(address: str, channels: Channels) -> str:
-    status = await status_at(address, channels)
+async def _describe(address: str, status: StatusResponse | None, channels: Channels) -> str:
     if status is None:
         return await _explain_silence(address, channels)
     if not status.last_index:
         return f"{address} belongs to no cluster yet; bootstrap it, or add it to a cluster"
     if channels.cluster.id not in ("", status.cluster_id):
         return f"{address} does not belong to cluster {channels.cluster.id}"
-    return f"{address} is a {status.role} and knows {status.leader_address or 'no leader'}"
+    if status.leader_address:
+        return f"{address} is a {status.role} of {status.leader_address}, which did not answer as the leader"
+    return f"{address} is a {status.role} and knows no leader"
 
 
 async def _explain_silence(address: str, channels: Channels) -> str:
@@ -123,46 +133,6 @@ async def _explain_silence(address: str, channels: Channels) -> str:
 async def no_answer(addresses: Sequence[str], channels: Channels) -> str:
     """Says that none of the nodes answers, with the reason where TLS is one."""
     return "; ".join(await asyncio.gather(*(_explain_silence(address, channels) for address in addresses)))
-
-
-async def read_any(
-    addresses: Sequence[str],
-    channels: Channels,
-    call: Callable[[grpc.aio.Channel], Awaitable[T]],
-    timeout_s: float,
-    *,
-    order: Sequence[str] = (),
-    on_failure: Callable[[str], None] = lambda _address: None,
-) -> T:
-    """The first successful result of ``call``, which is tried on one node after the other for ``timeout_s``.
-
-    The nodes are those in ``order``, by default the client's ``addresses``, which alone say what its cluster is.
-    RefusedError if the request is at fault, so that all nodes would refuse it; NoLeaderError at the deadline.
-    WrongClusterError if the nodes are not of the client's cluster.
-    """
-    clock = asyncio.get_running_loop().time
-    deadline, attempt, detail = clock() + timeout_s, 0, ""
-    order = order or addresses
-    with waiting(addresses, channels.cluster):
-        while True:
-            address = order[attempt % len(order)]
-            attempt += 1
-            try:
-                result = await call(channels.get(address))
-            except grpc.aio.AioRpcError as error:
-                await require_temporary(error, addresses, channels)
-                on_failure(address)
-                # An error that a running node reports says more than that another node is down.
-                detail = detail if is_silence(error) else str(error.details())
-                if clock() >= deadline:
-                    why = detail or await no_answer(addresses, channels)
-                    raise NoLeaderError(f"no node could answer within {timeout_s:g} s: {why}") from error
-            else:
-                if channels.cluster.has_answered or await confirm_cluster(address, addresses, channels):
-                    await notice_upgrade(address, addresses, channels)
-                    return result
-            if attempt % len(order) == 0:
-                await pause()
 
 
 async def require_temporary(error: grpc.aio.AioRpcError, addresses: Sequence[str], channels: Channels) -> None:

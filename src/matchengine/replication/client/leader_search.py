@@ -25,10 +25,17 @@ def pause_s(jitter: float) -> float:
 class LeaderSearch:
     """Searches for the leader among ``addresses`` and those that nodes have sent; ``is_on`` while it does.
 
-    Searches of one owner may share ``hints``.
+    Searches of one owner may share ``hints``.  ``members()`` are further addresses, which may grow during a search.
     """
 
-    def __init__(self, addresses: Sequence[str], nodes: Nodes, hints: dict[str, None] | None = None) -> None:
+    def __init__(
+        self,
+        addresses: Sequence[str],
+        nodes: Nodes,
+        hints: dict[str, None] | None = None,
+        members: Callable[[], Sequence[str]] = tuple,
+    ) -> None:
+        self._members = members
         self.addresses = tuple(addresses)
         self._nodes = nodes
         self._hints: dict[str, None] = {} if hints is None else hints
@@ -48,7 +55,7 @@ class LeaderSearch:
     @property
     def known_addresses(self) -> tuple[str, ...]:
         """Where it searches: the given addresses, and those that nodes have named."""
-        return (*self.addresses, *self._hints)
+        return tuple(dict.fromkeys((*self.addresses, *self._hints, *self._members())))
 
     def stop(self) -> None:
         """End the search."""
@@ -86,5 +93,7 @@ class LeaderSearch:
         def again() -> None:
             if self._round == this_round:
                 self._poll(address, found)
+                for member in self._members():
+                    self._ask(member, found)
 
         self._nodes.ask_status(address, heard)

@@ -24,16 +24,16 @@ from matchengine.errors import (
     WrongClusterError,
 )
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
-from matchengine.replication.client.cluster_check import learn_cluster
 from matchengine.replication.client.command_queue import LoneCommand, MovedError
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, SliceBounds
 from matchengine.replication.client.failover import SessionDriver
+from matchengine.replication.client.forking import require_no_inherited_connections
 from matchengine.replication.client.grpc_calls import Calls, SessionCalls, failure
+from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import no_leader, parse_addresses
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.transport.bundles import BundledStream, BundleError
 from matchengine.v1 import machine_pb2 as pb
-from matchengine.v1.machine_pb2_grpc import SessionsStub
 
 C = TypeVar("C")
 A = TypeVar("A")
@@ -118,8 +118,7 @@ class ClientSession(Generic[C, A]):
     def __init__(
         self,
         wire: Wire[C, A],
-        addresses: Sequence[str],
-        channels: Channels,
+        nodes: KnownNodes,
         *,
         name: str,
         window: int,
@@ -132,9 +131,9 @@ class ClientSession(Generic[C, A]):
         self.stream_failure = ""
         self.wire = wire
         self._new_stream = new_stream or _Stream
-        self._calls = SessionCalls(channels, lambda: self.driver.known_addresses, self._end, name)
-        self.driver: SessionDriver[C, _Ticket[A]] = SessionDriver(addresses, self._calls, self)
-        self._addresses = addresses
+        self._calls = SessionCalls(nodes, TIMEOUT_S, lambda: self.driver.known_addresses, self._end, name)
+        self.driver: SessionDriver[C, _Ticket[A]] = SessionDriver(nodes.given, self._calls, self, nodes.members)
+        self._nodes = nodes
         self._room = asyncio.Semaphore(window)
         self._window = window
         #: Held by the one that takes the whole window: two that take it bit by bit would wait for each other.
@@ -180,6 +179,7 @@ class ClientSession(Generic[C, A]):
 
         Raises NoLeaderError, SessionRefusedError or WrongClusterError.
         """
+        require_no_inherited_connections()
         if self._loop is not None:
             self.require_open()
         async with self._opening:
@@ -190,15 +190,16 @@ class ClientSession(Generic[C, A]):
             raise self._failure
         if self.session_id and not self.driver.is_over:
             return
-        self._failure = None
+        self._failure, self._calls.timeout_s = None, timeout_s
         self._loop = asyncio.get_running_loop()
         self._opened = self._loop.create_future()
         self.driver.begin()
+        deadline_s = self._loop.time() + timeout_s
         try:
-            with waiting(self._addresses, self._calls.channels.cluster):
-                async with asyncio.timeout(timeout_s):
+            with waiting(self._nodes.given, self._nodes.channels.cluster):
+                async with asyncio.timeout_at(deadline_s):
                     await self._opened
-                await learn_cluster([*self._addresses, self.leader], self._calls.channels)
+                await self._nodes.meet(self.leader, max(deadline_s - self._loop.time(), ATTEMPT_S))
         except WrongClusterError as error:
             self._end(error)
             await self.close()
@@ -208,10 +209,19 @@ class ClientSession(Generic[C, A]):
             if self.session_id:
                 text = f"no stream to the leader at {self.leader} within {timeout_s:g} s: {self.stream_failure}"
                 raise NoLeaderError(text) from None
-            raise await no_leader(self._addresses, self._calls.channels, timeout_s) from None
+            if self.leader:
+                why = self._calls.open_failure or "it hangs, or a machine is overloaded"
+                text = f"the leader at {self.leader} has not opened a session within {timeout_s:g} s: {why}"
+                raise NoLeaderError(text) from None
+            raise await no_leader(self._nodes.given, self._nodes.channels, timeout_s) from None
         except BaseException:
             self._stop()
             raise
+
+    def forgo(self, reason: MatchEngineError) -> None:
+        """Count as open without a session at the cluster; each command raises ``reason``."""
+        self._loop = self._loop or asyncio.get_running_loop()
+        self.driver.end(reason)
 
     def require_open(self) -> None:
         """Raise RefusedError for a client that was never opened, or that belongs to another event loop."""
@@ -286,14 +296,11 @@ class ClientSession(Generic[C, A]):
                 return response
 
     async def close(self) -> None:
-        """End the session at the cluster, if that is quickly done; commands in flight fail with StoppedError."""
-        if not self.session_id:
-            return
-        self.driver.end(StoppedError("the client was closed"))
-        await self._calls.close()
-        stub = SessionsStub(self._calls.channels.get(self.leader))
-        with contextlib.suppress(grpc.aio.AioRpcError):
-            await stub.Close(pb.CloseSessionRequest(session_id=self.session_id), timeout=ATTEMPT_S)
+        """End the session at the cluster, within the timeout; commands in flight fail with StoppedError."""
+        if self.session_id:
+            self.driver.end(StoppedError("the client was closed"))
+            await self._calls.close()
+        await self._calls.close_sessions(self.leader)
 
     # --- SessionOwner ----------------------------------------------------------------------
 
@@ -331,6 +338,7 @@ class ClientSession(Generic[C, A]):
     def answered(self, ticket: _Ticket[A], response: Any, known: int) -> None:
         """Take an answer, or its last slice, and complete the command."""
         self._room.release()
+        self._nodes.answered(self.driver.leader)
         if ticket.future.done():
             return
         if known:
@@ -454,9 +462,8 @@ class SessionClient(Generic[C, A]):
         self.addresses = parse_addresses(addresses)
         self.timeout_s = timeout_s
         self.channels = Channels(tls, cluster=cluster)
-        self.session = ClientSession(
-            wire, self.addresses, self.channels, name=name, window=window, new_stream=new_stream
-        )
+        self.nodes = KnownNodes(self.addresses, self.channels)
+        self.session = ClientSession(wire, self.nodes, name=name, window=window, new_stream=new_stream)
 
     async def open(self) -> None:
         """Find the leader and open the session."""
@@ -464,14 +471,16 @@ class SessionClient(Generic[C, A]):
 
     async def close(self) -> None:
         """End the session and the connections."""
-        await self.session.close()
-        await self.channels.close()
+        try:
+            await self.session.close()
+        finally:
+            await self.nodes.close()
 
     async def __aenter__(self) -> Self:
         try:
             await self.open()
         except BaseException:
-            await self.channels.close()
+            await self.close()
             raise
         return self
 

@@ -76,8 +76,20 @@ class SessionsService(SessionsServicer):
     @unary
     async def Open(self, request: pb.OpenSessionRequest) -> pb.OpenSessionResponse:
         """Open a session under a number that cannot be guessed."""
-        answer, detail = await open_session(self._node, request.client_name, self._draw_id)
+        opening = asyncio.ensure_future(open_session(self._node, request.client_name, self._draw_id))
+        try:
+            answer, detail = await asyncio.shield(opening)
+        except asyncio.CancelledError:
+            self._node.run_until_stopped(self._close_unclaimed(opening))
+            raise
         return pb.OpenSessionResponse(session_id=answer.value, status=wire_status(answer.status), detail=detail)
+
+    async def _close_unclaimed(self, opening: asyncio.Future[tuple[SessionAnswer, str]]) -> None:
+        """Close a session whose caller has gone before it got the id; otherwise it counts against the limits."""
+        with contextlib.suppress(MatchEngineError):  # it expires then
+            answer, _ = await opening
+            if answer.status is SessionStatus.OK:
+                await self._requests.close(answer.value)
 
     @unary
     async def KeepAlive(self, request: pb.KeepAliveRequest) -> pb.KeepAliveResponse:

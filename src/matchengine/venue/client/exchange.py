@@ -37,15 +37,14 @@ from matchengine.venue.client.arguments import (
     whole_number,
 )
 from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
+from matchengine.venue.client.exchange_reads import ExchangeReads
 from matchengine.venue.client.gathering import MOST_COMMANDS, Gathering, TakeSlice
 from matchengine.venue.client.journal_queries import JournalQueries
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
 from matchengine.venue.client.order_wire import Batch as Batch  # noqa: PLC0414
 from matchengine.venue.client.order_wire import GatewayBatch, OrderWire
 from matchengine.venue.client.order_wire import KeyedBatch as KeyedBatch  # noqa: PLC0414
-from matchengine.venue.client.read_nodes import ReadNodes
 from matchengine.venue.client.reader import ExchangeReader as ExchangeReader  # noqa: PLC0414 - programs import it here
-from matchengine.venue.client.reads_in_turn import ReadsInTurn
 from matchengine.venue.order_attributes import ATTRIBUTES
 
 logger = logging.getLogger(__name__)
@@ -145,7 +144,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     ) -> None:
         """With ``full``, complete the reports that are not; by default within ``timeout_s``."""
         if self._is_full and any(map(is_short, reports)):
-            reads = ReadsInTurn(ReadNodes(self.addresses, self.channels, prefer_nonvoters=False), self.timeout_s)
+            reads = ExchangeReads(self.nodes, self.timeout_s)
             deadline_s = deadline_s or asyncio.get_running_loop().time() + self.timeout_s
             await complete(reports, commands, JournalQueries(reads.beginning_at(self.session.leader)), deadline_s)
 

@@ -14,17 +14,17 @@ from matchengine.errors import ForbiddenError, HistoryChangedError, NoLeaderErro
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
 from matchengine.replication.client.cluster_check import confirm_cluster, notice_upgrade
 from matchengine.replication.client.grpc_calls import is_silence
+from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import no_answer, pause, require_temporary
 from matchengine.replication.client.waiting import waiting
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.v1.journal_pb2 import BatchesResponse
 from matchengine.v1.journal_pb2_grpc import JournalStub
+from matchengine.venue.client.exchange_reads import ExchangeReads, journal_status, lacks_journal, still_repairing
 from matchengine.venue.client.feed_batches import ReportBatch, ReportRun, RunBatch, TradeBatch
 from matchengine.venue.client.journal_queries import NoJournalError, no_longer_kept
 from matchengine.venue.client.landmarks import NO_LANDMARK, Landmark, has_reports, has_trades
-from matchengine.venue.client.read_nodes import ReadNodes
-from matchengine.venue.client.reads_in_turn import ReadsInTurn, journal_status, lacks_journal, still_repairing
 
 #: Opens a stream (a grpc.aio.UnaryStreamCall) on a stub, which begins after a sequence, or now for None.
 StreamOpener: TypeAlias = Callable[[Any, int | None], Any]
@@ -53,7 +53,7 @@ def _behind_gap(response: Any) -> int | None:
 class FeedNodes:
     """The nodes of a cluster, of which any can serve a feed; ``turn`` says with which one to begin."""
 
-    def __init__(self, nodes: ReadNodes, timeout_s: float, turn: int = 1) -> None:
+    def __init__(self, nodes: KnownNodes, timeout_s: float, turn: int = 1) -> None:
         self._nodes = nodes
         self._channels = nodes.channels
         self._timeout_s = timeout_s
@@ -101,7 +101,7 @@ class FeedNodes:
                     while is_usable and response is not grpc.aio.EOF:
                         del failures[address]
                         without_journal.clear()
-                        nodes.answered()
+                        nodes.answered(address)
                         if (start := behind_gap(response)) is not None:
                             if gap is None or gap.behind != after():
                                 gap = _Gap(after(), loop.time())
@@ -128,7 +128,7 @@ class FeedNodes:
                     failures[address] += 1
                     nodes.failed(address)
                     # A node that hangs takes longer than the time limit, and others may still be well.
-                    if loop.time() - silent_since > self._timeout_s and all(failures[node] for node in nodes.addresses):
+                    if loop.time() - silent_since > self._timeout_s and await self._have_all_failed(failures):
                         raise await self._unserved(address, error) from error
                 finally:
                     if call is not None:
@@ -137,8 +137,12 @@ class FeedNodes:
 
     async def has_history(self, check: HistoryCheck) -> bool:
         """The result of a check at the first node that can tell; True if none can."""
-        reads = ReadsInTurn(self._nodes, self._timeout_s)
+        reads = ExchangeReads(self._nodes, self._timeout_s)
         return await reads.read_remembered(check, lambda found: found is None, lambda channel: channel) is not False
+
+    async def _have_all_failed(self, failures: Counter[str]) -> bool:
+        await self._nodes.discovered()
+        return all(failures[node] for node in self._nodes.addresses)
 
     async def _require_history(self, address: str, has_history: HistoryCheck | None) -> None:
         if has_history is None or await has_history(self._channels.get(address)) is not False:
@@ -184,7 +188,7 @@ class _Route:
     Each stream has its own, because it has to ask every node before it believes in a gap.
     """
 
-    def __init__(self, nodes: ReadNodes, leader: Callable[[], str], turn: int) -> None:
+    def __init__(self, nodes: KnownNodes, leader: Callable[[], str], turn: int) -> None:
         self.turn = self._key = turn
         #: The last leader that was chosen.
         self.followed = ""

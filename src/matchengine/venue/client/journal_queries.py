@@ -15,7 +15,7 @@ from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.arguments import Duration, PageArguments, ReportArguments, Time, duration_ns, time_ns
-from matchengine.venue.client.reads_in_turn import ReadsInTurn, unless_older
+from matchengine.venue.client.exchange_reads import ExchangeReads, unless_older
 
 AnyPage = TypeVar("AnyPage", pb.ReportPage, pb.MovementPage, pb.TradePage, pb.CandlePage)
 
@@ -65,7 +65,7 @@ def no_longer_kept(what: str, complete_since: int, *, has_loss: bool = False) ->
 class JournalQueries:
     """The queries of :class:`matchengine.ExchangeReader`, which describes them."""
 
-    def __init__(self, reads: ReadsInTurn) -> None:
+    def __init__(self, reads: ExchangeReads) -> None:
         self._reads = reads
 
     async def reports(self, account: int, trader: str, **arguments: Any) -> pb.ReportPage:
@@ -132,9 +132,10 @@ class JournalQueries:
         complete_since, has_loss = 0, False
         while True:
             page = await self._reads.read_remembered(
-                lambda stub: unless_older(getattr(stub, method)(query, timeout=_QUERY_S)),
+                lambda stub: unless_older(getattr(stub, method)(query, timeout=self._reads.timeout_s)),
                 lambda page: NEVER if page is None else page.complete_since,
                 JournalStub,
+                _QUERY_S,
             )
             if page is None:
                 raise NoJournalError(what)

@@ -25,8 +25,8 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, MarketDataStub
 from matchengine.v1.journal_pb2 import BatchesRequest, Paging, TradePage, TradeQuery
 from matchengine.v1.journal_pb2_grpc import JournalStub
+from matchengine.venue.client.exchange_reads import journal_status
 from matchengine.venue.client.feed_batches import TradeBatch
-from matchengine.venue.client.reads_in_turn import journal_status
 
 T = TypeVar("T")
 

@@ -10,7 +10,7 @@ from typing import ParamSpec, Self, Unpack
 
 from matchengine import compat
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
-from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.session import TIMEOUT_S
 from matchengine.v1 import exchange_pb2 as pb
@@ -27,6 +27,7 @@ from matchengine.venue.client.arguments import (
     time_ns,
 )
 from matchengine.venue.client.drop_copy import LogEntries, drop_copy
+from matchengine.venue.client.exchange_reads import ExchangeReads, is_current
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 from matchengine.venue.client.feeds import (
     FeedNodes,
@@ -42,8 +43,6 @@ from matchengine.venue.client.landmarks import Landmark
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
 from matchengine.venue.client.order_tracker import OrderTracker, changes_order
 from matchengine.venue.client.packed_pages import open_rows
-from matchengine.venue.client.read_nodes import ReadNodes
-from matchengine.venue.client.reads_in_turn import ReadsInTurn
 from matchengine.venue.client.statements import Period, StatementLine, statement
 
 P = ParamSpec("P")
@@ -53,7 +52,8 @@ class ExchangeReader:
     """Linearizable reads and feeds, without a session.  An async context manager.
 
     It finds the cluster's non-voters and reads there, or at the leader while none of them is current.  With a single
-    address, or without ``prefer_nonvoters``, it reads at ``addresses`` only.  Concurrent reads share messages.
+    address, or without ``prefer_nonvoters``, it reads at ``addresses``, and at other members only while those fail.
+    Concurrent reads share messages.
 
     With ``max_unread_bytes``, nodes send about so much of each feed ahead of what the program has read, instead of
     megabytes.  A program that hangs then costs them nothing, but a feed carries only so much in each round trip.
@@ -79,12 +79,15 @@ class ExchangeReader:
     ) -> None:
         self.account = account
         self.trader = trader
+        self._timeout_s = timeout_s
         compat.no_effect("background=", is_used=background)
         self._channels = Channels(tls, max_unread_bytes, cluster=cluster)
-        self._read_nodes = ReadNodes(parse_addresses(addresses), self._channels, prefer_nonvoters=prefer_nonvoters)
+        self._read_nodes = KnownNodes(
+            parse_addresses(addresses), self._channels, is_current if prefer_nonvoters else None
+        )
         # A gateway follows many accounts, which should not all be served by one node.
         self._nodes = FeedNodes(self._read_nodes, timeout_s, turn=account)
-        self._reads = ReadsInTurn(self._read_nodes, timeout_s)
+        self._reads = ExchangeReads(self._read_nodes, timeout_s)
 
     @property
     def _journal(self) -> JournalQueries:
@@ -126,7 +129,7 @@ class ExchangeReader:
     async def depth(self, symbol: str, levels: int = 0) -> pb.DepthResponse:
         """The book's best ``levels`` levels a side; 0 means all, up to 1,000."""
         request = pb.DepthRequest(symbol=symbol, levels=levels)
-        return await self._reads.read(lambda stub: stub.Depth(request, timeout=ATTEMPT_S))
+        return await self._reads.read(lambda stub: stub.Depth(request, timeout=self._timeout_s))
 
     async def order(self, *, order_id: int = 0, cl_ord_id: int | str = 0) -> pb.OrderResponse:
         """An order, by the exchange's id or by the account's id: open, or with the status in which it ended.
@@ -143,7 +146,7 @@ class ExchangeReader:
             return 0 if order.found or order.ord_status or order.known_since == 1 else order.known_since
 
         found: pb.OrderResponse = await self._reads.read_remembered(
-            lambda stub: stub.Order(request, timeout=ATTEMPT_S), forgotten
+            lambda stub: stub.Order(request, timeout=self._timeout_s), forgotten
         )
         # Nodes of an older program report the state in which the order has lost the id, with this status.
         return await self.order(order_id=found.order_id) if found.ord_status == "5" and not order_id else found
@@ -155,7 +158,9 @@ class ExchangeReader:
     async def last_report(self) -> int:
         """The account's sequence now: how many reports :meth:`reports` would have, if it began with the first."""
         request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=2**64 - 1)
-        page: pb.OpenOrdersResponse = await self._reads.read(lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S))
+        page: pb.OpenOrdersResponse = await self._reads.read(
+            lambda stub: stub.OpenOrders(request, timeout=self._timeout_s)
+        )
         return page.sequence
 
     async def order_pages(self, *, after: int = 0, packed: bool = False) -> AsyncGenerator[pb.OpenOrdersResponse]:
@@ -166,7 +171,7 @@ class ExchangeReader:
         request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=after, packed=packed)
         while True:
             page: pb.OpenOrdersResponse = await self._reads.read(
-                lambda stub: stub.OpenOrders(request, timeout=ATTEMPT_S)
+                lambda stub: stub.OpenOrders(request, timeout=self._timeout_s)
             )
             yield page
             if not page.more:
@@ -184,7 +189,7 @@ class ExchangeReader:
         )
 
         return await self._reads.read_remembered(
-            lambda stub: stub.Executions(request, timeout=ATTEMPT_S), lambda page: page.known_from, FeedsStub
+            lambda stub: stub.Executions(request, timeout=self._timeout_s), lambda page: page.known_from, FeedsStub
         )
 
     async def parties(self, trade_id: int) -> pb.PartiesResponse:
@@ -199,56 +204,58 @@ class ExchangeReader:
             return 0 if found.reports else found.complete_since or NEVER
 
         return await self._reads.read_remembered(
-            lambda stub: stub.Parties(request, timeout=ATTEMPT_S), lacking, FeedsStub
+            lambda stub: stub.Parties(request, timeout=self._timeout_s), lacking, FeedsStub
         )
 
     async def gateway_sessions(self) -> pb.GatewaySessionsResponse:
         """All sessions between gateways and their clients."""
-        return await self._reads.read(lambda stub: stub.GatewaySessions(pb.GatewaySessionsRequest(), timeout=ATTEMPT_S))
+        return await self._reads.read(
+            lambda stub: stub.GatewaySessions(pb.GatewaySessionsRequest(), timeout=self._timeout_s)
+        )
 
     async def quote(self, symbol: str, side: pb.Side, quantity: str) -> pb.QuoteResponse:
         """The price of buying or selling ``quantity`` now."""
         request = pb.QuoteRequest(symbol=symbol, side=side, quantity=decimal_text("quantity", quantity))
-        return await self._reads.read(lambda stub: stub.Quote(request, timeout=ATTEMPT_S))
+        return await self._reads.read(lambda stub: stub.Quote(request, timeout=self._timeout_s))
 
     async def instruments(self) -> pb.InstrumentsResponse:
         """All instruments."""
-        return await self._reads.read(lambda stub: stub.Instruments(pb.InstrumentsRequest(), timeout=ATTEMPT_S))
+        return await self._reads.read(lambda stub: stub.Instruments(pb.InstrumentsRequest(), timeout=self._timeout_s))
 
     async def instrument_status(self, symbol: str) -> pb.InstrumentStatusResponse:
         """Phase and rules of an instrument and, while orders are collected, what an auction would do now."""
         request = pb.InstrumentStatusRequest(symbol=symbol)
-        return await self._reads.read(lambda stub: stub.InstrumentStatus(request, timeout=ATTEMPT_S))
+        return await self._reads.read(lambda stub: stub.InstrumentStatus(request, timeout=self._timeout_s))
 
     async def account_status(self) -> pb.AccountResponse:
         """The account's limits and positions."""
         request = pb.AccountRequest(account=self.account, trader=self.trader)
-        return await self._reads.read(lambda stub: stub.Account(request, timeout=ATTEMPT_S))
+        return await self._reads.read(lambda stub: stub.Account(request, timeout=self._timeout_s))
 
     async def grants(self, trader: str = "") -> pb.GrantsResponse:
         """Which accounts a trader may act for, or all traders."""
         request = pb.GrantsRequest(trader=trader)
-        return await self._reads.read(lambda stub: stub.Grants(request, timeout=ATTEMPT_S))
+        return await self._reads.read(lambda stub: stub.Grants(request, timeout=self._timeout_s))
 
     async def calendars(self, name: str = "") -> trading_time_pb2.CalendarsResponse:
         """One calendar with its next instants, or all of them, each with the first."""
         request = trading_time_pb2.CalendarsRequest(name=name)
-        return await self._reads.read(lambda stub: stub.Calendars(request, timeout=ATTEMPT_S), TradingTimeStub)
+        return await self._reads.read(lambda stub: stub.Calendars(request, timeout=self._timeout_s), TradingTimeStub)
 
     async def exchange_time(self) -> trading_time_pb2.ExchangeTimeResponse:
         """The time of the exchange, and how far it is ``ahead`` of the nodes' clocks."""
         request = trading_time_pb2.ExchangeTimeRequest()
-        return await self._reads.read(lambda stub: stub.ExchangeTime(request, timeout=ATTEMPT_S), TradingTimeStub)
+        return await self._reads.read(lambda stub: stub.ExchangeTime(request, timeout=self._timeout_s), TradingTimeStub)
 
     async def assets(self) -> list[pb.Asset]:
         """All assets, with their decimals."""
-        found = await self._reads.read(lambda stub: stub.Assets(pb.AssetsRequest(), timeout=ATTEMPT_S))
+        found = await self._reads.read(lambda stub: stub.Assets(pb.AssetsRequest(), timeout=self._timeout_s))
         return list(found.assets)
 
     async def balances(self) -> pb.BalancesResponse:
         """What the account owns, free and locked; :meth:`reports` behind its ``sequence`` have every change."""
         request = pb.AccountRequest(account=self.account, trader=self.trader)
-        return await self._reads.read(lambda stub: stub.Balances(request, timeout=ATTEMPT_S))
+        return await self._reads.read(lambda stub: stub.Balances(request, timeout=self._timeout_s))
 
     async def all_balances(self, asset: str = "", *, first_account: int = 0) -> AsyncGenerator[pb.Balance]:
         """What all accounts own, of all assets or of one.  With certificates, only funders and administrators may ask.
@@ -258,7 +265,7 @@ class ExchangeReader:
         request = pb.AllBalancesRequest(asset=asset, first_account=first_account)
         while True:
             page: pb.BalancesResponse = await self._reads.read(
-                lambda stub: stub.AllBalances(request, timeout=ATTEMPT_S)
+                lambda stub: stub.AllBalances(request, timeout=self._timeout_s)
             )
             for balance in page.balances:
                 yield balance
@@ -269,7 +276,7 @@ class ExchangeReader:
     async def funding_status(self, source: str = "") -> pb.FundingStatusResponse:
         """The ``totals`` of assets, and the ``next_numbers`` and open ``withdrawals`` of all sources or of one."""
         request = pb.FundingStatusRequest(source=source)
-        return await self._reads.read(lambda stub: stub.FundingStatus(request, timeout=ATTEMPT_S))
+        return await self._reads.read(lambda stub: stub.FundingStatus(request, timeout=self._timeout_s))
 
     # --- the journal -----------------------------------------------------------------------
 

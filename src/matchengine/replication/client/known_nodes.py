@@ -1,0 +1,229 @@
+"""The nodes that a client knows, and the order in which it asks them.
+
+Rules of this file.  The choice never changes an answer, because every node confirms a read with the leader.  An address
+that was not given is used only after it has answered with the cluster's identity.  So no call waits for a member that
+the client cannot reach, and none goes to a stranger.  Surveys run beside the calls, and only while there are calls.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import os
+import time
+from collections import Counter
+from collections.abc import Awaitable, Callable, Container, Coroutine, Sequence
+from hashlib import blake2b
+from typing import Any, Final, TypeAlias
+
+import grpc
+
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.cluster_check import adopt_identity, learn_cluster, status_at
+from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.v1.cluster_pb2 import StatusResponse
+from matchengine.wire.raft_admin_pb2 import GetConfigurationRequest, GetConfigurationResponse
+from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
+
+#: The minimum time between two surveys, each of which reads the members and probes non-voters and failed nodes.
+SURVEY_S: Final = 5.0
+_MAX_MEMBERS: Final = 32
+
+#: Whether the node on a channel serves a linearizable read in time: it runs, reaches the leader, and has caught up.
+CurrencyProbe: TypeAlias = Callable[[grpc.aio.Channel], Awaitable[bool]]
+_Job: TypeAlias = Callable[[str], Coroutine[Any, Any, Any]]
+
+
+class KnownNodes:
+    """The nodes at the ``given`` addresses, and the other members of their cluster.  It closes the ``channels``.
+
+    The other members are a reserve for when the given nodes fail.  With ``is_current`` and several addresses,
+    non-voters that pass this probe come first, so that the voters do less.
+    """
+
+    def __init__(self, given: Sequence[str], channels: Channels, is_current: CurrencyProbe | None = None) -> None:
+        self.given = tuple(given)
+        self.channels = channels
+        #: How many surveys have ended.
+        self.surveys = 0
+        #: The highest log index that a response to a read has had, by the id of its cluster.
+        self.indexes = Counter[str]()
+        self._is_current = is_current if len(given) > 1 else None
+        #: The members that nodes have named, the most recent last.  Former ones stay: a node's list may be outdated.
+        self._members: list[str] = []
+        #: Those of them that have answered with the cluster's identity, and have not been silent since.
+        self._reserve: list[str] = []
+        self._has_grown = asyncio.Event()
+        #: Whether each is current.  One that was not given and has never answered may be out of reach, and is left out.
+        self._nonvoters: dict[str, bool] = {}
+        self._failed = set[str]()
+        self._salt = os.urandom(blake2b.SALT_SIZE)
+        self._jobs: dict[tuple[_Job, str], asyncio.Task[Any]] = {}
+        self._due_s = -math.inf
+
+    def cancel(self) -> None:
+        """End the surveys and probes."""
+        self._due_s = math.inf
+        for task in self._jobs.values():
+            task.cancel()
+
+    async def close(self) -> None:
+        """End the surveys, the probes and the connections."""
+        self.cancel()
+        await self.channels.close()
+
+    # --- the choice ------------------------------------------------------------------------
+
+    @property
+    def addresses(self) -> list[str]:
+        """All nodes that may be asked."""
+        return [*dict.fromkeys((*self.given, *self._reserve, *self._nonvoters))]
+
+    def members(self) -> Sequence[str]:
+        """The members' addresses, which the client may be unable to reach; none while the cluster has no identity."""
+        return self._members if self.channels.cluster.id else ()
+
+    def in_order(self, turn: int, key: int, first: str = "") -> list[str]:
+        """All nodes in the order of asking: ``first``, the non-voter for ``key``, the voters from ``turn``, the rest.
+
+        The voters come before the other non-voters because those may fail together.  Nodes that have failed come last.
+        """
+        ordered = [*self._voters(self.given, turn), *self._voters(self._reserve, turn), *self._nonvoters]
+        if self._nonvoters and (preferred := self._preferred(key, self._failed)):
+            ordered.sort(key=preferred.__ne__)
+        if first:
+            ordered.sort(key=first.__ne__)
+        if self._failed:
+            ordered.sort(key=self._failed.__contains__)
+        return ordered
+
+    def _voters(self, addresses: Sequence[str], turn: int) -> list[str]:
+        voters = [address for address in addresses if address not in self._nonvoters]
+        start = turn % len(voters) if voters else 0
+        return voters[start:] + voters[:start]
+
+    def has_better(self, address: str, key: int) -> bool:
+        """Whether the stream with ``key`` should leave a node: for its non-voter, or because this one lags."""
+        # The failure of another stream is no reason to leave: the node may only be full.
+        preferred = self._preferred(key, self._failed - {address})
+        return address != preferred if preferred else address in self._nonvoters
+
+    def _preferred(self, key: int, without: Container[str]) -> str:
+        """Rendezvous hashing: keys spread evenly, and a non-voter that comes or goes moves only its own share."""
+        current = (each for each, is_current in self._nonvoters.items() if is_current and each not in without)
+        return max(current, key=lambda each: blake2b(f"{key} {each}".encode(), salt=self._salt).digest(), default="")
+
+    # --- what the client has seen ----------------------------------------------------------
+
+    def answered(self, address: str, index: int = 0) -> None:
+        """A node has served a call, so the cluster's identity is known: begin a survey if one is due."""
+        if index > self.indexes[cluster := self.channels.cluster.id]:
+            self.indexes[cluster] = index
+        if address not in self._nonvoters:
+            self._failed.discard(address)
+        if time.monotonic() >= self._due_s:
+            self._due_s = math.inf
+            self._begin(self._take_survey, address)
+
+    def failed(self, address: str) -> None:
+        """A node has not served a call.  It comes last until it has recovered, and the other members are contacted."""
+        self._failed.add(address)
+        self.ask_for_members(address)
+        for member in set(self.members()).difference(self.addresses):
+            self._begin(self._probe, member)
+
+    def accept(self, address: str, status: StatusResponse) -> bool:
+        """Whether the node with this status has the cluster's identity; if so, it may be asked from now on."""
+        is_own = bool(status.cluster_id) and status.cluster_id == self.channels.cluster.id
+        if is_own:
+            self._add(address)
+        return is_own
+
+    def _add(self, address: str) -> None:
+        if address not in self.given and address not in self._reserve:
+            self._reserve.append(address)
+            self._has_grown.set()
+            self._has_grown = asyncio.Event()
+
+    async def wait_for_another(self) -> None:
+        """Wait until a further node may be asked."""
+        await self._has_grown.wait()
+
+    async def is_occupied(self, address: str) -> bool:
+        """See :meth:`Channels.is_occupied`; concurrent callers share one probe."""
+        return bool(await asyncio.shield(self._begin(self.channels.is_occupied, address)))
+
+    # --- surveys ---------------------------------------------------------------------------
+
+    async def discovered(self) -> None:
+        """Wait for the first survey, and for the probes after a failure: another member may have what these lack."""
+        awaited = (self._probe,) if self.surveys else (self._probe, self._take_survey)
+        if tasks := [task for (job, _), task in self._jobs.items() if job in awaited]:
+            await asyncio.wait(tasks)
+
+    async def meet(self, leader: str, timeout_s: float) -> None:
+        """Learn the cluster's identity and members at once, because the ``leader`` may be the next node to fail."""
+        await asyncio.gather(
+            learn_cluster([*self.given, leader], self.channels, timeout_s), self.learn_members(leader, timeout_s)
+        )
+        if self.channels.cluster.id:
+            self._add(leader)
+        self._due_s = time.monotonic() + SURVEY_S
+
+    async def learn_members(self, address: str, timeout_s: float) -> Sequence[GetConfigurationResponse.Server]:
+        """The members that one node knows, which are remembered; none if it does not answer."""
+        stub = RaftAdminStub(self.channels.get(address))
+        try:
+            response: GetConfigurationResponse = await stub.GetConfiguration(
+                GetConfigurationRequest(), timeout=timeout_s
+            )
+        except grpc.aio.AioRpcError:
+            return ()
+        named = [server.address for server in response.servers]
+        self._members = [*(each for each in self._members if each not in named), *named][-_MAX_MEMBERS:]
+        return response.servers
+
+    def ask_for_members(self, address: str) -> None:
+        """Learn the members from a node that cannot serve.  One that was removed knows no leader, but knows them."""
+        self._begin(self._ask_for_members, address)
+
+    async def _ask_for_members(self, address: str) -> None:
+        if await self.learn_members(address, ATTEMPT_S):
+            await adopt_identity(self.given, self.channels)
+        await asyncio.sleep(ATTEMPT_S)  # during an election, calls fail far more often than members change
+
+    def _begin(self, job: _Job, address: str) -> asyncio.Task[Any]:
+        """The task of a job for one node; a new one unless it is still running."""
+        key = job, address
+        if key not in self._jobs:
+            self._jobs[key] = asyncio.create_task(job(address))
+            self._jobs[key].add_done_callback(lambda _: self._jobs.pop(key))
+        return self._jobs[key]
+
+    async def _take_survey(self, first: str) -> None:
+        for address in self.in_order(self.surveys, self.surveys, first):
+            if servers := await self.learn_members(address, ATTEMPT_S):
+                nonvoters = [each.address for each in servers if each.suffrage != GetConfigurationResponse.Server.VOTER]
+                break
+        else:
+            nonvoters = [*self._nonvoters]
+        await asyncio.gather(self._probe_nonvoters(nonvoters), *map(self._probe, self._failed))
+        self.surveys += 1
+        self._due_s = time.monotonic() + SURVEY_S
+
+    async def _probe_nonvoters(self, nonvoters: Sequence[str]) -> None:
+        if self._is_current is not None:
+            members = [each for each in nonvoters if self.channels.cluster.id or each in self.given]
+            results = await asyncio.gather(*(self._is_current(self.channels.get(each)) for each in members))
+            probed, known = zip(members, results, strict=True), (*self.given, *self._nonvoters)
+            self._nonvoters = {address: is_current for address, is_current in probed if is_current or address in known}
+
+    async def _probe(self, address: str) -> None:
+        """Find out whether a node is of the client's cluster, and has recovered if it had failed."""
+        status = await status_at(address, self.channels)
+        if status is not None and (self.accept(address, status) or address in self.given):
+            if status.leader_address:
+                self._failed.discard(address)
+        elif address in self._reserve:
+            self._reserve.remove(address)
+            self._failed.discard(address)

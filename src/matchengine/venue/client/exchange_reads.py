@@ -1,0 +1,119 @@
+"""Reads of the exchange, whose nodes differ in their version and in how much of the past they keep."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
+import grpc
+
+from matchengine.errors import NoLeaderError, RefusedError
+from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.leader_finder import pause
+from matchengine.replication.client.reads_in_turn import NewStub, ReadsInTurn, StubCall
+from matchengine.v1.exchange_pb2 import AssetsRequest
+from matchengine.v1.exchange_pb2_grpc import MarketDataStub
+from matchengine.v1.journal_pb2 import JournalStatus, JournalStatusRequest
+from matchengine.v1.journal_pb2_grpc import JournalStub
+
+T = TypeVar("T")
+
+
+async def is_current(channel: grpc.aio.Channel) -> bool:
+    """See :data:`matchengine.replication.client.known_nodes.CurrencyProbe`."""
+    try:
+        # Earlier releases, which have no journal and do not refuse calls for another cluster, lack this method.
+        await MarketDataStub(channel).Assets(AssetsRequest(), timeout=ATTEMPT_S)
+    except grpc.aio.AioRpcError:
+        return False
+    return True
+
+
+def lacks_journal(error: Exception) -> bool:
+    """Whether a call of the Journal service has met a node of a version without it."""
+    return isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.UNIMPLEMENTED
+
+
+async def unless_older(call: Awaitable[T]) -> T | None:
+    """The answer; None from a node without a journal."""
+    try:
+        return await call
+    except grpc.aio.AioRpcError as error:
+        if lacks_journal(error):
+            return None
+        raise
+
+
+async def journal_status(stub: JournalStub) -> JournalStatus:
+    """That of a node; an empty one if it has no journal."""
+    return await unless_older(stub.Status(JournalStatusRequest(), timeout=ATTEMPT_S)) or JournalStatus()
+
+
+def still_repairing(timeout_s: float) -> NoLeaderError:
+    """The error for a reader who has waited in vain for a node's repair."""
+    why = "the nodes that answer have yet to copy a part of the journal from one that does not"
+    return NoLeaderError(f"no node could answer within {timeout_s:g} s: {why}; see matchengine cluster status")
+
+
+class ExchangeReads(ReadsInTurn):
+    """Reads of the exchange's services; errors as :meth:`ReadsInTurn.ask`."""
+
+    async def read(self, call: StubCall[T], stub: NewStub = MarketDataStub) -> T:
+        """The answer of the first node that gives one."""
+        try:
+            return await self.ask(self.next_nodes(), call, stub)
+        except RefusedError as error:
+            cause = error.__cause__
+            if isinstance(cause, grpc.aio.AioRpcError) and cause.code() is grpc.StatusCode.UNIMPLEMENTED:
+                text = "the node's version is too old for this query, or it is no exchange; upgrade the nodes"
+                raise RefusedError(text) from cause
+            raise
+
+    async def read_remembered(
+        self,
+        call: StubCall[T],
+        forgotten: Callable[[T], int],
+        stub: NewStub = MarketDataStub,
+        patience_s: float = ATTEMPT_S,
+    ) -> T:
+        """The answer of a node that has forgotten nothing of it (0), or else the least, once it repairs no more."""
+        clock = asyncio.get_running_loop().time
+        deadline = clock() + self.timeout_s
+        while True:
+            nodes = self.next_nodes()
+            answers = []
+            # Nodes differ in their retention, and one that was caught up by a snapshot lacks a range.
+            for turn in ([*nodes[place:], *nodes[:place]] for place in range(len(nodes))):
+                answer = await self.ask(turn, call, stub, patience_s)
+                if not forgotten(answer):
+                    return answer
+                answers.append((answer, turn))
+            await self.nodes.discovered()
+            if not set(nodes).issuperset(self.nodes.addresses):
+                continue
+            best, turn = min(answers, key=lambda each: forgotten(each[0]))
+            status = await self.ask(turn, journal_status, JournalStub)
+            if not status.is_repairing:
+                # Its repair may have ended since its answer.
+                return (
+                    min(best, await self.ask(turn, call, stub, patience_s), key=forgotten)
+                    if status.is_on_disk
+                    else best
+                )
+            if clock() >= deadline:
+                raise still_repairing(self.timeout_s)
+            await pause()
+
+    async def read_each(self, call: StubCall[T], stub: NewStub) -> dict[str, T]:
+        """The answers of all nodes that give one at once, by address; it waits only if there is none."""
+        must_wait = not self.nodes.channels.cluster.has_answered
+        while True:
+            if must_wait:
+                await self.ask(self.next_nodes(), call, stub)
+            addresses = self.nodes.addresses
+            calls = (call(stub(self.nodes.channels.get(address))) for address in addresses)
+            results = zip(addresses, await asyncio.gather(*calls, return_exceptions=True), strict=True)
+            if found := {address: each for address, each in results if not isinstance(each, BaseException)}:
+                return found
+            must_wait = True
