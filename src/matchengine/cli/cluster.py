@@ -73,7 +73,8 @@ def status(
     unknown.  Below the table, each node says from when on its journal is complete.
 
     Exit code 1: no leader, state hashes differ, or an address answers for another cluster.  3: no node
-    answers.  4: a voter does not answer or has a wrong clock, or entries of the journal are lost.
+    answers.  4: a voter does not answer, does not follow the leader or has a wrong clock, or entries of the journal
+    are lost.
 
     Parameters
     ----------
@@ -271,13 +272,15 @@ def _verdict(found: ClusterStatus) -> int:
         return Exit.FAILED
     if not found.is_settled:
         complain("state hashes were not compared: the nodes did not reach a common index in time")
-    silent = [node.id or node.address for node in found.voters if not node.answers]
-    if silent:
-        complain(f"voters that do not answer: {', '.join(silent)}")
-    wrong = [node.id for node in found.voters if has_wrong_clock(node)]
-    if wrong:
-        complain(f"voters with a wrong clock: {', '.join(wrong)}")
-    return Exit.DEGRADED if silent or wrong else Exit.OK
+    troubled = {
+        "that do not answer": [node for node in found.voters if not node.answers],
+        "that do not follow the leader": found.cut_off,
+        "with a wrong clock": [node for node in found.voters if has_wrong_clock(node)],
+    }
+    for trouble, voters in troubled.items():
+        if voters:
+            complain(f"voters {trouble}: {', '.join(node.id or node.address for node in voters)}")
+    return Exit.DEGRADED if any(troubled.values()) else Exit.OK
 
 
 def _quorum_line(found: ClusterStatus) -> str:
@@ -287,7 +290,8 @@ def _quorum_line(found: ClusterStatus) -> str:
         return "members unknown: the cluster has no leader"
     count = f"{voters} voter{'s' if voters != 1 else ''}"
     verb = "answers" if answering == 1 else "answer"
-    return f"{count}, quorum {found.quorum}; {answering} {verb}, so {found.may_fail} more may fail"
+    but = f", {len(found.cut_off)} of them cut off from the leader" if found.cut_off else ""
+    return f"{count}, quorum {found.quorum}; {answering} {verb}{but}, so {found.may_fail} more may fail"
 
 
 def _table(found: ClusterStatus) -> Table:
@@ -410,7 +414,6 @@ async def _accept_loss(address: str, tls: str) -> JournalStatus:
 #: Where ``ops/alerts.yml`` has limits as well, they are the same.
 SLOW_SYNC_US: Final = 100_000
 FAR_BEHIND: Final = 10_000
-LONG_SILENCE_MS: Final = 2_000
 _STANDING: Final = (MemberRole.CANDIDATE, MemberRole.PRE_CANDIDATE)
 
 
@@ -440,9 +443,7 @@ def _troubles(node: MemberStatus) -> list[str]:
         )
     elif node.role in _STANDING:
         texts.append("asks for votes and gets no majority; check the network between it and the others")
-    elif node.role is not MemberRole.LEADER and (
-        node.last_contact_ms is None or node.last_contact_ms > LONG_SILENCE_MS
-    ):
+    elif not node.hears_leader:
         texts.append("hears no leader; check the network between the two")
     if has_wrong_clock(node):
         offset = offset_text((node.clock_offset_ms or 0) * 1e6)

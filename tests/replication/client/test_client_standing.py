@@ -68,7 +68,8 @@ class ScriptedAdmin:
 
 
 def ours(applied, digest, role="follower", **more):
-    return StatusResponse(role=role, term=2, commit_index=9, applied_index=applied, state_hash=digest, **more)
+    more = {"term": 2, "last_contact_ms": 0} | more
+    return StatusResponse(role=role, commit_index=9, applied_index=applied, state_hash=digest, **more)
 
 
 async def see(admin, *addresses):
@@ -226,7 +227,7 @@ def standing(*, silent=False):
             MemberStatus(addresses[1], f"id-{addresses[1]}")
             if silent
             else MemberStatus(
-                addresses[1], f"id-{addresses[1]}", MemberRole.FOLLOWER, 31, 9, 9, 109_000, 5, 12_400.0, "ab" * 32
+                addresses[1], f"id-{addresses[1]}", MemberRole.FOLLOWER, 31, 9, 9, 109_000, 5, 40.0, "ab" * 32
             ),
             MemberStatus(
                 addresses[2], f"id-{addresses[2]}", MemberRole.FOLLOWER, 31, 9, 9, 110_000, 5, None, "ab" * 32
@@ -254,7 +255,7 @@ def test_nodes_as_a_table_say_what_each_is(monkeypatch, capsys):
     lines = capsys.readouterr().out.splitlines()
     rows = [line.split() for line in lines]
     assert rows[1][2:] == ["leader", "31", "110000", "0", "0", "ms", "abababab"]
-    assert rows[2][2:] == ["follower", "31", "109000", "1000", "12", "s", "abababab"]
+    assert rows[2][2:] == ["follower", "31", "109000", "1000", "40", "ms", "abababab"]
     assert rows[3][2:] == ["nonvoter", "31", "110000", "0", "never", "abababab"]
     assert rows[4][2] == "non-member"
     assert lines[5] == "2 voters, quorum 2; 2 answer, so 0 more may fail"
@@ -475,3 +476,29 @@ def test_an_upgrade_that_is_not_made_says_why(capsys, answer, code, words):
     assert upgrade(answer)[0] == code
     printed = capsys.readouterr()
     assert (words in printed.err, printed.out) == (True, "")
+
+
+@pytest.mark.parametrize(
+    ("changes", "heard"),
+    [
+        ({"role": "pre_candidate", "last_contact_ms": None}, "never"),
+        ({"last_contact_ms": 12_400}, "12 s"),
+        ({"term": 1}, "0 ms"),
+    ],
+)
+async def test_a_voter_that_does_not_follow_the_leader_is_no_reserve(capsys, changes, heard):
+    statuses = {"a:1": [ours(9, b"y", "leader")], "b:1": [ours(9, b"y")], "c:1": [ours(9, b"y", **changes)]}
+    found = await see(ScriptedAdmin(statuses), "a:1")
+    cluster._show(found, {}, json=False)
+    assert cluster._verdict(found) == 4
+    printed = capsys.readouterr()
+    assert heard in printed.out.splitlines()[3]
+    assert "3 voters, quorum 2; 3 answer, 1 of them cut off from the leader, so 0 more may fail" in printed.out
+    assert printed.err == "matchengine: voters that do not follow the leader: id-c:1\n"
+
+
+async def test_a_voter_at_whose_address_another_member_answers_is_missing(capsys):
+    second = ours(9, b"y", id="id-b:1", address="b:1")
+    found = await see(ScriptedAdmin({"a:1": [ours(9, b"y", "leader")], "b:1": [second], "c:1": [second]}), "a:1")
+    assert (len(found.voters), found.may_fail, cluster._verdict(found)) == (3, 0, 4)
+    assert capsys.readouterr().err == "matchengine: voters that do not answer: id-c:1\n"

@@ -22,6 +22,8 @@ from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
 #: Time limit for a status with the hash of the state, in seconds.
 _HASH_S: Final = 10.0
 _PAUSE_S: Final = 0.1
+#: A node that has not heard from a leader for so long does not follow one.
+LONG_SILENCE_MS: Final = 2_000
 _GO_UNITS_MS: Final = {"h": 3_600_000.0, "m": 60_000.0, "s": 1000.0, "ms": 1.0, "us": 1e-3, "\u00b5s": 1e-3, "ns": 1e-6}
 _GO_PART: Final = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,9})?)(ns|us|\u00b5s|ms|h|m|s)")
 _GO_DURATION: Final = re.compile(rf"(?:{_GO_PART.pattern})+")
@@ -81,6 +83,12 @@ class MemberStatus(msgspec.Struct, frozen=True):
     def has_hash(self) -> bool:
         """Whether the node has reported the hash of its state."""
         return self.state_hash != "-"
+
+    @property
+    def hears_leader(self) -> bool:
+        """Whether the node leads, or has recently heard from a leader."""
+        is_recent = self.last_contact_ms is not None and self.last_contact_ms <= LONG_SILENCE_MS
+        return self.role is MemberRole.LEADER or (self.role is MemberRole.FOLLOWER and is_recent)
 
 
 class ClusterStatus:
@@ -145,13 +153,16 @@ class ClusterStatus:
         if leader is None:
             return
         suffrages = {server.id: _suffrage(server) for server in configuration.servers}
+        # Where another node answers at the address of a member, the member itself does not answer.
+        known = {node.id for node in self.nodes}
+        absent = [MemberStatus(server.address, server.id) for server in configuration.servers if server.id not in known]
         self.nodes = [
             msgspec.structs.replace(
                 node,
                 suffrage=suffrages.get(node.id, MemberSuffrage.NONE),
                 lag=max(0, leader.commit_index - node.applied_index) if node.answers else None,
             )
-            for node in self.nodes
+            for node in (*self.nodes, *absent)
         ]
 
     @property
@@ -165,9 +176,15 @@ class ClusterStatus:
         return len(self.voters) // 2 + 1 if self.voters else 0
 
     @property
+    def cut_off(self) -> list[MemberStatus]:
+        """The voters that answer but do not follow the leader, so that they cannot help it to commit."""
+        term = self.leader.term if self.leader else 0
+        return [node for node in self.voters if node.answers and not (node.hears_leader and node.term == term)]
+
+    @property
     def may_fail(self) -> int:
         """The number of voters that may still fail without stopping the cluster."""
-        return max(0, sum(node.answers for node in self.voters) - self.quorum)
+        return max(0, sum(node.answers for node in self.voters) - len(self.cut_off) - self.quorum)
 
 
 def _suffrage(server: GetConfigurationResponse.Server) -> MemberSuffrage:
