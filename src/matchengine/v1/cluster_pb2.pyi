@@ -37,10 +37,12 @@ class ReadClockRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class ReadClockResponse(_message.Message):
-    __slots__ = ("time_ns",)
+    __slots__ = ("time_ns", "id")
     TIME_NS_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
     time_ns: int
-    def __init__(self, time_ns: _Optional[int] = ...) -> None: ...
+    id: str
+    def __init__(self, time_ns: _Optional[int] = ..., id: _Optional[str] = ...) -> None: ...
 
 class StatusRequest(_message.Message):
     __slots__ = ("state_hash",)

@@ -26,8 +26,9 @@ from matchengine.replication.raft.messages import (
 )
 from matchengine.replication.raft.settings import FAST
 from matchengine.replication.raft.types import Configuration, Entry, Server, SnapshotMeta
-from matchengine.replication.transport import wire
+from matchengine.replication.transport import network, wire
 from matchengine.replication.transport.appends import MAX_WAITING
+from matchengine.replication.transport.cluster_calls import OtherClusters
 from matchengine.replication.transport.grpc_endpoints import (
     _PEER_OPTIONS,
     _SERVICE_OPTIONS,
@@ -455,3 +456,45 @@ async def test_failing_store_fails_the_call_with_its_text(w):
     w.outgoing[7] = (10, [bytes(10)])
     assert await w.send(await w.serve(handler, create_sink=create_sink), offer(10)) == "unanswered"
     assert await texts.get() == "no space"
+
+
+def refuse_as_itself(call, _request) -> None:
+    call.fail("another server calls itself n1")
+
+
+@pytest.mark.parametrize("request_", [AppendEntries(1), RequestPreVote(1, 1, 1)], ids=["leader", "candidate"])
+@pytest.mark.parametrize("stranger", ["another member", "the caller itself", "another cluster"])
+async def test_a_name_is_looked_up_again_when_the_wrong_server_answers(w, monkeypatch, request_, stranger):
+    """The peer's former IP address belongs to another server now, so the connection to it does not fail."""
+
+    def of_another_cluster(server):
+        server.add_generic_rpc_handlers((OtherClusters("x", lambda: "bb"),))
+
+    if stranger == "another cluster":
+        wrong, w.network._cluster_id = await w.serve_with(of_another_cluster), lambda: "aa"
+    else:
+        wrong = await w.serve(accept if stranger == "another member" else refuse_as_itself, server_id="n3")
+    names = {"n2.test:1": wrong.address}
+    monkeypatch.setattr(network, "peer_channel", lambda name, *more: peer_channel(names[name], *more))
+    monkeypatch.setattr("matchengine.replication.transport.pending._REFUSING_S", 0.02, raising=False)
+    peer = Server("n2", "n2.test:1")
+    assert await w.send(peer, request_) == "unanswered"
+    names[peer.address] = (await w.serve(accept)).address
+    async with asyncio.timeout(20):
+        while await w.send(peer, request_) == "unanswered":  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+
+
+async def test_a_peer_that_is_down_and_no_longer_called_gets_no_further_connections(world, monkeypatch):
+    """As a member that was removed.  The channels to a peer that answers stay open, for the next election."""
+    brief = msgspec.structs.replace(network._deadlines(FAST), vote=60, append=0.05)
+    monkeypatch.setattr(network, "_deadlines", lambda _: brief)
+    async with world() as w:
+        running, removed = await w.serve(accept), await w.serve(accept, server_id="n3")
+        await w.servers[1].stop(0)
+        assert await w.send(running, RequestVote(1, 1, 1)) != "unanswered"
+        assert await w.send(removed, RequestVote(1, 1, 1)) == "unanswered"
+        async with asyncio.timeout(20):
+            while "n3" in w.network._peers:  # noqa: ASYNC110
+                await asyncio.sleep(0.01)
+        assert "n2" in w.network._peers

@@ -173,8 +173,9 @@ class ClockWatch:
             if is_older or (hangs and not is_wrong(self.offset_ns or 0)):
                 answers[server.id] = None
         else:
-            answers[server.id] = ClockReading(told.time_ns, asked_ns, time.monotonic_ns())
-            self._idle.setdefault(key, channel)
+            if told.id in ("", server.id):  # another member may have taken its former IP address
+                answers[server.id] = ClockReading(told.time_ns, asked_ns, time.monotonic_ns())
+                self._idle.setdefault(key, channel)
         finally:
             if self._idle.get(key) is not channel:
                 await channel.close()  # after a failure it would back off, while a new one connects at once

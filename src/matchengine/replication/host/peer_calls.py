@@ -106,6 +106,9 @@ class LeaderReader:
                 result = await self._ask(self._channel_to(address))
         except (*BROKEN, NotLeaderError):
             raise_if_cancelled()
+            if address == self._address:
+                # Another member may have the leader's former IP address.  A new channel looks the name up again.
+                self._retire(self._timeout_s)
         finally:
             done(result)  # in any case, or all later reads would wait for it
 

@@ -51,7 +51,7 @@ class PeerService(PeerServicer):
     @unary
     async def ReadClock(self, _request: cluster_pb2.ReadClockRequest) -> cluster_pb2.ReadClockResponse:
         """Another member compares its clock with this one."""
-        return cluster_pb2.ReadClockResponse(time_ns=self._node.group.clock.read_ns())
+        return cluster_pb2.ReadClockResponse(time_ns=self._node.group.clock.read_ns(), id=self._node.config.id)
 
 
 class ClusterService(ClusterServicer):

@@ -15,6 +15,7 @@ from matchengine.replication.transport.pending import (
     Decode,
     Pending,
     Reachability,
+    is_refusal,
     raise_if_cancelled,
     reason_of,
 )
@@ -93,7 +94,7 @@ class Appender:
             self._answered(message)
         except BROKEN as error:
             raise_if_cancelled()
-            self._reachability.failed(reason_of(error))
+            self._reachability.failed(reason_of(error), is_refusal=is_refusal(error))
             self._give_up()
             return False
         return True

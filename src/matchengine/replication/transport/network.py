@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from typing import Any, Final, TypeAlias
 
@@ -33,6 +32,7 @@ from matchengine.replication.transport.pending import (
     Decode,
     Pending,
     Reachability,
+    is_refusal,
     raise_if_cancelled,
     reason_of,
 )
@@ -55,8 +55,6 @@ _UNEXPECTED_COMMAND: Final = "unexpected command"
 _MAX_CALLS: Final = 64
 #: Channels that were idle for this time are closed when a new one is opened.
 _IDLE_S: Final = 60.0
-
-_logger = logging.getLogger(__name__)
 
 
 class _Deadlines(msgspec.Struct, frozen=True):
@@ -104,6 +102,7 @@ class GrpcNetwork:
         self._peers: dict[ServerId, _Peer] = {}
         self._closing: set[asyncio.Task[None]] = set()
         self._closed = False
+        self._sweep = loop.call_later(self._deadlines.append, self._retire_gone)
 
     def send(self, to: Server, request: Request, outcome: ReplyHandler) -> None:
         """See :class:`~matchengine.replication.replica.contracts.Network`."""
@@ -116,6 +115,7 @@ class GrpcNetwork:
     async def close(self) -> None:
         """Close all channels; waiting requests are reported as unanswered."""
         self._closed = True
+        self._sweep.cancel()
         for server_id in list(self._peers):
             self._retire(server_id)
         if self._closing:
@@ -123,13 +123,28 @@ class GrpcNetwork:
 
     def _peer(self, to: Server) -> _Peer:
         peer, credentials = self._peers.get(to.id), current(self._tls)
-        if peer is not None and peer.address == to.address and peer.credentials is credentials:
+        if peer is None or peer.address != to.address or peer.credentials is not credentials:
+            reachability = Reachability(to.id, to.address, self._deadlines.silence, self._loop.time)
+        elif peer.reachability.may_be_another:
+            # gRPC looks a name up only when a connection fails, and one to a server that has taken the peer's former
+            # IP address does not fail.  New channels begin with a look-up.
+            reachability = peer.reachability
+            reachability.reconnected()
+        else:
             return peer
         if peer is not None:
             self._retire(to.id)
         self._retire_idle()
-        peer = _Peer(to, self._header, self._deadlines, self._open_snapshot, self._loop, self._tls, self._cluster_id)
-        self._peers[to.id] = peer
+        peer = self._peers[to.id] = _Peer(
+            to,
+            self._header,
+            self._deadlines,
+            self._open_snapshot,
+            self._loop,
+            self._tls,
+            self._cluster_id,
+            reachability,
+        )
         return peer
 
     def _retire_idle(self) -> None:
@@ -137,6 +152,14 @@ class GrpcNetwork:
         before = self._loop.time() - _IDLE_S
         for server_id in [key for key, peer in self._peers.items() if peer.is_idle_since(before)]:
             self._retire(server_id)
+
+    def _retire_gone(self) -> None:
+        """Close the channels to peers that failed and are no longer called: gRPC would keep trying to connect."""
+        before = self._loop.time() - self._deadlines.append
+        for server_id, peer in list(self._peers.items()):
+            if peer.reachability.is_failing and peer.is_idle_since(before):
+                self._retire(server_id)
+        self._sweep = self._loop.call_later(self._deadlines.append, self._retire_gone)
 
     def _retire(self, server_id: ServerId) -> None:
         task = self._loop.create_task(self._peers.pop(server_id).close())
@@ -161,6 +184,7 @@ class _Peer:
         loop: asyncio.AbstractEventLoop,
         tls: TlsDirectory | None,
         cluster_id: Callable[[], str],
+        reachability: Reachability,
     ) -> None:
         self.id = server.id
         self.address = address = server.address
@@ -174,12 +198,11 @@ class _Peer:
             for_cluster(peer_channel(address, deadlines.connect, tls, server.id), cluster_id) for _ in range(2)
         ]
         self._stub, self._urgent = (RaftTransportStub(channel) for channel in self._channels)
-        self._reachability = Reachability(server.id, address, deadlines.silence, loop.time)
-        self._appender = Appender(self._stub, header, self._decode, self._reachability, deadlines.append, loop)
-        self._heartbeats = Appender(self._urgent, header, self._decode, self._reachability, deadlines.heartbeat, loop)
+        self.reachability = reachability
+        self._appender = Appender(self._stub, header, self._decode, self.reachability, deadlines.append, loop)
+        self._heartbeats = Appender(self._urgent, header, self._decode, self.reachability, deadlines.heartbeat, loop)
         self._calls: set[asyncio.Task[None]] = set()
         self._snapshot: asyncio.Task[None] | None = None
-        self._complaint = ""
         self._used_at = loop.time()
 
     def is_idle_since(self, time: float) -> bool:
@@ -238,10 +261,11 @@ class _Peer:
             response = self._decode(pending.request, message)
         except BROKEN as error:
             raise_if_cancelled()
-            self._reachability.failed(reason_of(error))
-            pending.unanswered(too_old=_is_too_old(pending.request, error))
+            too_old = _is_too_old(pending.request, error)
+            self.reachability.failed(reason_of(error), is_refusal=is_refusal(error) and not too_old)
+            pending.unanswered(too_old=too_old)
         else:
-            self._reachability.answered()
+            self.reachability.answered()
             pending.answered(response)
 
     def _call(self, request: Request) -> Any:
@@ -261,23 +285,19 @@ class _Peer:
         except WireError:
             return  # it has been told
         except Exception as error:  # noqa: BLE001 - the core retries after any error of the store
-            self._complain(f"sending a snapshot to {self.address} failed: {reason_of(error) or repr(error)}")
+            self.reachability.complain(
+                f"sending a snapshot to {self.address} failed: {reason_of(error) or repr(error)}"
+            )
         else:
-            self._complaint = ""
+            self.reachability.complain("")
             pending.answered(response)
 
     def _decode(self, request: Request, message: Any) -> Response:
         try:
             return decode_response(self.id, request, message)
         except WireError as error:
-            self._complain(f"an answer from {self.address} is ignored: {error}")
+            self.reachability.complain(f"an answer from {self.address} is ignored: {error}")
             raise
-
-    def _complain(self, text: str) -> None:
-        """Log a failure, but not its repetitions: the core retries."""
-        if text != self._complaint:
-            self._complaint = text
-            _logger.warning("%(complaint)s", {"complaint": text})
 
 
 def _is_too_old(request: Request, error: BaseException) -> bool:

@@ -9,6 +9,7 @@ from typing import Any, Final, TypeAlias
 
 import grpc
 
+from matchengine.replication.contracts.failures import FailureReason, read_reason
 from matchengine.replication.raft.messages import Request, Response
 from matchengine.replication.raft.types import ServerId
 from matchengine.replication.replica.contracts import ReplyHandler
@@ -19,6 +20,8 @@ Decode: TypeAlias = Callable[[Request, Any], Response]
 
 #: The errors of a call without a usable response.
 BROKEN: Final = (grpc.aio.AioRpcError, asyncio.InvalidStateError, asyncio.CancelledError, WireError)
+#: How a call ends when no server has responded to it.
+_SILENCE: Final = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED)
 
 
 def raise_if_cancelled() -> None:
@@ -31,6 +34,13 @@ def raise_if_cancelled() -> None:
 def reason_of(error: BaseException) -> str:
     """The reason of a failed call, for the log."""
     return str(error.details()) if isinstance(error, grpc.aio.AioRpcError) else str(error)
+
+
+def is_refusal(error: BaseException) -> bool:
+    """Whether a call has reached a server, which refused it or gave a response that cannot be used."""
+    if isinstance(error, grpc.aio.AioRpcError):
+        return error.code() not in _SILENCE or read_reason(error.trailing_metadata()) is FailureReason.WRONG_CLUSTER
+    return isinstance(error, WireError)
 
 
 class Pending:
@@ -64,6 +74,8 @@ _logger = logging.getLogger(__name__)
 
 #: Time between two messages about the same silent peer, in seconds.
 _REMIND_S: Final = 60.0
+#: A server that does nothing but refuse for so many seconds may not be the peer.
+_REFUSING_S: Final = 1.0
 
 
 class Reachability:
@@ -75,17 +87,41 @@ class Reachability:
         self._clock = clock
         self._silent_since: float | None = None
         self._logged_at: float | None = None
+        self._refused_since: float | None = None
+        self._complaint = ""
+
+    @property
+    def is_failing(self) -> bool:
+        """Whether the last call has failed."""
+        return self._silent_since is not None
+
+    @property
+    def may_be_another(self) -> bool:
+        """Whether the connections may lead to another server: it has refused calls for a while, and answered none."""
+        return self._refused_since is not None and self._clock() - self._refused_since >= _REFUSING_S
+
+    def reconnected(self) -> None:
+        """The peer has new connections."""
+        self._refused_since = None
 
     def answered(self) -> None:
         """The peer has answered a call."""
         if self._logged_at is not None and self._silent_since is not None:
             text = "peer %(peer)s at %(address)s answers again after %(seconds).1f s"
             _logger.info(text, {**self._peer, "seconds": self._clock() - self._silent_since})
-        self._silent_since = self._logged_at = None
+        self._silent_since = self._logged_at = self._refused_since = None
 
-    def failed(self, reason: str) -> None:
+    def complain(self, text: str) -> None:
+        """Log a failure, but not its repetitions, because the core retries; ``""`` says that it is over."""
+        if text and text != self._complaint:
+            _logger.warning("%(complaint)s", {"complaint": text})
+        self._complaint = text
+
+    def failed(self, reason: str, *, is_refusal: bool = False) -> None:
         """A call ended without an answer, for ``reason``."""
         now = self._clock()
+        if is_refusal and self._refused_since is None:
+            self._refused_since = now
         if self._silent_since is None:
             self._silent_since = now
         silent_s = now - self._silent_since
