@@ -61,6 +61,6 @@ async def test_a_client_that_gives_up_opening_leaves_no_session(single, monkeypa
 
 
 def test_a_process_that_has_inherited_connections_gets_no_client(monkeypatch):
-    monkeypatch.setitem(forking.connected, -1, 1)
-    with pytest.raises(RefusedError, match="forked from process -1 while a client was open"):
+    monkeypatch.setattr(forking, "connected", {-1})
+    with pytest.raises(RefusedError, match="forked from process -1 after that had used a client"):
         sync.Client("127.0.0.1:1").open()

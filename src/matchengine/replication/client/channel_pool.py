@@ -85,7 +85,7 @@ class Channels:
         channel = self._channels.get(address)
         if channel is None:
             require_no_inherited_connections()
-            connected[os.getpid()] += not (self._channels or self._outdated)
+            connected.add(os.getpid())
             naming = for_cluster(service_channel(address, self._tls, self._max_unread_bytes), lambda: self.cluster.id)
             channel = self._channels[address] = SharingChannel(naming, lambda: self.cluster.id)
         return channel
@@ -128,6 +128,5 @@ class Channels:
         """Close all of them."""
         for channel in (*self._channels.values(), *self._outdated):
             await channel.close()
-        connected[os.getpid()] -= bool(self._channels or self._outdated)
         self._channels.clear()
         self._outdated.clear()

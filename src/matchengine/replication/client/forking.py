@@ -1,21 +1,19 @@
-"""Refuses clients in a process that was forked while its parent had connections; gRPC would crash or hang there."""
+"""Refuses clients in a process that was forked after its parent had connected; gRPC would crash or hang there."""
 
 from __future__ import annotations
 
 import os
-from collections import Counter
 
 from matchengine.errors import RefusedError
 
-#: How many clients have connections, by process id.  A child inherits its parent's count.
-connected = Counter[int]()
+#: The processes in which a client has connected.  Closing it does not help: gRPC's threads may outlive it.
+connected = set[int]()
 
 
 def require_no_inherited_connections() -> None:
-    """Raise RefusedError if this process was forked from one in which a client was open."""
-    for process, clients in tuple(connected.items()):
-        if clients and process != os.getpid():
-            raise RefusedError(
-                f"this process was forked from process {process} while a client was open there, and gRPC does not "
-                'survive that; open clients only after the fork, or start processes with the method "spawn"'
-            )
+    """Raise RefusedError if this process was forked from one that had used a client."""
+    if parents := connected - {os.getpid()}:
+        raise RefusedError(
+            f"this process was forked from process {min(parents)} after that had used a client, and gRPC does not "
+            'survive this; use clients only after the fork, or start processes with the method "spawn"'
+        )

@@ -201,8 +201,10 @@ class SessionCalls(Calls):
         """Wait for a call to the leader; if a later term has a leader first, returns its address instead of ``""``."""
 
         async def successor() -> str:
+            wait_s = ATTEMPT_S
             while True:
-                await asyncio.sleep(ATTEMPT_S)
+                await asyncio.sleep(wait_s * (1 + self.jitter()))
+                wait_s *= 2  # many clients that wait must not keep a busy leader from answering
                 for status in (await self._statuses()).values():
                     if status.term > self._term and status.leader_address:
                         return status.leader_address
