@@ -49,6 +49,7 @@ from matchengine.errors import (
 from matchengine.replication.contracts.backend import EngineStatus
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.machine import Machine, query
+from matchengine.replication.contracts.migrations import migration
 from matchengine.replication.contracts.state_machine import Hashable, Interruptible, Leveled, Queryable, StateMachine
 from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
 from matchengine.replication.raft.types import Entry, Role
@@ -120,6 +121,7 @@ __all__ = [
     "UnknownOutcomeError",
     "WrongClusterError",
     "fundings",
+    "migration",
     "query",
 ]
 

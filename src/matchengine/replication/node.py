@@ -41,7 +41,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     """
 
     def __init__(self, config: NodeConfig, machine: M_co, services: Sequence[AddServices] = ()) -> None:
-        """Raises TypeError for an object that is not a state machine, and ValueError for settings of an exchange."""
+        """Raises TypeError for what is no storable state machine, and ValueError for an exchange's settings."""
         require_machine(machine)
         if config.order_entry:
             raise ValueError(
@@ -49,7 +49,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
                 f"the clients of {type(machine).__name__} use gRPC"
             )
         if isinstance(machine, Machine):
-            codec_of(type(machine))
+            codec_of(type(machine)).require_storable()
         self._machine = machine
         self._raft = RaftNode(config, SessionMachine(machine), (serve(machine_services, *services),))
 
@@ -68,8 +68,8 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     async def start(self) -> None:
         """Open the directory, bind the address and take part in the cluster, once.
 
-        Raises StorageError for a directory and OSError for an address that cannot be used, and StoppedError when the
-        node was started before.
+        Raises StorageError for a directory and OSError for an address that cannot be used, MachineError if the
+        machine's classes do not fit the stored data, and StoppedError when the node was started before.
         """
         await self._raft.start()
 

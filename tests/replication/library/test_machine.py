@@ -147,7 +147,7 @@ def test_a_snapshot_has_all_fields_in_their_order():
     other.restore(bank.snapshot())
     assert (list(other.balances), other.last) == (["z", "a"], 7)
     assert other.state_hash() == bank.state_hash() != Bank().state_hash()
-    other.restore([b'{"balances":{},"unknown":1}'])
+    other.restore([b'{"balances":{}}'])
     assert other.last == 0
     with pytest.raises(ValueError, match="snapshot of Bank"):
         other.restore([b"x"])

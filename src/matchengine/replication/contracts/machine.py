@@ -21,6 +21,9 @@ from typing import Any, Final, Generic, Self, TypeVar, cast, get_args, get_origi
 import msgspec
 
 from matchengine.errors import MachineError, RejectedError
+from matchengine.replication.contracts.migrations import Form, Reading, migrations_of, read
+from matchengine.replication.contracts.round_trip import ENCODE_ERRORS, first_change, unencodable_place
+from matchengine.replication.contracts.shapes import unstorable_field
 from matchengine.replication.contracts.state_machine import require_plain_function
 from matchengine.replication.raft.types import Entry
 
@@ -29,8 +32,12 @@ R = TypeVar("R")
 F = TypeVar("F", bound=Callable[..., Any])
 
 _CHUNK_BYTES: Final = 1024 * 1024
-#: A state of this size can be decoded in some milliseconds, which hold everything else.
-_SMALL_STATE: Final = 256 * 1024
+#: The remedy for classes that do not fit what is stored.
+MIGRATE: Final = (
+    "Start the program that wrote the data, or make this one read it: give a new field a default, keep a stored name "
+    "with msgspec.field(name=...) or tag=..., or convert the earlier class with a @migration to a field or tag of a "
+    "new name. Nothing is lost"
+)
 _DONE: Final = b"+"
 _REJECTED: Final = b"-"
 _MALFORMED: Final = _REJECTED + b"malformed command"
@@ -91,11 +98,15 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
     def _answer(self, entry: Entry) -> bytes:
         token = _ENTRY.set(entry)
         try:
+            codec = codec_of(type(self))
             try:
-                command = codec_of(type(self)).command_in(entry.data)
-            except ValueError:
+                reading = codec.read_command(entry.data)
+            except ValueError as error:
+                codec.on_misfit(entry, f"is rejected as malformed: {error}")
                 return _MALFORMED
-            return _DONE + ordered_json(self.execute(command))
+            if reading.ignored:
+                codec.on_misfit(entry, f"is executed without its unknown field {reading.ignored}")
+            return _DONE + ordered_json(self.execute(reading.form.convert(reading.value)))
         except RejectedError as error:  # by execute, or by the command's own __post_init__
             return _REJECTED + str(error).encode(errors="replace")
         finally:
@@ -104,17 +115,22 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
     def snapshot(self) -> Iterator[bytes]:
         """All fields.  A machine whose fields msgspec cannot encode overrides this, :meth:`restore` and the hash.
 
-        Raises MachineError for a state that could not be restored, as one with an infinite float, as far as it can be
-        found quickly.
+        Raises MachineError, which names the field, for a state that would not come back equal.
         """
-        data = msgspec.json.encode(self)  # not ordered: a dict must come back in the order that the others have
-        if len(data) <= _SMALL_STATE or b"null" in data:  # as which JSON has an infinite float
-            codec_of(type(self)).require_restorable(data)
+        data = codec_of(type(self)).snapshot_of(self)
         return (data[start : start + _CHUNK_BYTES] for start in range(0, len(data), _CHUNK_BYTES))
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Take all fields from a snapshot; one that the snapshot's older version did not have gets its default."""
-        restored = codec_of(type(self)).state_in(b"".join(chunks))
+        """Take all fields from a snapshot; one that the snapshot's older version did not have gets its default.
+
+        Raises ValueError rather than lose a field of the snapshot.
+        """
+        data = b"".join(chunks)
+        try:
+            reading = codec_of(type(self)).read_state(data)
+        except ValueError as error:
+            raise ValueError(f"{error}. {MIGRATE}") from error
+        restored = reading.form.convert(reading.value)
         for name in self.__struct_fields__:
             setattr(self, name, getattr(restored, name))
 
@@ -203,43 +219,63 @@ class MachineCodec(Generic[C, R]):
     def __init__(self, machine: type[Machine[C, R]]) -> None:
         command, result = _types_of(machine)
         self._name = machine.__name__
-        self._command: msgspec.json.Decoder[C] = msgspec.json.Decoder(command)
+        earlier_commands, earlier_states = migrations_of(machine)
+        #: The present form first.  A machine that has its own ``restore`` has no form of its state.
+        self.commands = [Form(command), *earlier_commands]
+        self.states = [Form(machine), *earlier_states] if machine.restore is Machine.restore else []
+        self._writes_fields = machine.snapshot is Machine.snapshot
+        #: Called with each executed entry that does not fit the classes, and what happens to it; a node logs that.
+        self.on_misfit: Callable[[Entry, str], None] = lambda _entry, _fault: None
         self._result: _Result[R] = _Result(f"{self._name}.execute", result)
-        self._state = msgspec.json.Decoder(machine) if machine.restore is Machine.restore else None
         methods = inspect.getmembers(machine, lambda member: getattr(member, "is_query", False))
         self._queries = {name: _Query(machine, name, method) for name, method in methods}
 
-    def command_in(self, data: bytes) -> C:
+    def read_command(self, data: bytes) -> Reading:
         """Raises ValueError for bytes that are not a command."""
         if not is_bounded(data):
             raise ValueError("nested too deeply, or with a number that is too long")
-        try:
-            return self._command.decode(data)
-        except (msgspec.MsgspecError, TypeError) as error:  # a list cannot be in a set, for example
-            raise ValueError(str(error)) from error
+        return read(self.commands, data)
 
-    def state_in(self, data: bytes) -> Machine[C, R]:
-        """Raises ValueError for bytes that are not a snapshot of the machine."""
-        assert self._state is not None
+    def read_state(self, data: bytes) -> Reading:
+        """Raises ValueError for bytes that are not a snapshot of the machine, or have a field that it lacks."""
         try:
-            return self._state.decode(data)
-        except (msgspec.MsgspecError, TypeError) as error:  # as for a command
-            raise ValueError(f"snapshot of {self._name}: {error}") from error
-
-    def require_restorable(self, data: bytes) -> None:
-        """Raise MachineError for a snapshot from which no node could start.
-
-        It would replace the log from which a corrected program can make the state again.
-        """
-        if self._state is None:
-            return
-        try:
-            self.state_in(data)
+            reading = read(self.states, data)
         except ValueError as error:
-            raise MachineError(
-                f"{error}. The state does not have the types of the machine's fields, or a float in it is not finite, "
-                "so it could not be restored. Correct the program and start the nodes again; nothing is lost"
-            ) from error
+            raise ValueError(f"snapshot of {self._name}: {error}") from error
+        if reading.ignored:
+            raise ValueError(f"snapshot of {self._name}: it has {reading.ignored}, which this program would lose")
+        return reading
+
+    def require_storable(self) -> None:
+        """Raise TypeError for a field whose declared type no snapshot can hold."""
+        if self.states and self._writes_fields and (fault := unstorable_field(self.states[0].description)):
+            raise TypeError(f"machine: {fault}. Use another type, or write your own snapshot, restore and state_hash")
+
+    def snapshot_of(self, machine: Machine[C, R]) -> bytes:
+        """The state as JSON; raises MachineError unless it gives the same state back.
+
+        A faulty snapshot would replace the log from which a corrected program can make the state again.  The check
+        cannot wait until commands are applied again, because it needs the unchanged state.
+        """
+        try:
+            data = msgspec.json.encode(machine)  # not ordered: a dict must come back in the order that the others have
+        except ENCODE_ERRORS as error:
+            raise self._unstorable(f"{unencodable_place(machine, self._name)} cannot be encoded: {error}") from error
+        if self.states:
+            try:
+                restored = self.states[0].decoder.decode(data)
+            except (msgspec.MsgspecError, TypeError) as error:
+                raise self._unstorable(
+                    f"{error}: the value has another type, or is a float that is not finite"
+                ) from error
+            if change := first_change(machine, restored, self._name):
+                raise self._unstorable(f"{change}; declare the exact type")
+        return data
+
+    def _unstorable(self, reason: str) -> MachineError:
+        return MachineError(
+            f"snapshot of {self._name}: {reason}. Correct the program and start the nodes again; nothing is lost"
+        )
 
     def answer_query(self, machine: Machine[C, R], request: bytes) -> bytes:
         """Call the method that a request of :meth:`ask` names; raises ValueError for any other request."""
@@ -257,7 +293,7 @@ class MachineCodec(Generic[C, R]):
         """The bytes of a command; raises TypeError for what the machine would reject as malformed."""
         data = msgspec.json.encode(command)
         try:
-            self.command_in(data)
+            self.read_command(data)
         except ValueError as error:
             raise TypeError(f"command: {command!r:.80} is not a command of {self._name}: {error}") from None
         return data

@@ -121,38 +121,38 @@ class MeasuredMachine:
     """``inner`` for a backend, with the time that it takes.  Everything else of the node uses ``inner`` itself."""
 
     def __init__(self, inner: SessionMachine, measurements: Measurements) -> None:
-        self._inner = inner
+        self.measured = inner
         self.keeper = keeper_of(inner)
         self._measurements = measurements
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
         """See :class:`contracts.state_machine.StateMachine`; backends call :meth:`begin` instead."""
-        return self._inner.apply(entries)
+        return self.measured.apply(entries)
 
     def begin(self, entry: Entry) -> Execution:
         """See :class:`matchengine.replication.contracts.state_machine.Interruptible`."""
         started = perf_counter_ns()
-        execution = self._inner.begin(entry)
-        return _MeasuredExecution(execution, self._inner.time, self._measurements, perf_counter_ns() - started)
+        execution = self.measured.begin(entry)
+        return _MeasuredExecution(execution, self.measured.time, self._measurements, perf_counter_ns() - started)
 
     def expanded_size(self, entry: Entry) -> int:
         """See :class:`matchengine.replication.contracts.state_machine.Expanding`."""
-        return self._inner.expanded_size(entry)
+        return self.measured.expanded_size(entry)
 
     def snapshot(self) -> Iterator[bytes]:
         """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
-        return self._inner.snapshot()
+        return self.measured.snapshot()
 
     def bytes_to_copy(self) -> int:
         """See :class:`matchengine.replication.contracts.state_machine.Copying`."""
-        return self._inner.bytes_to_copy()
+        return self.measured.bytes_to_copy()
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
         started = perf_counter_ns()
         self._measurements.is_restoring = True
         try:
-            self._inner.restore(chunks)
+            self.measured.restore(chunks)
         finally:
             self._measurements.is_restoring = False
         self._measurements.restore_ns = perf_counter_ns() - started

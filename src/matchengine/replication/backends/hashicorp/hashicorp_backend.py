@@ -64,6 +64,7 @@ from matchengine.replication.backends.hashicorp.raft_process import (
     how_it_ended,
 )
 from matchengine.replication.backends.peers_recovery import recover_if_asked
+from matchengine.replication.backends.stored_classes import require_fitting_classes
 from matchengine.replication.backends.worker_thread import WorkerThread
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import (
@@ -153,6 +154,7 @@ class HashicorpBackend:
         try:
             path = str(self._data_dir.path)
             await shield(asyncio.to_thread(keeper.open, path, config.id, lambda: self.cluster_id, is_exact=False))
+            await shield(asyncio.to_thread(require_fitting_classes, files, self._machine))
             await shield(asyncio.to_thread(recover_if_asked, files, config, self._machine))
             if await must_found(files, config, self._tls):
                 await shield(asyncio.to_thread(check_port, config))  # the first entry has the address

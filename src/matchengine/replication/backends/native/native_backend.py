@@ -20,6 +20,7 @@ from matchengine.replication.backends.founding import founding_state, must_found
 from matchengine.replication.backends.native.disk_thread import DiskThread
 from matchengine.replication.backends.native.measured_network import MeasuredNetwork
 from matchengine.replication.backends.peers_recovery import recover_if_asked
+from matchengine.replication.backends.stored_classes import require_fitting_classes
 from matchengine.replication.backends.worker_thread import WorkerThread
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus, Listener, LogFigures, Settle
@@ -90,6 +91,7 @@ class NativeBackend:
 
     def _restore(self) -> Restored:
         keeper_of(self._machine).open(str(self._storage.data_dir.path), self._config.id, lambda: self.cluster_id)
+        require_fitting_classes(self._storage, self._machine)
         recover_if_asked(self._storage, self._config, self._machine)
         return self._storage.restore()
 

@@ -1,0 +1,93 @@
+"""Reads a command or a state that the present classes have written, or earlier ones for which there is a migration."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple, Self, TypeVar, get_type_hints
+
+import msgspec
+
+from matchengine.replication.contracts.round_trip import ENCODE_ERRORS
+from matchengine.replication.contracts.shapes import describe, ignored_field
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+def migration(method: F) -> F:
+    """Mark a class method of a :class:`Machine` that converts a command or the state of an earlier version.
+
+    Its one parameter has the earlier class as its type.  It returns ``Self`` for a state, and otherwise a command.  It
+    is called for what the present classes cannot read completely, and must be deterministic.
+    """
+    getattr(method, "__func__", method).__dict__["is_migration"] = True
+    return method
+
+
+class Form:
+    """A type in which commands or states are stored; ``convert`` makes the present type of it."""
+
+    def __init__(self, kind: Any, convert: Callable[[Any], Any] = lambda value: value) -> None:
+        self.decoder: msgspec.json.Decoder[Any] = msgspec.json.Decoder(kind)
+        self.description = describe(kind)
+        self.convert = convert
+
+    def ignored_field(self, data: bytes, value: object) -> str:
+        """A field that was skipped when ``data`` was decoded to ``value``, or ``""``."""
+        try:
+            # Nearly always these classes have written the bytes, and then writing them again is the quickest proof.
+            if not self.description.classes or msgspec.json.encode(value) == data:
+                return ""
+        except ENCODE_ERRORS:
+            pass  # __post_init__ may put anything into a field
+        try:
+            plain = msgspec.json.decode(data)
+        except (ValueError, msgspec.MsgspecError):  # a number or a text that only a skipped field or a Decimal can hold
+            return ""
+        return ignored_field(self.description, self.description.type, plain)
+
+
+class Reading(NamedTuple):
+    """A decoded value that ``form`` has yet to convert, and a field of the bytes that it lacks, or ``""``."""
+
+    form: Form
+    value: Any
+    ignored: str
+
+
+def read(forms: Sequence[Form], data: bytes) -> Reading:
+    """``data`` in the first form that has all its fields, or else in the first that accepts it.
+
+    Raises ValueError with the reason of the first form if none does.
+    """
+    partial: Reading | None = None
+    reason = ""
+    for form in forms:
+        try:
+            value = form.decoder.decode(data)
+        except (msgspec.MsgspecError, TypeError) as error:  # a list cannot be in a set, for example
+            reason = reason or str(error)
+            continue
+        reading = Reading(form, value, form.ignored_field(data, value))
+        if not reading.ignored:
+            return reading
+        partial = partial or reading
+    if partial is None:
+        raise ValueError(reason)
+    return partial
+
+
+def migrations_of(machine: type) -> tuple[list[Form], list[Form]]:
+    """The earlier forms of commands, and those of the state; raises TypeError for a migration that names no types."""
+    commands: list[Form] = []
+    states: list[Form] = []
+    for name, method in inspect.getmembers(machine, lambda member: getattr(member, "is_migration", False)):
+        hints, parameters = get_type_hints(method), list(inspect.signature(method).parameters)
+        if len(parameters) != 1 or not {*parameters, "return"} <= hints.keys():
+            raise TypeError(
+                f"machine: the migration {machine.__name__}.{name} must be a class method with one parameter, "
+                "and declare its type and that of the result"
+            )
+        is_state = hints["return"] is Self or hints["return"] in machine.__mro__[:-1]
+        (states if is_state else commands).append(Form(hints[parameters[0]], method))
+    return commands, states

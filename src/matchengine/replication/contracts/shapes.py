@@ -1,0 +1,282 @@
+"""What a type looks like in JSON, as data that can be stored, and whether one type reads what another has written.
+
+The classes of this file are the format of ``classes.json`` (docs/files.md).  Names of Python classes are only for
+messages: two types with the same JSON have no differences.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple, TypeAlias, get_origin
+
+import msgspec
+from msgspec import inspect as info
+
+#: Kinds that differ in Python only.
+_SAME: Final = {"vartuple": "list", "frozenset": "set", "bytearray": "bytes", "memoryview": "bytes", "raw": "any"}
+_WIDER: Final = {"int": ("float", "decimal"), "set": ("list",)}
+#: All of these are strings in JSON, so a stored value does not show which it was.
+_TEXTS: Final = frozenset({"str", "bytes", "decimal", "uuid", "datetime", "date", "time", "timedelta"})
+_LOWER_LIMITS: Final = ("gt", "ge", "min_length")
+_UPPER_LIMITS: Final = ("lt", "le", "max_length")
+_LIMITS: Final = (*_LOWER_LIMITS, *_UPPER_LIMITS, "multiple_of", "pattern", "tz")
+_CLASSES: Final = (info.StructType, info.DataclassType, info.TypedDictType, info.NamedTupleType)
+
+
+class Shape(msgspec.Struct, frozen=True, omit_defaults=True):
+    """One member of a union, such as ``int``, ``list`` or ``class``."""
+
+    kind: str
+    #: The types of a list's items, of a dict's keys and values, or of a tuple's places.
+    parts: tuple[tuple[Shape, ...], ...] = ()
+    #: All values of an enum or a literal.
+    values: tuple[Any, ...] = ()
+    limits: dict[str, int | float | str | bool] = {}
+    #: The place of a class in :attr:`Description.classes`, which lets a class contain itself.
+    number: int = 0
+
+
+Shapes: TypeAlias = tuple[Shape, ...]
+
+
+class Field(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A field under its name in JSON.  ``omitted`` is the JSON of the default, if the class does not write that."""
+
+    name: str
+    type: Shapes
+    is_required: bool = False
+    omitted: str = ""
+
+
+class Class(msgspec.Struct, omit_defaults=True):
+    """A struct, dataclass, typed dict or named tuple."""
+
+    name: str
+    fields: tuple[Field, ...] = ()
+    tag: tuple[str, str | int] | None = None
+    is_array: bool = False
+
+
+class Description(msgspec.Struct, frozen=True):
+    """A type, with all classes that occur in it."""
+
+    type: Shapes
+    classes: list[Class]
+
+
+def describe(kind: Any) -> Description:
+    """The description of any type that msgspec accepts."""
+    classes: list[Class] = []
+    return Description(_shapes(info.type_info(kind), classes, {}), classes)
+
+
+def _shapes(kind: info.Type, classes: list[Class], numbers: dict[object, int]) -> Shapes:
+    if isinstance(kind, info.Metadata):
+        return _shapes(kind.type, classes, numbers)
+    if isinstance(kind, info.UnionType):
+        return tuple(shape for each in kind.types for shape in _shapes(each, classes, numbers))
+    if isinstance(kind, info.EnumType | info.LiteralType):
+        return _choices([each.value for each in kind.cls] if isinstance(kind, info.EnumType) else list(kind.values))
+    if isinstance(kind, info.CustomType):
+        # msgspec accepts plain JSON that is an instance of the class, as all JSON is of ``object``.
+        return (Shape("any" if _takes_plain_json(kind.cls) else "custom"),)
+    if isinstance(kind, _CLASSES):
+        if kind.cls not in numbers:
+            numbers[kind.cls] = len(classes)
+            classes.append(described := Class(kind.cls.__name__, is_array=isinstance(kind, info.NamedTupleType)))
+            omits = False
+            if isinstance(kind, info.StructType):
+                described.is_array, omits = kind.array_like, kind.cls.__struct_config__.omit_defaults
+                described.tag = None if kind.tag is None else (kind.tag_field or "", kind.tag)
+            described.fields = tuple(
+                Field(each.encode_name, _shapes(each.type, classes, numbers), each.required, _omitted(each, omits))
+                for each in kind.fields
+            )
+        return (Shape("class", number=numbers[kind.cls]),)
+    name = type(kind).__name__.removesuffix("Type").lower()
+    parts = [getattr(kind, part) for part in ("item_type", "key_type", "value_type") if hasattr(kind, part)]
+    inner = tuple(_shapes(part, classes, numbers) for part in getattr(kind, "item_types", parts))
+    limits = {limit: value for limit in _LIMITS if (value := getattr(kind, limit, None)) is not None}
+    return (Shape(_SAME.get(name, name), inner, limits=limits),)
+
+
+def _choices(values: list[Any]) -> Shapes:
+    kinds: dict[str, list[Any]] = {}
+    for value in values:
+        kinds.setdefault(type(value).__name__.removesuffix("Type").lower(), []).append(value)
+    return tuple(Shape(kind, values=tuple(each)) for kind, each in kinds.items())
+
+
+def _takes_plain_json(custom: type) -> bool:
+    plain: tuple[object, ...] = (None, 0, 0.0, "", [], {})
+    try:
+        return any(isinstance(value, get_origin(custom) or custom) for value in plain)
+    except TypeError:  # a protocol that cannot be checked
+        return False
+
+
+def _omitted(field: info.Field, omits_defaults: bool) -> str:
+    try:
+        return msgspec.json.encode(field.default).decode() if omits_defaults else ""
+    except TypeError:  # it has no default, or a factory
+        return ""
+
+
+# --- one type ------------------------------------------------------------------------------
+
+
+def unstorable_field(description: Description) -> str:
+    """A field whose declared type JSON cannot hold, and why; ``""`` if there is none."""
+    for each in description.classes:
+        for field in each.fields:
+            if reason := _why_unstorable(field.type):
+                return f"{each.name}.{field.name} cannot be stored in a snapshot: {reason}"
+    return ""
+
+
+def _why_unstorable(shapes: Shapes) -> str:
+    if len(shapes) != 1:
+        return ""  # the value may always be of another member, such as None
+    (shape,) = shapes
+    if shape.kind == "custom":
+        return "its type is or contains a class that msgspec cannot read back"
+    if shape.kind == "dict" and all(key.parts or key.kind == "class" for key in shape.parts[0]):
+        return "the keys of a dict must be strings or numbers"
+    return next(filter(None, map(_why_unstorable, shape.parts)), "")
+
+
+def ignored_field(description: Description, shapes: Shapes, value: object) -> str:
+    """A field of the plain JSON ``value`` that its class lacks, as ``Class.field``; ``""`` if there is none.
+
+    msgspec must have accepted the value as one of ``shapes``.  It skips such fields silently.
+    """
+    for part, inner in _contents(description, shapes, value):
+        if isinstance(part, str):
+            return part
+        if isinstance(inner, dict | list) and (found := ignored_field(description, part, inner)):
+            return found
+    return ""
+
+
+def _contents(description: Description, shapes: Shapes, value: Any) -> Iterator[tuple[Shapes | str, object]]:
+    """What is directly in ``value``, each with its type, or with its name if it has no type."""
+    is_array = isinstance(value, list)
+    if not is_array and not isinstance(value, dict):
+        return
+    for shape in shapes:
+        if shape.kind == "dict" and not is_array:
+            yield from ((shape.parts[1], each) for each in value.values())
+        elif shape.kind in ("list", "set") and is_array:
+            yield from ((shape.parts[0], each) for each in value)
+        elif shape.kind == "tuple" and is_array:
+            yield from zip(shape.parts, value, strict=False)
+        elif shape.kind == "class" and (owner := description.classes[shape.number]).is_array is is_array:
+            yield from _fields_in(owner, value)
+
+
+def _fields_in(owner: Class, value: Any) -> Iterator[tuple[Shapes | str, object]]:
+    stored = dict(enumerate(value, -1 if owner.tag else 0)) if owner.is_array else dict(value)
+    if owner.tag and stored.pop(-1 if owner.is_array else owner.tag[0], owner.tag[1]) != owner.tag[1]:
+        return
+    types = {place if owner.is_array else field.name: field.type for place, field in enumerate(owner.fields)}
+    yield from ((types.get(key) or f"{owner.name}.{key}", each) for key, each in stored.items())
+
+
+# --- two types -----------------------------------------------------------------------------
+
+
+class Difference(NamedTuple):
+    """Why a new type cannot read all values of an old one.
+
+    ``is_hidden`` if it may decode them without an error, but as something else.
+    """
+
+    text: str
+    is_hidden: bool = False
+
+
+def differences(old: Description, new: Description, place: str) -> list[Difference]:
+    """What keeps ``new`` from reading every value of ``old``; ``place`` names the whole value in the texts."""
+    return list(_Comparison(old, new).of_unions(old.type, new.type, place))
+
+
+class _Comparison:
+    def __init__(self, old: Description, new: Description) -> None:
+        self._old, self._new = old.classes, new.classes
+        self._compared: set[tuple[int, int]] = set()
+
+    def of_unions(self, old: Shapes, new: Shapes, place: str) -> Iterator[Difference]:
+        if any(each.kind == "any" for each in new):
+            return
+        for shape in old:
+            kinds = (shape.kind, *_WIDER.get(shape.kind, ()))
+            match = next((each for kind in kinds for each in new if each.kind == kind), None)
+            if match is None:
+                now = " | ".join(_name(each, self._new) for each in new)
+                is_hidden = shape.kind in _TEXTS and any(each.kind in _TEXTS for each in new)
+                yield Difference(f"{place} was {_name(shape, self._old)} and is now {now}", is_hidden)
+            elif shape.kind == "class":
+                yield from self._of_class(shape.number, [each.number for each in new if each.kind == "class"])
+            else:
+                yield from self._of_shapes(shape, match, place)
+
+    def _of_shapes(self, old: Shape, new: Shape, place: str) -> Iterator[Difference]:
+        if new.values and not old.values:
+            yield Difference(f"{place} now allows only {list(new.values)}")
+        elif new.values and (gone := [each for each in old.values if each not in new.values]):
+            yield Difference(f"{place} no longer allows {gone}")
+        for name, limit in new.limits.items():
+            if not _is_within(name, old.limits.get(name), limit):
+                yield Difference(f"{place} has the narrower limit {name}={limit!r}")
+        if len(old.parts) != len(new.parts):
+            yield Difference(f"{place} had {len(old.parts)} items and now has {len(new.parts)}")
+            return
+        if old.kind == "dict":
+            # Every key is a string in JSON, and ``Any`` reads it as one.
+            before, now = ({key.kind.replace("any", "str") for key in each.parts[0]} for each in (old, new))
+            if old.parts[0][0].kind != "any" and not before <= now:
+                yield Difference(f"the keys of {place} were {min(before - now)} and are now {min(now)}", is_hidden=True)
+        for old_part, new_part in zip(old.parts, new.parts, strict=True):
+            yield from self.of_unions(old_part, new_part, place)
+
+    def _of_class(self, number: int, candidates: list[int]) -> Iterator[Difference]:
+        old = self._old[number]
+        match = next((each for each in candidates if self._new[each].tag == old.tag), None)
+        if match is None and old.tag is None and not old.is_array and len(candidates) == 1:
+            (match,) = candidates  # outside of a union, msgspec does not require the tag
+        if match is None and old.tag is None:
+            yield Difference(f"{old.name} was stored without a tag, and now needs one")
+        elif match is None and old.tag is not None:
+            yield Difference(f"{old.name} was stored with the tag {old.tag[0]}={old.tag[1]!r}, which no class has now")
+        elif match is not None and (number, match) not in self._compared:
+            self._compared.add((number, match))
+            yield from self._of_fields(old, self._new[match])
+
+    def _of_fields(self, old: Class, new: Class) -> Iterator[Difference]:
+        if old.is_array is not new.is_array:
+            yield Difference(f"{new.name} was stored with array_like={old.is_array}")
+            return
+        before, now = ({field.name: field for field in each.fields} for each in (old, new))
+        if old.is_array and (moved := [name for name, other in zip(before, now, strict=False) if name != other]):
+            yield Difference(f"another field of the array has the place of {new.name}.{moved[0]}", is_hidden=True)
+            return
+        yield from (Difference(f"{new.name}.{name} was removed or renamed") for name in before if name not in now)
+        for name, field in now.items():
+            place, was = f"{new.name}.{name}", before.get(name)
+            if field.is_required and not (was and was.is_required):
+                yield Difference(f"{place} is now required")
+            elif was and was.omitted and field.omitted and was.omitted != field.omitted:
+                yield Difference(f"{place} had the default {was.omitted}, which is not stored", is_hidden=True)
+            if was:
+                yield from self.of_unions(was.type, field.type, place)
+
+
+def _name(shape: Shape, classes: list[Class]) -> str:
+    return classes[shape.number].name if shape.kind == "class" else shape.kind
+
+
+def _is_within(name: str, old: Any, new: Any) -> bool:
+    """Whether all values within the old limit of this name are within the new one."""
+    if old is None or name not in (*_LOWER_LIMITS, *_UPPER_LIMITS):
+        return bool(old == new)
+    return bool(old >= new if name in _LOWER_LIMITS else old <= new)

@@ -1,0 +1,216 @@
+"""A node never reads stored commands or a snapshot as something else than they were."""
+
+import dataclasses
+import enum
+from collections import deque
+from decimal import Decimal
+from typing import Annotated, Any, Literal, Self
+
+import msgspec
+import pytest
+from backend_nodes import ALONE
+from tests.replication.conftest import on_each_backend
+
+from matchengine import Entry, Machine, MachineError, Node, NodeConfig, migration
+from matchengine.cluster.processes import free_addresses
+from matchengine.errors import DataDirError
+from matchengine.replication.contracts.shapes import describe, differences
+
+
+def put(*fields, **options):
+    return msgspec.defstruct("Put", fields, **options)
+
+
+def machine(command, *fields):
+    """A machine that keeps the keys of its commands."""
+
+    class Keys(Machine[command, None]):
+        keys: list[str] = []
+
+        def execute(self, command):
+            self.keys.append(command.key)
+
+    return msgspec.defstruct("Store", fields, bases=(Keys,))
+
+
+class Tree(msgspec.Struct):
+    children: list["Tree"]
+
+
+KEY, TTL = ("key", str), ("ttl", int, 0)
+Put, PutWithTtl, Other = put(KEY), put(KEY, TTL), msgspec.defstruct("Other", [], tag=True)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "words"),
+    [
+        (Put, PutWithTtl, ""),
+        (put(KEY, tag=True), put(KEY, tag=True) | Other, ""),
+        (list[int], list[float | None], ""),
+        (Literal["a"], enum.Enum("Letter", {"A": "a", "B": "b"}), ""),
+        (Tree, Tree, ""),
+        (Put, put(("name", str, msgspec.field(name="key"))), ""),
+        (Put, put(KEY, ("ttl", int)), "Put.ttl is now required"),
+        (dict[str, PutWithTtl], dict[str, Put], "Put.ttl was removed or renamed"),
+        (put(("key", str | None)), Put, "Put.key was none and is now str"),
+        (int, Annotated[int, msgspec.Meta(ge=0)], "narrower limit ge=0"),
+        (Literal["a", "b"], Literal["a"], "no longer allows ['b']"),
+        (put(KEY, tag=True) | Other, put(KEY, tag="Set") | Other, "tag type='Put'"),
+        (Put, put(KEY, tag=True) | Other, "without a tag"),
+        (Put, put(KEY, array_like=True), "array_like=False"),
+        (put(KEY, ("b", str), array_like=True), put(("b", str), KEY, array_like=True), "place of Put.key"),
+        (put(TTL, omit_defaults=True), put(("ttl", int, 5), omit_defaults=True), "had the default 0"),
+    ],
+)
+def test_what_counts_as_a_difference(old, new, words):
+    found = "; ".join(each.text for each in differences(describe(old), describe(new), "it"))
+    assert words in found if words else not found
+
+
+@pytest.fixture
+def run(tmp_path, engine, request):
+    """Runs a node on one directory; returns its machine."""
+    if engine != "matchengine":
+        request.getfixturevalue("go_programs")
+
+    async def life(kind, *commands, snapshot=False):
+        config = NodeConfig("a", address, tmp_path, bootstrap=True, timing=ALONE, engine=engine)
+        async with Node(config, kind()) as node, node.client(timeout_s=120) as client:
+            for command in commands:
+                await client.apply(command)
+            if snapshot:
+                await node.snapshot()
+            await node.read_index()
+        return node.machine
+
+    (address,) = free_addresses(1)
+    return life
+
+
+@on_each_backend
+async def test_a_changed_command_is_refused_and_a_corrected_one_reads_the_log(run):
+    await run(machine(Put), Put("a"))
+    with pytest.raises(MachineError, match=r"Put\.ttl is now required.*default"):
+        await run(machine(put(KEY, ("ttl", int))))
+    assert (await run(machine(PutWithTtl), snapshot=True)).keys == ["a"]
+    assert (await run(machine(Put))).keys == ["a"]
+
+
+async def test_a_rollback_is_refused_once_the_log_has_the_new_field(run):
+    await run(machine(Put), Put("a"))
+    await run(machine(PutWithTtl), PutWithTtl("b", 5))
+    with pytest.raises(MachineError, match=r"Put\.ttl was removed"):
+        await run(machine(Put))
+
+
+@pytest.mark.parametrize("is_recorded", [True, False])
+async def test_a_snapshot_loses_no_field(run, tmp_path, is_recorded):
+    await run(machine(Put, TTL), Put("a"), snapshot=True)
+    if not is_recorded:
+        (tmp_path / "classes.json").unlink()
+    with pytest.raises(MachineError, match=r"Store\.ttl"):
+        await run(machine(Put))
+    assert (await run(machine(Put, TTL))).keys == ["a"]
+
+
+async def test_a_text_is_not_read_as_bytes(run):
+    await run(machine(Put, ("note", str, "abcd")), Put("a"), snapshot=True)
+    with pytest.raises(MachineError, match=r"Store\.note was str and is now bytes"):
+        await run(machine(Put, ("note", bytes, b"")))
+
+
+async def test_without_a_record_wrong_classes_warn_and_do_not_lock_the_right_ones_out(run, tmp_path, caplog):
+    await run(machine(Put), Put("a"))
+    (tmp_path / "classes.json").unlink()
+    await run(machine(put(KEY, ("ttl", int))))
+    assert "missing required field `ttl`" in caplog.text
+    assert (await run(machine(Put))).keys == ["a"]
+
+
+@pytest.mark.parametrize(("content", "words"), [("{", "delete the file"), ('{"format":2}', "format version 2")])
+async def test_an_unreadable_record_is_refused(run, tmp_path, content, words):
+    await run(machine(Put))
+    (tmp_path / "classes.json").write_text(content)
+    with pytest.raises(DataDirError, match=words):
+        await run(machine(Put))
+
+
+class Name(msgspec.Struct):
+    name: str = ""
+
+
+class OldState(msgspec.Struct):
+    keys: list[str]
+
+
+class Names(Machine[Name, None]):
+    names: str = ""
+
+    def execute(self, command):
+        self.names += command.name
+
+
+class Migrating(Names):
+    @classmethod
+    @migration
+    def from_put(cls, old: Put) -> Name:
+        return Name(old.key)
+
+    @classmethod
+    @migration
+    def from_keys(cls, old: OldState) -> Self:
+        return cls("".join(old.keys))
+
+
+async def test_migrations_read_snapshot_and_log_and_can_go_after_the_next_snapshot(run):
+    await run(machine(Put), Put("a"), snapshot=True)
+    await run(machine(Put), Put("b"))
+    assert (await run(Migrating, Name("c"))).names == "abc"
+    with pytest.raises(MachineError, match="was removed or renamed"):
+        await run(Names)
+    await run(Migrating, snapshot=True)
+    assert (await run(Names)).names == "abc"
+
+
+async def test_data_from_a_node_with_other_classes_is_never_dropped_silently(run, caplog):
+    store = await run(machine(Put, ("puts", dict[str, Put], {})))
+    with pytest.raises(ValueError, match=r"Put\.ttl, which this program would lose"):
+        store.restore([b'{"puts":{"a":{"key":"a","ttl":1}}}'])
+    store.apply([Entry(7, 1, data=b'{"key":"a","ttl":1}')])
+    assert "entry 7 is executed without its unknown field Put.ttl" in caplog.text
+
+
+@dataclasses.dataclass(eq=False)
+class Identity:
+    number: int
+
+
+@pytest.mark.parametrize(
+    ("kind", "value", "words"),
+    [
+        (dict[str, str], {**dict.fromkeys(map(str, range(10_000)), "x" * 30), "n": 1}, r"\$\.field"),
+        (dict, {7: True}, r"key 7 \(int\) of Store\.field"),
+        (Any, {"a": [(1, 2)]}, r"Store\.field\['a'\]\[0\] is \(1, 2\)"),
+        (Any, Identity(1), r"Store\.field is "),
+        (list, [1, object()], r"Store\.field\[1\] cannot be encoded"),
+    ],
+)
+def test_a_state_that_would_not_come_back_gets_no_snapshot(kind, value, words):
+    with pytest.raises(MachineError, match=words):
+        machine(Put, ("field", kind, None))(field=value).snapshot()
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"),
+    [(dict, {"a": [1]}), (object, 1), (float, 0), (Decimal, Decimal("NaN")), (set[Identity], {Identity(1)})],
+)
+def test_a_state_that_comes_back_is_stored(tmp_path, kind, value):
+    store = machine(Put, ("field", kind, None))(field=value)
+    Node(NodeConfig("a", "127.0.0.1:7001", tmp_path), store)
+    store.restore(store.snapshot())
+
+
+@pytest.mark.parametrize("kind", [deque[int], list[complex], dict[tuple[int, int], int]])
+def test_a_type_that_cannot_be_stored_gets_no_node(tmp_path, kind):
+    with pytest.raises(TypeError, match=r"Store\.field cannot be stored"):
+        Node(NodeConfig("a", "127.0.0.1:7001", tmp_path), machine(Put, ("field", kind, None))())
