@@ -64,10 +64,10 @@ async def learn_cluster(addresses: Sequence[str], channels: Channels, timeout_s:
 async def adopt_identity(addresses: Sequence[str], channels: Channels) -> None:
     """For a client that no node has served yet: keep to the cluster of the nodes at ``addresses``, if they agree."""
     cluster = channels.cluster
-    if not (cluster.id or cluster.has_answered):
-        found = {status.cluster_id for status in (await _statuses_at(addresses, channels)).values()}
-        if len(found) == 1:
-            cluster.id = cluster.id or found.pop()
+    statuses = {} if cluster.id or cluster.has_answered else await _statuses_at(addresses, channels)
+    found = {status.cluster_id for status in statuses.values()}
+    if len(found) == 1 and not (cluster.id or cluster.has_answered):
+        cluster.id = found.pop()
 
 
 async def notice_upgrade(address: str, addresses: Sequence[str], channels: Channels) -> None:

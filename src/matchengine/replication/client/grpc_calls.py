@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
+import time
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, Final
 
@@ -22,6 +23,9 @@ from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 
 logger = logging.getLogger(__name__)
+
+#: A follower is asked again after this multiple of the time that its answer took.
+_BACKOFF: Final = 4
 
 
 class Calls:
@@ -82,6 +86,7 @@ class Calls:
         self._asking[address] = done
 
     async def _ask_status(self, address: str) -> None:
+        began_s = time.monotonic()
         status, found = await status_at(address, self.channels, max(self.timeout_s, ATTEMPT_S)), None
         try:
             if status is not None and await self._is_usable(address, status):
@@ -90,6 +95,9 @@ class Calls:
                     self._term = status.term
                 elif not found.leader_address:
                     self.nodes.ask_for_members(address)
+                elif found.leader_address in self._asking:
+                    # The leader is being asked already.  The slower the machines are, the less often this node is.
+                    await asyncio.sleep(_BACKOFF * (time.monotonic() - began_s))
         except WrongClusterError as error:
             self._on_wrong_cluster(error)
         if done := self._asking.pop(address, None):
