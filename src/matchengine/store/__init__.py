@@ -3,6 +3,7 @@
 It uses only the public names of :mod:`matchengine`, so it is also an example of a machine.
 """
 
+from matchengine.store.client import Lease, StoreClient
 from matchengine.store.machine import (
     Acquire,
     Delete,
@@ -13,6 +14,7 @@ from matchengine.store.machine import (
     KeepAlive,
     KeyValue,
     Put,
+    Release,
     Revoke,
     Store,
 )
@@ -26,7 +28,10 @@ __all__ = [
     "Holder",
     "KeepAlive",
     "KeyValue",
+    "Lease",
     "Put",
+    "Release",
     "Revoke",
     "Store",
+    "StoreClient",
 ]

@@ -18,11 +18,15 @@ MIN_TTL_MS: Final = 100
 MAX_TTL_MS: Final = 365 * 24 * 3600 * 1000
 
 
-class Put(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True):
+class _Command(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A misspelt condition must not be ignored, so unknown fields are rejected."""
+
+
+class Put(_Command):
     """Set a key, which is deleted when ``lease`` ends.  Returns the new revision.
 
-    With ``if_revision``, it changes nothing and returns 0 unless the key has that revision; a missing key has 0.  With
-    ``fence``, it is rejected unless that is the token of a lock's present holder.
+    With ``if_revision`` or ``if_value``, it changes nothing and returns 0 unless the key has that revision or value; a
+    missing key has revision 0.  With ``fence``, it is rejected unless that is the token of a lock's present holder.
     """
 
     key: str
@@ -30,9 +34,10 @@ class Put(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True):
     lease: int = 0
     if_revision: int | None = None
     fence: int | None = None
+    if_value: str | None = None
 
 
-class Delete(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True):
+class Delete(_Command):
     """Delete a key, under the conditions of :class:`Put`.  Returns the number of deleted keys."""
 
     key: str
@@ -40,44 +45,56 @@ class Delete(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True):
     fence: int | None = None
 
 
-class DeletePrefix(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True):
+class DeletePrefix(_Command):
     """Delete all keys that begin with ``prefix``.  Returns their number."""
 
     prefix: str
     fence: int | None = None
 
 
-class Grant(Struct, tag=True, forbid_unknown_fields=True):
+class Grant(_Command):
     """Begin a lease, which expires ``ttl_ms`` after its last :class:`KeepAlive`.  Returns its id."""
 
     ttl_ms: int
 
 
-class Acquire(Struct, tag=True, forbid_unknown_fields=True):
+class Acquire(_Command):
     """Begin a lease that waits for the lock ``name``, and then holds it until the lease ends.  Returns its id."""
 
     name: str
     ttl_ms: int
     value: str = ""
+    #: A unique text that the client chooses, for :class:`Release`.
+    owner: str = ""
 
 
-class KeepAlive(Struct, tag=True, forbid_unknown_fields=True):
+class Release(_Command):
+    """End the leases of ``owner`` at the lock ``name``.  Returns their number.
+
+    Unlike :class:`Revoke`, it works for a client that has not received the response to its :class:`Acquire`.
+    """
+
+    name: str
+    owner: str
+
+
+class KeepAlive(_Command):
     """Restart the time of a lease.  Returns 1, or 0 if the lease has ended."""
 
     lease: int
 
 
-class Revoke(Struct, tag=True, forbid_unknown_fields=True):
+class Revoke(_Command):
     """End a lease, which deletes its keys and releases its lock.  Returns 1, or 0 if it has ended before."""
 
     lease: int
 
 
-class Expire(Struct, tag=True, forbid_unknown_fields=True):
+class Expire(_Command):
     """End the leases that have expired, as every other command does first.  Returns 0."""
 
 
-Command: TypeAlias = Put | Delete | DeletePrefix | Grant | Acquire | KeepAlive | Revoke | Expire
+Command: TypeAlias = Put | Delete | DeletePrefix | Grant | Acquire | Release | KeepAlive | Revoke | Expire
 
 
 class KeyValue(Struct, frozen=True, gc=False):
@@ -98,8 +115,9 @@ class Holder(Struct, frozen=True):
 
 class _Lease(Struct):
     ttl_ms: int
-    lock: str
-    value: str
+    lock: str = ""
+    value: str = ""
+    owner: str = ""
     deadline_ns: int = 0
     #: A set that has the same order on all nodes.
     keys: dict[str, None] = field(default_factory=dict)
@@ -138,17 +156,19 @@ class Store(Machine[Command, int]):
                 self._check_fence(fence)
                 return self._delete([found.key for found in self.get_prefix(prefix)])
             case Grant(ttl_ms):
-                return self._grant(_Lease(ttl_ms, "", ""))
-            case Acquire(name, ttl_ms, value):
+                return self._grant(_Lease(ttl_ms))
+            case Acquire(name, ttl_ms, value, owner):
                 _check_key("name", name)
-                return self._grant(_Lease(ttl_ms, name, value))
+                return self._grant(_Lease(ttl_ms, name, value, owner))
+            case Release(name, owner):
+                _check_key("owner", owner)
+                return self._revoke([each for each in self.queues.get(name, ()) if self.leases[each].owner == owner])
             case KeepAlive(lease) if lease in self.leases:
                 self._drop_deadline(lease)
                 self._set_deadline(lease)
                 return 1
             case Revoke(lease) if lease in self.leases:
-                self._revoke(lease)
-                return 1
+                return self._revoke([lease])
         return 0
 
     def next_expiry(self) -> tuple[int, Command] | None:
@@ -194,9 +214,10 @@ class Store(Machine[Command, int]):
         self._check_fence(put.fence)
         if put.lease and put.lease not in self.leases:
             raise RejectedError(f"lease: {put.lease} has ended, or was never granted")
-        if not self._has_revision(put.key, put.if_revision):
+        old = self.values.get(put.key)
+        if not self._has_revision(put.key, put.if_revision) or put.if_value not in (None, old.value if old else None):
             return 0
-        if (old := self.values.get(put.key)) is None:
+        if old is None:
             insort(self.keys, put.key)
         elif old.lease:
             del self.leases[old.lease].keys[put.key]
@@ -232,7 +253,7 @@ class Store(Machine[Command, int]):
             self.elapsed_ns += max(0, stamp_ns - self.stamp_ns)
             self.stamp_ns = stamp_ns
         while self.deadlines and self.deadlines[0][0] <= self.elapsed_ns:
-            self._revoke(self.deadlines[0][1])
+            self._revoke([self.deadlines[0][1]])
 
     def _grant(self, lease: _Lease) -> int:
         if not MIN_TTL_MS <= lease.ttl_ms <= MAX_TTL_MS:
@@ -244,13 +265,15 @@ class Store(Machine[Command, int]):
             self.queues.setdefault(lease.lock, []).append(self.revision)
         return self.revision
 
-    def _revoke(self, lease_id: int) -> None:
-        self._delete(list(self.leases[lease_id].keys))
-        self._drop_deadline(lease_id)
-        if name := self.leases.pop(lease_id).lock:
-            self.queues[name].remove(lease_id)
-            if not self.queues[name]:
-                del self.queues[name]
+    def _revoke(self, lease_ids: list[int]) -> int:
+        for lease_id in lease_ids:
+            self._delete(list(self.leases[lease_id].keys))
+            self._drop_deadline(lease_id)
+            if name := self.leases.pop(lease_id).lock:
+                self.queues[name].remove(lease_id)
+                if not self.queues[name]:
+                    del self.queues[name]
+        return len(lease_ids)
 
     def _set_deadline(self, lease_id: int) -> None:
         lease = self.leases[lease_id]

@@ -1,0 +1,305 @@
+"""The store's client: keys, watches, leases that are kept alive, locks and elections.
+
+Rules of this file.  The client counts a lease's time from before it sends a command, and the cluster from when it has
+received it, so the client gives a lease up first.  A lease that was lost stays lost.
+"""
+
+# ruff: noqa: SLF001 - a client and its leases work together
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, suppress
+from operator import index
+from os import PathLike
+from time import monotonic
+from typing import Final, Self, SupportsIndex
+from uuid import uuid4
+
+from matchengine import MachineClient, MatchEngineError, StoppedError, UnknownOutcomeError
+from matchengine.store.machine import (
+    MAX_TTL_MS,
+    MIN_TTL_MS,
+    Acquire,
+    Delete,
+    DeletePrefix,
+    Grant,
+    Holder,
+    KeepAlive,
+    KeyValue,
+    Put,
+    Release,
+    Revoke,
+    Store,
+)
+
+TTL_S: Final = 10.0
+#: How long a cancelled task waits for the cluster to end its lease.  The command continues in the background.
+_CANCELLED_WAIT_S: Final = 1.0
+
+
+class Lease:
+    """A lease that its client keeps alive.  Pass it, or its ``id``, as ``lease`` or as ``fence``."""
+
+    def __init__(self, store: StoreClient, command: Grant | Acquire) -> None:
+        self.id = 0
+        self._store = store
+        self._command = command
+        self._ttl_s = command.ttl_ms / 1000
+        self._deadline_s = monotonic() + self._ttl_s
+        self._lost = asyncio.Event()
+        self._renewing: asyncio.Task[None] | None = None
+
+    def __index__(self) -> int:
+        return self.id
+
+    @property
+    def token(self) -> int:
+        """The fencing token of a lock or an election, which is the lease's id.  Each later holder has a larger one."""
+        return self.id
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether the lease has ended, or may have ended because no renewal was confirmed within its time to live."""
+        return self._lost.is_set() or monotonic() >= self._deadline_s
+
+    async def wait_lost(self, timeout_s: float | None = None) -> bool:
+        """Wait until the lease is lost, or for ``timeout_s``; returns :attr:`is_lost`."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                await self._lost.wait()
+        return self.is_lost
+
+    async def resign(self) -> None:
+        """End the lease, as leaving its block does.  If the cluster cannot be reached, the lease expires there."""
+        self._lost.set()
+        if self._renewing is not None:
+            self._renewing.cancel()
+        if self in self._store._leases:
+            self._store._leases.remove(self)
+            # A session keeps the order of its commands, so Release also ends an Acquire that is still in flight.
+            began = self._command
+            await self._store._end(Release(began.name, began.owner) if isinstance(began, Acquire) else Revoke(self.id))
+
+    async def _begin(self) -> None:
+        if self._store._is_closing:
+            raise StoppedError("the client was closed")
+        self._store._leases.add(self)
+        self.id = await self._store._client.apply(self._command)
+        self._renewing = asyncio.create_task(self._renew())
+        self._renewing.add_done_callback(lambda _: self._lost.set())
+
+    async def _renew(self) -> None:
+        with suppress(MatchEngineError, TimeoutError):
+            while not self.is_lost:
+                async with asyncio.timeout(self._deadline_s - monotonic()):
+                    await asyncio.sleep(self._deadline_s - self._ttl_s * 2 / 3 - monotonic())
+                    sent_s = monotonic()
+                    with suppress(UnknownOutcomeError):  # a long lease outlasts the timeout of one command
+                        if not await self._store._client.apply(KeepAlive(self.id)) or self.is_lost:
+                            return
+                        self._deadline_s = sent_s + self._ttl_s
+
+
+class StoreClient:
+    """A client of nodes that run a :class:`Store`; see :class:`matchengine.Client` for arguments and errors.
+
+    Keys and values are strings.  Reads are linearizable, and a write takes effect once.  A write with ``fence`` raises
+    RejectedError unless that is the token of a lock's present holder.
+    """
+
+    def __init__(
+        self, addresses: str | Sequence[str], *, name: str = "", timeout_s: float = 10.0, tls: str | PathLike[str] = ""
+    ) -> None:
+        self._client = MachineClient(Store, addresses, name=name, timeout_s=timeout_s, tls=tls)
+        self._leases: set[Lease] = set()
+        self._endings: set[asyncio.Task[None]] = set()
+        self._is_closing = False
+
+    async def open(self) -> None:
+        """Find the leader and open the session."""
+        await self._client.open()
+
+    async def close(self) -> None:
+        """End the leases that this client keeps alive, the session and the connections."""
+        self._is_closing = True
+        try:
+            await asyncio.gather(*self._endings, *(lease.resign() for lease in self._leases))
+        finally:
+            await self._client.close()
+
+    async def __aenter__(self) -> Self:
+        await self._client.__aenter__()
+        return self
+
+    async def __aexit__(self, *_error: object) -> None:
+        await self.close()
+
+    # --- keys ------------------------------------------------------------------------------
+
+    async def get(self, key: str) -> KeyValue | None:
+        """The key with its value and revision, or None."""
+        _check_text(key=key)
+        return await self._client.query(Store.get, key)
+
+    async def get_prefix(self, prefix: str, *, after: str = "", limit: int | None = None) -> list[KeyValue]:
+        """The keys that begin with ``prefix``, in order.  For the next page, pass the last key as ``after``."""
+        _check_text(prefix=prefix, after=after)
+        return await self._client.query(Store.get_prefix, prefix, after, limit)
+
+    async def put(
+        self,
+        key: str,
+        value: str,
+        *,
+        lease: SupportsIndex | None = None,
+        if_revision: int | None = None,
+        fence: SupportsIndex | None = None,
+    ) -> int:
+        """Set a key, which is deleted when ``lease`` ends.  Returns its revision, or 0 if ``if_revision`` differs."""
+        _check_text(key=key, value=value)
+        return await self._client.apply(Put(key, value, index(lease or 0), if_revision, _token(fence)))
+
+    async def compare_and_set(
+        self,
+        key: str,
+        expected: str | None,
+        value: str,
+        *,
+        lease: SupportsIndex | None = None,
+        fence: SupportsIndex | None = None,
+    ) -> bool:
+        """Set a key if its value is ``expected``, where None means that it is missing.  Returns whether it was set."""
+        _check_text(key=key, value=value, expected="" if expected is None else expected)
+        if_revision = 0 if expected is None else None
+        command = Put(key, value, index(lease or 0), if_revision, _token(fence), if_value=expected)
+        return bool(await self._client.apply(command))
+
+    async def delete(self, key: str, *, if_revision: int | None = None, fence: SupportsIndex | None = None) -> bool:
+        """Delete a key.  Returns False if it is missing, or if ``if_revision`` differs."""
+        _check_text(key=key)
+        return bool(await self._client.apply(Delete(key, if_revision, _token(fence))))
+
+    async def delete_prefix(self, prefix: str, *, fence: SupportsIndex | None = None) -> int:
+        """Delete all keys that begin with ``prefix``, which must not be empty.  Returns their number."""
+        _check_text(prefix=prefix)
+        return await self._client.apply(DeletePrefix(prefix, _token(fence)))
+
+    def watch(self, key: str) -> AsyncGenerator[KeyValue | None]:
+        """The result of :meth:`get` now and after each change.  Of several quick changes, only the last may appear."""
+        _check_text(key=key)
+        return self._client.watch(Store.get, key)
+
+    def watch_prefix(self, prefix: str) -> AsyncGenerator[list[KeyValue]]:
+        """The whole result of :meth:`get_prefix` now and after each change, as in :meth:`watch`."""
+        _check_text(prefix=prefix)
+        return self._client.watch(Store.get_prefix, prefix)
+
+    # --- leases ----------------------------------------------------------------------------
+
+    async def grant(self, ttl_s: float) -> int:
+        """The id of a new lease that is not kept alive, for keys that are to expire after ``ttl_s``."""
+        return await self._client.apply(Grant(_ttl_ms(ttl_s)))
+
+    async def revoke(self, lease: SupportsIndex) -> bool:
+        """End a lease of any client, which deletes its keys and releases its lock.  Returns False if it had ended."""
+        return bool(await self._client.apply(Revoke(index(lease))))
+
+    @asynccontextmanager
+    async def lease(self, ttl_s: float = TTL_S) -> AsyncIterator[Lease]:
+        """A lease that is kept alive until the block ends.  If this process dies, it expires within ``ttl_s``."""
+        lease = Lease(self, Grant(_ttl_ms(ttl_s)))
+        try:
+            await lease._begin()
+            yield lease
+        finally:
+            await lease.resign()
+
+    async def _end(self, command: Revoke | Release) -> None:
+        """Send the command in a task of its own, so that no cancellation of the caller can stop it."""
+
+        async def send() -> None:
+            with suppress(MatchEngineError):  # the lease expires instead
+                await self._client.apply(command)
+
+        ending, caller = asyncio.create_task(send()), asyncio.current_task()
+        self._endings.add(ending)
+        ending.add_done_callback(self._endings.discard)
+        await asyncio.wait([ending], timeout=_CANCELLED_WAIT_S if caller and caller.cancelling() else None)
+
+    # --- locks and elections ---------------------------------------------------------------
+
+    def lock(
+        self, name: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
+    ) -> AbstractAsyncContextManager[Lease]:
+        """Wait for the lock in the order of arrival, and hold it until the block ends or its lease is lost.
+
+        Raises TimeoutError after ``timeout_s``; with 0, it does not wait for another holder.
+        """
+        return self.campaign(name, "", ttl_s=ttl_s, timeout_s=timeout_s)
+
+    @asynccontextmanager
+    async def campaign(
+        self, name: str, value: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
+    ) -> AsyncIterator[Lease]:
+        """Wait to become the leader of an election: a :meth:`lock` whose holder announces ``value``."""
+        _check_text(name=name, value=value)
+        if timeout_s is not None and not timeout_s >= 0:
+            raise ValueError(f"timeout_s: {timeout_s} is not at least 0; None waits without a limit")
+        command = Acquire(name, _ttl_ms(ttl_s), value, uuid4().hex)
+        try:
+            async with asyncio.timeout(timeout_s or None):
+                lease = await self._acquire(command, may_wait=timeout_s != 0)
+        except TimeoutError:
+            raise TimeoutError(f"lock: {name!r} was not acquired within {timeout_s:g} s") from None
+        try:
+            yield lease
+        finally:
+            await lease.resign()
+
+    async def holder(self, name: str) -> Holder | None:
+        """The token and the value of the lock's holder or the election's leader, or None."""
+        _check_text(name=name)
+        return await self._client.query(Store.holder, name)
+
+    def observe(self, name: str) -> AsyncGenerator[Holder | None]:
+        """The result of :meth:`holder` now and after each change, as in :meth:`watch`."""
+        _check_text(name=name)
+        return self._client.watch(Store.holder, name)
+
+    async def _acquire(self, command: Acquire, *, may_wait: bool) -> Lease:
+        """A lease that holds the lock.  A caller whose lease is lost while it waits joins the queue again."""
+        while True:
+            lease = Lease(self, command)
+            try:
+                await lease._begin()
+                async with aclosing(self._client.watch(Store.standing, lease.id)) as standings:
+                    standing = await anext(standings)
+                    while standing == "waits" and may_wait:
+                        standing = await anext(standings)
+            except BaseException:
+                await lease.resign()
+                raise
+            if standing == "holds" and not lease.is_lost:
+                return lease
+            await lease.resign()
+            if not may_wait:
+                raise TimeoutError
+
+
+def _check_text(**fields: object) -> None:
+    """JSON would turn bytes into a string in base64, without an error."""
+    for name, value in fields.items():
+        if not isinstance(value, str):
+            raise TypeError(f"{name}: {value!r:.40} is {type(value).__name__}, not str")
+
+
+def _token(fence: SupportsIndex | None) -> int | None:
+    return None if fence is None else index(fence)
+
+
+def _ttl_ms(ttl_s: float) -> int:
+    if not MIN_TTL_MS <= ttl_s * 1000 <= MAX_TTL_MS:
+        raise ValueError(f"ttl_s: {ttl_s} is not from {MIN_TTL_MS / 1000} to {MAX_TTL_MS // 1000}")
+    return round(ttl_s * 1000)
