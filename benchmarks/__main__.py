@@ -1,6 +1,7 @@
 """Run the benchmarks, and write their figures into docs/performance.md, docs/scaling.md and the README.
 
-With names of parts, or with --quick, the figures are only printed.  Example: python -m benchmarks batches fix
+With names of parts, or with --quick, the figures are only printed, unless --write is given.
+Example: python -m benchmarks batches fix
 """
 
 from __future__ import annotations
@@ -14,10 +15,23 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from benchmarks import batches, bots, distance, engines, etcd, fix, go_nodes, journal, readers, recovery, single_orders
+from benchmarks import (
+    batches,
+    bots,
+    distance,
+    engines,
+    etcd,
+    fix,
+    go_nodes,
+    journal,
+    readers,
+    recovery,
+    single_orders,
+    stores,
+)
 from benchmarks.cluster import Plan
 from benchmarks.flow import ROOT, full_flow, generated_flow
-from benchmarks.pages import Samples, headlines, rewrite, table
+from benchmarks.pages import HEADLINES, Samples, headlines, rewrite, table
 from benchmarks.releases import earlier_release
 from matchengine.cli.loop import run
 
@@ -44,6 +58,7 @@ PARTS = {
     "failover": recovery.failover,
     "book": recovery.large_book,
     "go": go_nodes.word_trackers,
+    "store": stores.writes_and_reads,
     **SCALING,
 }
 #: These take too long for every round.
@@ -89,13 +104,17 @@ def main(arguments: list[str]) -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks", description=__doc__)
     parser.add_argument("parts", nargs="*", metavar="PART", help=", ".join(PARTS))
     parser.add_argument("--rounds", type=int, default=3, choices=range(1, 10), help="fewer if time runs out")
-    parser.add_argument("--quick", action="store_true", help="tiny runs, which only show that the parts work")
+    output = parser.add_mutually_exclusive_group()
+    output.add_argument("--quick", action="store_true", help="tiny runs, which only show that the parts work")
+    output.add_argument("--write", action="store_true", help="write the tables of the named parts into their pages")
     parser.add_argument(
         "--beside", metavar="RELEASE", help="a commit, or a directory with a built .venv, to compare with"
     )
     options = parser.parse_args(arguments)
     if unknown := [part for part in options.parts if part not in PARTS]:
         parser.error(f"PART: {unknown[0]!r} is not one of {', '.join(PARTS)}")
+    if options.write and (quoted := [part for part, _, _ in HEADLINES.values() if part in options.parts]):
+        parser.error(f"--write: the README quotes the part {quoted[0]!r}, so only a run of all parts writes it")
     try:
         beside = earlier_release(options.beside) if options.beside else None
     except ValueError as error:
@@ -119,15 +138,16 @@ def main(arguments: list[str]) -> None:
     samples, rounds = run(asyncio.wait_for(measuring, 2 * LIMIT_S))
     blocks = {"conditions": conditions(plan, rounds)} | {part: table(rows) for part, rows in samples.items()}
     print("\n\n".join(f"{name}\n{text}" for name, text in blocks.items()))
-    if not (options.parts or options.quick):
-        scaling = {part: blocks.pop(part) for part in SCALING}
-        pages = {
-            "docs/performance.md": blocks,
-            "docs/scaling.md": scaling,
-            "README.md": {"headlines": headlines(samples)},
-        }
-        rewrite({ROOT / name: own for name, own in pages.items()})
-        print(f"wrote {', '.join(pages)}", file=sys.stderr)
+    if options.quick or (options.parts and not options.write):
+        return
+    if options.parts:
+        # The conditions at the top of the page remain those of the other parts.
+        blocks = {part: f"{blocks[part]}\n\n{blocks['conditions']}" for part in options.parts}
+    scaling = {part: blocks.pop(part) for part in SCALING if part in blocks}
+    readme = {} if options.parts else {"headlines": headlines(samples)}
+    pages = {"docs/performance.md": blocks, "docs/scaling.md": scaling, "README.md": readme}
+    rewrite({ROOT / name: own for name, own in pages.items()})
+    print(f"wrote {', '.join(name for name, own in pages.items() if own)}", file=sys.stderr)
 
 
 if __name__ == "__main__":

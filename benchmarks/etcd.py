@@ -16,21 +16,26 @@ from benchmarks.single_orders import CLIENTS, counted
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.processes import ChildProcess, free_addresses
 
+NEEDS_ETCD = "needs `tests/install.sh etcd`"
 _ETCD = ROOT / "build" / "etcd" / "usr" / "bin" / "etcd"
 _WRITERS = ROOT / "build" / "etcd" / "writers"
 _TIMEOUT_S = 30
 _POLL_S = 0.05
 
 
+def has_etcd() -> bool:
+    return _WRITERS.exists()
+
+
 async def single_writes(plan: Plan) -> Rows:
     """One cluster runs at a time, and the clients talk to its leader."""
-    if not _WRITERS.exists():
-        yield "single writes", "needs `tests/install.sh etcd`"
+    if not has_etcd():
+        yield "single writes", NEEDS_ETCD
         return
     async with running_cluster(order_entry=True) as (cluster, _):
         address = (await cluster.leader()).order_entry
         ours = [await _write(plan, "order-entry", address, clients) for clients in CLIENTS]
-    async with _etcd_leader() as address:
+    async with etcd_leader() as address:
         theirs = [await _write(plan, "etcd", address, clients) for clients in CLIENTS]
     for clients, orders, puts in zip(CLIENTS, ours, theirs, strict=True):
         figures = {"orders/s": orders["per_second"], "ms, median": orders["p50_ms"]}
@@ -45,7 +50,7 @@ async def _write(plan: Plan, protocol: str, address: str, clients: int) -> Figur
 
 
 @asynccontextmanager
-async def _etcd_leader() -> AsyncIterator[str]:
+async def etcd_leader() -> AsyncIterator[str]:
     """The address of the leader of three new nodes, which have etcd's defaults."""
     addresses = free_addresses(3)
     peers = {f"node{number}": f"http://{address}" for number, address in enumerate(free_addresses(3), 1)}

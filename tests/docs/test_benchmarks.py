@@ -1,6 +1,8 @@
 """``make bench`` measures what its page says, and writes the pages whole or not at all."""
 
+import asyncio
 import re
+import shutil
 import subprocess
 import sys
 
@@ -58,6 +60,27 @@ def test_pages_are_written_together_or_not_at_all(tmp_path):
     assert page.read_text() == old
     pages.rewrite({page: {"fix": "new"}})
     assert page.read_text() == old.replace("old", "\nnew\n")
+
+
+def test_one_part_is_written_with_its_own_conditions(tmp_path, monkeypatch, capsys):
+    async def part(_plan):
+        yield "a row", {"calls/s": 7}
+
+    names = ("docs/performance.md", "docs/scaling.md", "README.md")
+    (tmp_path / "docs").mkdir()
+    for name in names:
+        shutil.copy(ROOT / name, tmp_path / name)
+    monkeypatch.setattr(bench, "ROOT", tmp_path)
+    monkeypatch.setattr(bench, "full_flow", lambda _data: flow.generated_flow(0))
+    monkeypatch.setattr(bench, "run", asyncio.run)
+    monkeypatch.setitem(bench.PARTS, "store", part)
+    bench.main(["store", "--rounds", "2", "--write"])
+    before, after = ({n: b for name in names for n, b in blocks_of(root / name).items()} for root in (ROOT, tmp_path))
+    assert [name for name in before if before[name] != after[name]] == ["store"]
+    assert "| a row | 7.0 (7.0 to 7.0) |\n\nMeasured on " in after["store"] and "Rounds: 2." in after["store"]
+    with pytest.raises(SystemExit, match="2"):
+        bench.main(["fix", "--write"])
+    assert "the README quotes the part 'fix'" in capsys.readouterr().err
 
 
 def blocks_of(page):
