@@ -234,6 +234,7 @@ class Client(_BlockingSession[machine.Client, bytes, bytes]):
         super().__init__(machine.Client(addresses, name=name, timeout_s=timeout_s, window=window, tls=tls))
 
     query = _blocking(machine.Client.query)
+    watch = _iterating(machine.Client.watch)
 
 
 class MachineClient(_Blocking[machine.MachineClient[C, R]], Generic[C, R]):
@@ -259,6 +260,10 @@ class MachineClient(_Blocking[machine.MachineClient[C, R]], Generic[C, R]):
     def query(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:
         """See :meth:`matchengine.MachineClient.query`."""
         return self._run(self._client.query(method, *args, **kwargs))
+
+    def watch(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
+        """See :meth:`matchengine.MachineClient.watch`."""
+        return self._iterate(self._client.watch(method, *args, **kwargs))
 
 
 class ExchangeReader(_Blocking[exchange.ExchangeReader]):

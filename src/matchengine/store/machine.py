@@ -11,7 +11,7 @@ from typing import Final, Literal, TypeAlias
 
 from msgspec import Struct, field
 
-from matchengine import Machine, RejectedError, query
+from matchengine import Machine, RejectedError, query, timer
 
 MAX_KEY_LENGTH: Final = 1024
 MIN_TTL_MS: Final = 100
@@ -171,6 +171,7 @@ class Store(Machine[Command, int]):
                 return self._revoke([lease])
         return 0
 
+    @timer
     def next_expiry(self) -> tuple[int, Command] | None:
         """When the leader has to send a command, so that a lease expires although no client sends one."""
         if not self.deadlines:

@@ -171,3 +171,13 @@ class QueryResponse(_message.Message):
     answer: bytes
     index: int
     def __init__(self, answer: _Optional[bytes] = ..., index: _Optional[int] = ...) -> None: ...
+
+class WatchResponse(_message.Message):
+    __slots__ = ("answer", "index", "is_confirmed")
+    ANSWER_FIELD_NUMBER: _ClassVar[int]
+    INDEX_FIELD_NUMBER: _ClassVar[int]
+    IS_CONFIRMED_FIELD_NUMBER: _ClassVar[int]
+    answer: bytes
+    index: int
+    is_confirmed: bool
+    def __init__(self, answer: _Optional[bytes] = ..., index: _Optional[int] = ..., is_confirmed: _Optional[bool] = ...) -> None: ...

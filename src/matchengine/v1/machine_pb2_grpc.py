@@ -280,6 +280,11 @@ class MachineStub:
                 request_serializer=matchengine_dot_v1_dot_machine__pb2.QueryRequest.SerializeToString,
                 response_deserializer=matchengine_dot_v1_dot_machine__pb2.QueryResponse.FromString,
                 _registered_method=True)
+        self.Watch = channel.unary_stream(
+                '/matchengine.v1.Machine/Watch',
+                request_serializer=matchengine_dot_v1_dot_machine__pb2.QueryRequest.SerializeToString,
+                response_deserializer=matchengine_dot_v1_dot_machine__pb2.WatchResponse.FromString,
+                _registered_method=True)
 
 
 class MachineServicer:
@@ -333,6 +338,14 @@ class MachineServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Watch(self, request, context):
+        """On any node: the answer to a linearizable Query, and then the newest answer whenever it changes. The stream ends only
+        with a failure. A new stream, at any node, never begins with an older state than an earlier stream has shown.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_MachineServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -350,6 +363,11 @@ def add_MachineServicer_to_server(servicer, server):
                     servicer.Query,
                     request_deserializer=matchengine_dot_v1_dot_machine__pb2.QueryRequest.FromString,
                     response_serializer=matchengine_dot_v1_dot_machine__pb2.QueryResponse.SerializeToString,
+            ),
+            'Watch': grpc.unary_stream_rpc_method_handler(
+                    servicer.Watch,
+                    request_deserializer=matchengine_dot_v1_dot_machine__pb2.QueryRequest.FromString,
+                    response_serializer=matchengine_dot_v1_dot_machine__pb2.WatchResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -457,6 +475,33 @@ class Machine:
             '/matchengine.v1.Machine/Query',
             matchengine_dot_v1_dot_machine__pb2.QueryRequest.SerializeToString,
             matchengine_dot_v1_dot_machine__pb2.QueryResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Watch(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_stream(
+            request,
+            target,
+            '/matchengine.v1.Machine/Watch',
+            matchengine_dot_v1_dot_machine__pb2.QueryRequest.SerializeToString,
+            matchengine_dot_v1_dot_machine__pb2.WatchResponse.FromString,
             options,
             channel_credentials,
             insecure,

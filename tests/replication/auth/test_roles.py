@@ -30,7 +30,7 @@ VIEWER = {
     "matchengine.v1.Feeds": {"Book", "BookByOrder", "Trades", "InstrumentStatus"},
     "matchengine.v1.Journal": {"Trades", "Candles", "Status"},
     "matchengine.v1.TradingTime": {"Calendars", "ExchangeTime"},
-    "matchengine.v1.Machine": {"Query"},
+    "matchengine.v1.Machine": {"Query", "Watch"},
     "matchengine.v1.Reads": {"Stream"},
     "matchengine.v1.Cluster": {"Status"},
     "RaftAdmin": {"AppliedIndex", "GetConfiguration", "LastContact", "LastIndex", "Leader", "State", "Stats"},

@@ -7,7 +7,6 @@ import random
 from contextlib import aclosing
 
 import grpc
-import msgspec
 import pytest
 from exchange_tools import batch, new, reduce, rules_batch, terms
 from feed_market import Market, cancel, feeds_service, order, take
@@ -396,7 +395,7 @@ async def test_a_node_that_is_behind_sends_its_client_away(market, monkeypatch):
 
 async def test_streams_are_bounded(market):
     async with market() as (exchange, reader):
-        exchange.nodes[0].config = msgspec.structs.replace(exchange.nodes[0].config, subscriptions=2)
+        exchange.nodes[0].admission.subscriptions._limit = 2
         stub = FeedsStub(reader._channels.get(exchange.nodes[0].served_at))
         streams = [stub.Reports(pb.ReportsRequest(account=n)) for n in (1, 2)]
         for stream in streams:

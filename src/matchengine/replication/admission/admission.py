@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 from matchengine.replication.admission.connections import PortLimits
-from matchengine.replication.admission.quotas import CallLimits, Pauses, SessionLimit
+from matchengine.replication.admission.quotas import CallLimits, Pauses, SessionLimit, Subscriptions
 from matchengine.replication.admission.request_memory import NodeMemory
 from matchengine.replication.config import NodeConfig
 
@@ -19,6 +19,7 @@ class Admission:
         self.memory = NodeMemory(config.request_memory * mib)
         self.calls = CallLimits(config.client_calls, config.client_open_calls, config.client_memory * mib, self.memory)
         self.sessions = SessionLimit(config.client_sessions, read_index)
+        self.subscriptions = Subscriptions(config.client_subscriptions, config.subscriptions)
         self.pauses = Pauses()
         #: Counted apart: after a long snapshot, an operator's next call is often a backup.
         self.snapshots = Pauses()

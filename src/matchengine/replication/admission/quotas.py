@@ -1,4 +1,4 @@
-"""The quotas of each client: its rate of calls, its calls in flight, its sessions, and its pauses of the state machine.
+"""The quotas of each client: its calls, its sessions, its subscriptions, and its pauses of the state machine.
 
 The quotas for bytes are in :mod:`.request_memory`, which pure modules import.
 """
@@ -8,8 +8,8 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from typing import Final, TypeVar
 
 from matchengine.errors import BusyError
@@ -178,6 +178,41 @@ class SessionLimit:
                 return
             # The sum may be too high: a session is in the machine before the call that opens it goes on.
             await self._settled.setdefault(caller, asyncio.Event()).wait()
+
+
+class Subscriptions:
+    """Lets each client have ``client_limit`` feeds and watches, and all clients ``limit``; 0 for any number."""
+
+    def __init__(self, client_limit: int, limit: int) -> None:
+        self._client_limit = client_limit
+        self._limit = limit
+        self._counts: Counter[str] = Counter()
+        #: How many are open.
+        self.count = 0
+
+    @contextmanager
+    def counted(self) -> Iterator[None]:
+        """Count a stream while it is open; BusyError if there are too many."""
+        client = CLIENT.get()
+        if client and 0 < self._client_limit <= self._counts[client]:
+            raise BusyError(
+                f"subscriptions: {client} has {self._client_limit}, the limit for one client "
+                "(--client-subscriptions of the node)"
+            )
+        if 0 < self._limit <= self.count:
+            raise BusyError(
+                f"subscriptions: {self._limit} are open, the limit for all clients "
+                "(--subscriptions of the node); use another node"
+            )
+        self.count += 1
+        self._counts[client] += 1
+        try:
+            yield
+        finally:
+            self.count -= 1
+            self._counts[client] -= 1
+            if not self._counts[client]:
+                del self._counts[client]
 
 
 class Turn:

@@ -72,7 +72,7 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _VIEWER: "Calendars ExchangeTime",
         _ADMIN: "SetCalendar AssignCalendar RemoveCalendar RepairTime",
     },
-    "matchengine.v1.Machine": {_VIEWER: "Query", _TRADER: "Apply ApplyStream"},
+    "matchengine.v1.Machine": {_VIEWER: "Query Watch", _TRADER: "Apply ApplyStream"},
     # Each read on the stream needs the role of its own method.
     "matchengine.v1.Reads": {_VIEWER: "Stream"},
     "matchengine.v1.Sessions": {_EITHER: "Open KeepAlive", _to_close: "Close", _ADMIN: "List"},

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import aclosing
 from types import TracebackType
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
@@ -12,8 +13,9 @@ from matchengine.errors import RefusedError, SessionRefusedError
 from matchengine.replication.client.channel_pool import TlsPath
 from matchengine.replication.client.contracts import PROBE_S
 from matchengine.replication.client.leader_finder import LeaderFinder
-from matchengine.replication.client.reads_in_turn import ReadsInTurn
+from matchengine.replication.client.reads_in_turn import ReadsInTurn, StubCall
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
+from matchengine.replication.client.watches import ClientWatches
 from matchengine.replication.contracts.machine import Machine, codec_of
 from matchengine.replication.sessions import MAX_COMMAND_BYTES
 from matchengine.v1 import machine_pb2 as pb
@@ -97,6 +99,7 @@ class Client(SessionClient[bytes, bytes]):
     ) -> None:
         super().__init__(MachineWire(), addresses, name=name, timeout_s=timeout_s, window=window, tls=tls)
         self._reads = ReadsInTurn(self.nodes, timeout_s, may_be_long=True)
+        self._watches = ClientWatches(self._read)
 
     async def open(self) -> None:
         """Find the leader and open the session.  A viewer gets none, and can only read."""
@@ -109,6 +112,11 @@ class Client(SessionClient[bytes, bytes]):
             )
         else:
             await super().open()
+
+    async def close(self) -> None:
+        """End the watches, the session and the connections."""
+        self._watches.close()
+        await super().close()
 
     def check(self, command: bytes) -> None:
         """TypeError for what is not ``bytes``, RefusedError for a command that no entry can hold.
@@ -123,15 +131,25 @@ class Client(SessionClient[bytes, bytes]):
     async def query(self, request: bytes) -> bytes:
         """A linearizable read, from any node; RefusedError when the machine cannot answer it."""
         self.session.require_open()
-        message, reads = pb.QueryRequest(query=request), self._reads
-        reads.timeout_s = self.timeout_s
-        response: pb.QueryResponse = await reads.ask(
-            reads.next_nodes(self.session.leader),
-            lambda stub: stub.Query(message, timeout=self.timeout_s),
-            MachineStub,
-            PROBE_S,
-        )
+        message = pb.QueryRequest(query=request)
+        response: pb.QueryResponse = await self._read(lambda stub: stub.Query(message, timeout=self.timeout_s))
         return response.answer
+
+    async def watch(self, request: bytes) -> AsyncGenerator[bytes]:
+        """The answer to a query now, and then the newest answer whenever it has changed, through failovers.
+
+        Answers may be skipped, but never go back.  It raises what :meth:`query` raises, and StoppedError when the
+        client is closed.
+        """
+        self.session.require_open()
+        async with aclosing(self._watches.watch(request)) as answers:
+            async for answer in answers:
+                yield answer
+
+    async def _read(self, call: StubCall[T]) -> T:
+        reads = self._reads
+        reads.timeout_s = self.timeout_s
+        return await reads.ask(reads.next_nodes(self.session.leader), call, MachineStub, PROBE_S)
 
 
 class MachineClient(Generic[C, R]):
@@ -187,3 +205,15 @@ class MachineClient(Generic[C, R]):
         request, result_in = self._codec.ask(method, *args, **kwargs)
         found: T = result_in(await self._client.query(request))
         return found
+
+    async def watch(
+        self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs
+    ) -> AsyncGenerator[T]:
+        """The result of a query now, and whenever it has changed: ``async for value in client.watch(Store.get, "k")``.
+
+        See :meth:`Client.watch`.
+        """
+        request, result_in = self._codec.ask(method, *args, **kwargs)
+        async with aclosing(self._client.watch(request)) as answers:
+            async for answer in answers:
+                yield result_in(answer)

@@ -167,6 +167,14 @@ class LocalReplica(Protocol):
         """Done with the applied index when it has reached ``index`` and the state machine can be read."""
         ...
 
+    def wait_beyond(self, index: Index, done: Done) -> None:
+        """Done with the applied index when it is above ``index``.
+
+        Unlike :meth:`wait_applied`, it is for entries that may never come, and costs nothing meanwhile.  It may
+        overlook entries that are not commands.
+        """
+        ...
+
     def examine(self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
         """Run ``query()``, a long read of the state machine; done with the applied index and the result.
 

@@ -216,6 +216,10 @@ class Group:
         """Wait until this node has applied ``index`` and :attr:`machine` may be read; returns the applied index."""
         return await linearizable_read.wait_readable(self, index)
 
+    async def wait_beyond(self, index: Index) -> Index:
+        """See :class:`ingress.contracts.WatchSource`."""
+        return await self._index(lambda done: self.backend.replica.wait_beyond(index, done))
+
     async def confirm_read_index(self) -> Index:
         """Leader only: an index from which reads are linearizable, confirmed by a quorum."""
         return await self._index(lambda done: self.backend.replica.read_index(done))  # noqa: PLW0108 - none before open

@@ -80,6 +80,14 @@ class ReadSource(Protocol):
         ...
 
 
+class WatchSource(ReadSource, Protocol):
+    """The node that watches are served from."""
+
+    def wait_beyond(self, index: Index) -> Awaitable[object]:
+        """Wait until this node has applied more than ``index``; the machine need not be readable then."""
+        ...
+
+
 class IngressNode(Protocol):
     """The node that sessions are served from."""
 
@@ -103,6 +111,15 @@ class IngressNode(Protocol):
 
     def read_index(self) -> Awaitable[Index]:
         """Wait until a read of the state machine is linearizable."""
+        ...
+
+
+class TimerNode(IngressNode, Protocol):
+    """The node that runs the timers of its machine."""
+
+    @property
+    def applied(self) -> Index:
+        """Index of the newest entry that the state machine has passed."""
         ...
 
 

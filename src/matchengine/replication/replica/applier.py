@@ -106,6 +106,8 @@ class Applier:
         self._more_asked = False
         self._queries: deque[_Query] = deque()
         self._reads = WaitingReads()
+        #: Apart from the reads, whose entries are known to be committed; see :attr:`awaited`.
+        self._waiting_for_more = WaitingReads()
         #: Whether the worker is getting the memory for the next snapshot, and whether it has done so.
         self._warming = False
         self._is_warm = False
@@ -142,6 +144,7 @@ class Applier:
         for done in waiting:
             done(Failure(error))
         self._reads.fail(Failure(error))
+        self._waiting_for_more.fail(Failure(error))
 
     # --- applying --------------------------------------------------------------------------
 
@@ -277,6 +280,7 @@ class Applier:
 
     def _report_applied(self, entries: tuple[Entry, ...], results: Iterable[Answer]) -> None:
         self._on_applied(entries, results, self.applied)
+        self._waiting_for_more.release(self.applied)
         if self.is_readable:  # otherwise reads would see a half-executed command
             self._reads.release(self.applied)
 
@@ -306,6 +310,13 @@ class Applier:
             done(Outcome(self.applied))
         else:
             self._reads.add(index, done)
+
+    def wait_beyond(self, index: Index, done: Done) -> None:
+        """Done with the applied index when it is above ``index``."""
+        if self.applied > index:
+            done(Outcome(self.applied))
+        else:
+            self._waiting_for_more.add(index + 1, done)
 
     @property
     def awaited(self) -> Index:

@@ -226,6 +226,13 @@ class Replica:
         else:
             self._applier.wait_applied(index, done)
 
+    def wait_beyond(self, index: Index, done: Done) -> None:
+        """See :class:`matchengine.replication.contracts.backend.LocalReplica`."""
+        if self._stopped is not None:
+            done(Failure(StoppedError(str(self._stopped))))
+        else:
+            self._applier.wait_beyond(index, done)
+
     def snapshot(self, done: Done) -> None:
         """See :class:`matchengine.replication.contracts.backend.LocalReplica`."""
         if self._stopped is not None:

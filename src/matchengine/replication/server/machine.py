@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
-from collections.abc import AsyncIterator, Callable, Sequence
-from typing import TYPE_CHECKING, Final, TypeAlias
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from typing import TYPE_CHECKING, Final, TypeAlias, cast
 
 import grpc
 
@@ -15,10 +16,12 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError,
 from matchengine.replication.ingress.request_stream import answer
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.ingress.slices import require_fits, slices
+from matchengine.replication.ingress.watches import Update, Watches
 from matchengine.replication.server.checks import check_numbering, require_at_most
-from matchengine.replication.server.errors import unary
+from matchengine.replication.server.errors import streaming, unary
 from matchengine.replication.server.sessions import sessions_of, wire_status
 from matchengine.replication.server.stream_handler import answer_stream
+from matchengine.replication.server.timers import run_timers
 from matchengine.replication.sessions import MAX_COMMAND_BYTES, decode_answer
 from matchengine.util.answers import size_of, whole
 from matchengine.v1 import machine_pb2
@@ -90,7 +93,9 @@ class MachineService(MachineServicer):
 
     def __init__(self, node: RaftNode, check: CommandCheck) -> None:
         self._node = node
+        self._inner = sessions_of(node).inner
         self._commands = _Commands(node, check)
+        self.watches = Watches(node.group, self._answer, asyncio.sleep, asyncio.Event)
 
     @unary
     async def Apply(self, request: machine_pb2.ApplyRequest) -> machine_pb2.ApplyResponse:
@@ -108,16 +113,35 @@ class MachineService(MachineServicer):
     @unary
     async def Query(self, request: machine_pb2.QueryRequest) -> machine_pb2.QueryResponse:
         """Read the machine at a linearizable point; UNIMPLEMENTED for one that is not Queryable."""
-        inner = sessions_of(self._node).inner
-        if not isinstance(inner, Queryable):
-            raise UnsupportedError(f"query: {type(inner).__name__} does not answer queries")
+        self._require_queries()
         index = await self._node.read_index()
+        return machine_pb2.QueryResponse(answer=self._answer(request.query), index=index)
+
+    @streaming
+    async def Watch(
+        self, request: machine_pb2.QueryRequest, send: Callable[[machine_pb2.WatchResponse], Awaitable[None]]
+    ) -> None:
+        """The answer to a query now, and whenever it changes."""
+
+        def send_update(update: Update) -> Awaitable[None]:
+            answer, index, is_confirmed = update
+            return send(machine_pb2.WatchResponse(answer=answer, index=index, is_confirmed=is_confirmed))
+
+        self._require_queries()
+        with self._node.admission.subscriptions.counted():
+            await self.watches.serve(request.query, send_update)
+
+    def _require_queries(self) -> None:
+        if not isinstance(self._inner, Queryable):
+            raise UnsupportedError(f"query: {type(self._inner).__name__} does not answer queries")
+
+    def _answer(self, request: bytes) -> bytes:
         try:
-            return machine_pb2.QueryResponse(answer=inner.query(request.query), index=index)
+            return cast("Queryable", self._inner).query(request)
         except ValueError as error:
             raise InvalidArgumentError(f"query: {error}") from error
         except Exception as error:
-            name = type(inner).__name__
+            name = type(self._inner).__name__
             logger.exception("%(machine)s.query failed", {"machine": name})
             raise RefusedError(f"query: {name} raised {type(error).__name__}: {error}") from error
 
@@ -129,7 +153,10 @@ def machine_group(check: CommandCheck = accept_any) -> AddServices:
     """
 
     def add_machine(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
-        add_MachineServicer_to_server(MachineService(node, check), server)
+        service = MachineService(node, check)
+        add_MachineServicer_to_server(service, server)
+        for work in (service.watches.publish(), service.watches.confirm(), run_timers(node)):
+            node.run_until_stopped(work)
         return (SERVICE,)
 
     return add_machine

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import math
 import time
-from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from enum import Enum, auto
@@ -13,7 +12,6 @@ from itertools import chain
 from typing import TYPE_CHECKING, Final, TypeAlias, TypeVar
 
 from matchengine.errors import BusyError
-from matchengine.replication.admission.caller import CLIENT
 from matchengine.venue.journal import cursors
 from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
 
@@ -65,8 +63,8 @@ class Subscribers:
         self.engine = exchange.engine
         self.share = WorkShare()
         self.traders_share = WorkShare(TRADERS_SHARE)
-        self._count = 0
-        self._counts: Counter[str] = Counter()
+        self._subscriptions = subscriptions = node.admission.subscriptions
+        self.counted = subscriptions.counted
         #: In the order of their arrival.
         self._listeners: dict[Feed, dict[FeedListener, None]] = {}
         #: When the leader was last asked for a heartbeat, and has answered.
@@ -74,38 +72,14 @@ class Subscribers:
         self._is_running = False
         self._is_woken = False
         self._woken = asyncio.Event()
-        node.add_metric("feed_subscribers", "Open streams of books, trades and reports.", lambda: self._count)
-
-    @contextmanager
-    def counted(self) -> Iterator[None]:
-        """Count a stream while it is open; BusyError if there are too many."""
-        client, config = CLIENT.get(), self.node.config
-        if client and 0 < config.client_subscriptions <= self._counts[client]:
-            raise BusyError(
-                f"subscriptions: {client} has {config.client_subscriptions}, the limit for one client "
-                "(--client-subscriptions of the node)"
-            )
-        if 0 < config.subscriptions <= self._count:
-            raise BusyError(
-                f"subscriptions: {config.subscriptions} are open, the limit for all clients "
-                "(--subscriptions of the node); use another node"
-            )
-        self._count += 1
-        self._counts[client] += 1
-        try:
-            yield
-        finally:
-            self._count -= 1
-            self._counts[client] -= 1
-            if not self._counts[client]:
-                del self._counts[client]
+        node.add_metric("feed_subscribers", "Open streams of books, trades and reports.", lambda: subscriptions.count)
 
     # --- reading ---------------------------------------------------------------------------
 
     @property
     def read_bytes(self) -> int:
         """How much a stream may read at a time."""
-        return max(_LEAST_READ_BYTES, min(READ_BYTES, _READ_BYTES_OF_ALL // max(self._count, 1)))
+        return max(_LEAST_READ_BYTES, min(READ_BYTES, _READ_BYTES_OF_ALL // max(self._subscriptions.count, 1)))
 
     async def readable(self) -> None:
         """Wait until the engine stands between two batches; the journal then has all that it has done."""

@@ -513,6 +513,13 @@ class HashicorpBackend:
         self._is_awaiting = True
         self._send_request(BridgeRequest(BridgeOperation.AWAIT, index=index), reached)
 
+    def wait_beyond(self, index: Index, done: Done) -> None:
+        """See :class:`matchengine.replication.contracts.backend.LocalReplica`."""
+        if self._stopped is not None:
+            done(Failure(StoppedError(str(self._stopped))))
+        else:
+            self._applier.wait_beyond(index, done)
+
     def examine(self, query: Callable[[], T], done: Settle[tuple[Index, T]]) -> None:
         """Run ``query()`` on the worker, after everything that Raft has applied."""
 

@@ -1,0 +1,45 @@
+"""Timers: how a machine, which has no clock, asks for a command at a certain time."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable
+from functools import partial
+from typing import Any, TypeAlias, TypeVar
+
+from matchengine.replication.contracts.machine import Machine, codec_of
+
+F = TypeVar("F", bound=Callable[[Any], tuple[int, Any] | None])
+
+#: A time in nanoseconds since the Unix epoch, and the encoded command that is due then.
+Alarm: TypeAlias = tuple[int, bytes]
+
+
+def timer(method: F) -> F:
+    """Mark a method of a :class:`Machine` that returns a time and the command to apply then, or None.
+
+    The time is in nanoseconds since the Unix epoch, as ``entry.appended_at``.  Only the leader calls the method, which
+    must not change the state.  The command may come late or twice, so ``execute`` has to check the time itself.
+    """
+    if inspect.iscoroutinefunction(method):
+        raise TypeError(f"timer: {method.__qualname__} is a coroutine function; it must be a plain one")
+    method.__dict__["is_timer"] = True
+    return method
+
+
+def timers_of(machine: object) -> dict[str, Callable[[], Alarm | None]]:
+    """For each timer of ``machine``, by its name, a function that returns its next alarm."""
+    if not isinstance(machine, Machine):
+        return {}
+    methods = inspect.getmembers(type(machine), lambda member: getattr(member, "is_timer", False))
+    return {f"{type(machine).__name__}.{name}": partial(_alarm_of, machine, method) for name, method in methods}
+
+
+def _alarm_of(machine: Machine[Any, Any], method: Callable[[Any], object]) -> Alarm | None:
+    match method(machine):
+        case None:
+            return None
+        case (int(time_ns), command):
+            return time_ns, codec_of(type(machine)).encode(command)
+        case other:
+            raise TypeError(f"result: {other!r:.80} is neither None nor a time in whole nanoseconds with a command")
