@@ -19,6 +19,7 @@ import bundled_requests
 import fix_stream
 import full_exchange
 import journal_files
+import machine_classes
 import msgspec
 import packed_feeds
 import read_messages
@@ -691,6 +692,8 @@ DECODERS: dict[str, Decoder] = {
     ),
     "backup file": Decoder(_backup, (ValueError,), (b"".join(backup_chunks(_BACKUP, [b"state"])),), _repair_backup),
     "node.json": Decoder(_node_file, (DataDirError,), NODE_FILES),
+    "classes.json": Decoder(machine_classes.run_file, (ValueError,), machine_classes.FILES),
+    "classes of a joining node": Decoder(machine_classes.run_announced, (), machine_classes.ANNOUNCED),
     "peers.json": Decoder(
         _peers,
         (ValueError,),

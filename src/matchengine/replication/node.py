@@ -144,7 +144,8 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     async def add_voter(self, id: str, address: str) -> Index:  # noqa: A002 - the name in NodeConfig
         """Make a running node a voter, or give a voter a new address; returns the index of the new configuration.
 
-        RefusedError when the node says that its version is too old for the cluster's feature level.
+        RefusedError when the node says that its version is too old for the cluster's feature level, or its classes do
+        not fit those of this node.
         """
         return await self._change(ChangeKind.ADD_VOTER, id, address)
 

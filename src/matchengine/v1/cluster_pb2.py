@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cmatchengine/v1/cluster.proto\x12\x0ematchengine.v1\"\x12\n\x10ReadIndexRequest\"\"\n\x11ReadIndexResponse\x12\r\n\x05index\x18\x01 \x01(\x04\"\x12\n\x10ReadClockRequest\"0\n\x11ReadClockResponse\x12\x0f\n\x07time_ns\x18\x01 \x01(\x03\x12\n\n\x02id\x18\x02 \x01(\t\"#\n\rStatusRequest\x12\x12\n\nstate_hash\x18\x01 \x01(\x08\"\x96\x05\n\x0eStatusResponse\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x0c\n\x04role\x18\x03 \x01(\t\x12\x0c\n\x04term\x18\x04 \x01(\x04\x12\x11\n\tleader_id\x18\x05 \x01(\t\x12\x16\n\x0eleader_address\x18\x06 \x01(\t\x12\x13\n\x0b\x66irst_index\x18\x07 \x01(\x04\x12\x12\n\nlast_index\x18\x08 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\t \x01(\x04\x12\x15\n\rapplied_index\x18\n \x01(\x04\x12\x16\n\x0esnapshot_index\x18\x0b \x01(\x04\x12\x12\n\nstate_hash\x18\x0c \x01(\x0c\x12\x10\n\x08\x66sync_us\x18\r \x01(\x01\x12\x12\n\nterms_seen\x18\x0e \x01(\x04\x12\x16\n\x0eresident_bytes\x18\x0f \x01(\x04\x12\x1c\n\x0flast_contact_ms\x18\x10 \x01(\x04H\x00\x88\x01\x01\x12\x34\n\ractive_levels\x18\x11 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\x34\n\rnewest_levels\x18\x12 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12/\n\x0bserver_role\x18\x13 \x01(\x0e\x32\x1a.matchengine.v1.ServerRole\x12\x13\n\x0border_entry\x18\x14 \x01(\t\x12\x1c\n\x0f\x63lock_offset_ms\x18\x15 \x01(\x01H\x01\x88\x01\x01\x12\x1b\n\x13\x63\x65rtificate_ends_at\x18\x16 \x01(\x03\x12\x19\n\x11\x61uthority_ends_at\x18\x17 \x01(\x03\x12\x12\n\ncluster_id\x18\x18 \x01(\tB\x12\n\x10_last_contact_msB\x12\n\x10_clock_offset_ms\"1\n\rFeatureLevels\x12\x0f\n\x07library\x18\x01 \x01(\r\x12\x0f\n\x07machine\x18\x02 \x01(\r\"P\n\x0eUpgradeRequest\x12-\n\x06levels\x18\x01 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\x0f\n\x07\x64ry_run\x18\x02 \x01(\x08\"\xac\x01\n\x0fUpgradeResponse\x12-\n\x06\x62\x65\x66ore\x18\x01 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12,\n\x05\x61\x66ter\x18\x02 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\r\n\x05index\x18\x03 \x01(\x04\x12-\n\x07members\x18\x04 \x03(\x0b\x32\x1c.matchengine.v1.MemberLevels\"\x0f\n\rBackupRequest\"\x1e\n\x0e\x42\x61\x63kupResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\"\x0e\n\x0cTraceRequest\"\x95\x02\n\rTraceResponse\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x11\n\tlogged_us\x18\x03 \x01(\x01\x12\x17\n\ndurable_us\x18\x04 \x01(\x01H\x00\x88\x01\x01\x12J\n\x0f\x61\x63knowledged_us\x18\x05 \x03(\x0b\x32\x31.matchengine.v1.TraceResponse.AcknowledgedUsEntry\x12\x14\n\x0c\x63ommitted_us\x18\x06 \x01(\x01\x12\x13\n\x0b\x65xecuted_us\x18\x07 \x01(\x01\x1a\x35\n\x13\x41\x63knowledgedUsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x42\r\n\x0b_durable_us\"Z\n\x0cMemberLevels\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12-\n\x06newest\x18\x03 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\"\x1b\n\x0bHoldRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x0e\n\x0cHoldResponse*\xaf\x01\n\nServerRole\x12\x1b\n\x17SERVER_ROLE_UNSPECIFIED\x10\x00\x12\x18\n\x14SERVER_ROLE_FOLLOWER\x10\x01\x12\x1d\n\x19SERVER_ROLE_PRE_CANDIDATE\x10\x02\x12\x19\n\x15SERVER_ROLE_CANDIDATE\x10\x03\x12\x16\n\x12SERVER_ROLE_LEADER\x10\x04\x12\x18\n\x14SERVER_ROLE_SHUTDOWN\x10\x05\x32\xae\x01\n\x04Peer\x12R\n\tReadIndex\x12 .matchengine.v1.ReadIndexRequest\x1a!.matchengine.v1.ReadIndexResponse\"\x00\x12R\n\tReadClock\x12 .matchengine.v1.ReadClockRequest\x1a!.matchengine.v1.ReadClockResponse\"\x00\x32S\n\nQuiescence\x12\x45\n\x04Hold\x12\x1b.matchengine.v1.HoldRequest\x1a\x1c.matchengine.v1.HoldResponse\"\x00\x30\x01\x32\xb7\x02\n\x07\x43luster\x12I\n\x06Status\x12\x1d.matchengine.v1.StatusRequest\x1a\x1e.matchengine.v1.StatusResponse\"\x00\x12L\n\x07Upgrade\x12\x1e.matchengine.v1.UpgradeRequest\x1a\x1f.matchengine.v1.UpgradeResponse\"\x00\x12K\n\x06\x42\x61\x63kup\x12\x1d.matchengine.v1.BackupRequest\x1a\x1e.matchengine.v1.BackupResponse\"\x00\x30\x01\x12\x46\n\x05Trace\x12\x1c.matchengine.v1.TraceRequest\x1a\x1d.matchengine.v1.TraceResponse\"\x00\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cmatchengine/v1/cluster.proto\x12\x0ematchengine.v1\"\x12\n\x10ReadIndexRequest\"\"\n\x11ReadIndexResponse\x12\r\n\x05index\x18\x01 \x01(\x04\"\x12\n\x10ReadClockRequest\"0\n\x11ReadClockResponse\x12\x0f\n\x07time_ns\x18\x01 \x01(\x03\x12\n\n\x02id\x18\x02 \x01(\t\"4\n\rStatusRequest\x12\x12\n\nstate_hash\x18\x01 \x01(\x08\x12\x0f\n\x07\x63lasses\x18\x02 \x01(\x08\"\xa7\x05\n\x0eStatusResponse\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x0c\n\x04role\x18\x03 \x01(\t\x12\x0c\n\x04term\x18\x04 \x01(\x04\x12\x11\n\tleader_id\x18\x05 \x01(\t\x12\x16\n\x0eleader_address\x18\x06 \x01(\t\x12\x13\n\x0b\x66irst_index\x18\x07 \x01(\x04\x12\x12\n\nlast_index\x18\x08 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\t \x01(\x04\x12\x15\n\rapplied_index\x18\n \x01(\x04\x12\x16\n\x0esnapshot_index\x18\x0b \x01(\x04\x12\x12\n\nstate_hash\x18\x0c \x01(\x0c\x12\x10\n\x08\x66sync_us\x18\r \x01(\x01\x12\x12\n\nterms_seen\x18\x0e \x01(\x04\x12\x16\n\x0eresident_bytes\x18\x0f \x01(\x04\x12\x1c\n\x0flast_contact_ms\x18\x10 \x01(\x04H\x00\x88\x01\x01\x12\x34\n\ractive_levels\x18\x11 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\x34\n\rnewest_levels\x18\x12 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12/\n\x0bserver_role\x18\x13 \x01(\x0e\x32\x1a.matchengine.v1.ServerRole\x12\x13\n\x0border_entry\x18\x14 \x01(\t\x12\x1c\n\x0f\x63lock_offset_ms\x18\x15 \x01(\x01H\x01\x88\x01\x01\x12\x1b\n\x13\x63\x65rtificate_ends_at\x18\x16 \x01(\x03\x12\x19\n\x11\x61uthority_ends_at\x18\x17 \x01(\x03\x12\x12\n\ncluster_id\x18\x18 \x01(\t\x12\x0f\n\x07\x63lasses\x18\x19 \x01(\x0c\x42\x12\n\x10_last_contact_msB\x12\n\x10_clock_offset_ms\"1\n\rFeatureLevels\x12\x0f\n\x07library\x18\x01 \x01(\r\x12\x0f\n\x07machine\x18\x02 \x01(\r\"P\n\x0eUpgradeRequest\x12-\n\x06levels\x18\x01 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\x0f\n\x07\x64ry_run\x18\x02 \x01(\x08\"\xac\x01\n\x0fUpgradeResponse\x12-\n\x06\x62\x65\x66ore\x18\x01 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12,\n\x05\x61\x66ter\x18\x02 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\r\n\x05index\x18\x03 \x01(\x04\x12-\n\x07members\x18\x04 \x03(\x0b\x32\x1c.matchengine.v1.MemberLevels\"\x0f\n\rBackupRequest\"\x1e\n\x0e\x42\x61\x63kupResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\"\x0e\n\x0cTraceRequest\"\x95\x02\n\rTraceResponse\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x11\n\tlogged_us\x18\x03 \x01(\x01\x12\x17\n\ndurable_us\x18\x04 \x01(\x01H\x00\x88\x01\x01\x12J\n\x0f\x61\x63knowledged_us\x18\x05 \x03(\x0b\x32\x31.matchengine.v1.TraceResponse.AcknowledgedUsEntry\x12\x14\n\x0c\x63ommitted_us\x18\x06 \x01(\x01\x12\x13\n\x0b\x65xecuted_us\x18\x07 \x01(\x01\x1a\x35\n\x13\x41\x63knowledgedUsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x42\r\n\x0b_durable_us\"Z\n\x0cMemberLevels\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12-\n\x06newest\x18\x03 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\"\x1b\n\x0bHoldRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x0e\n\x0cHoldResponse*\xaf\x01\n\nServerRole\x12\x1b\n\x17SERVER_ROLE_UNSPECIFIED\x10\x00\x12\x18\n\x14SERVER_ROLE_FOLLOWER\x10\x01\x12\x1d\n\x19SERVER_ROLE_PRE_CANDIDATE\x10\x02\x12\x19\n\x15SERVER_ROLE_CANDIDATE\x10\x03\x12\x16\n\x12SERVER_ROLE_LEADER\x10\x04\x12\x18\n\x14SERVER_ROLE_SHUTDOWN\x10\x05\x32\xae\x01\n\x04Peer\x12R\n\tReadIndex\x12 .matchengine.v1.ReadIndexRequest\x1a!.matchengine.v1.ReadIndexResponse\"\x00\x12R\n\tReadClock\x12 .matchengine.v1.ReadClockRequest\x1a!.matchengine.v1.ReadClockResponse\"\x00\x32S\n\nQuiescence\x12\x45\n\x04Hold\x12\x1b.matchengine.v1.HoldRequest\x1a\x1c.matchengine.v1.HoldResponse\"\x00\x30\x01\x32\xb7\x02\n\x07\x43luster\x12I\n\x06Status\x12\x1d.matchengine.v1.StatusRequest\x1a\x1e.matchengine.v1.StatusResponse\"\x00\x12L\n\x07Upgrade\x12\x1e.matchengine.v1.UpgradeRequest\x1a\x1f.matchengine.v1.UpgradeResponse\"\x00\x12K\n\x06\x42\x61\x63kup\x12\x1d.matchengine.v1.BackupRequest\x1a\x1e.matchengine.v1.BackupResponse\"\x00\x30\x01\x12\x46\n\x05Trace\x12\x1c.matchengine.v1.TraceRequest\x1a\x1d.matchengine.v1.TraceResponse\"\x00\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -33,8 +33,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   DESCRIPTOR._loaded_options = None
   _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._loaded_options = None
   _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_options = b'8\001'
-  _globals['_SERVERROLE']._serialized_start=1667
-  _globals['_SERVERROLE']._serialized_end=1842
+  _globals['_SERVERROLE']._serialized_start=1701
+  _globals['_SERVERROLE']._serialized_end=1876
   _globals['_READINDEXREQUEST']._serialized_start=48
   _globals['_READINDEXREQUEST']._serialized_end=66
   _globals['_READINDEXRESPONSE']._serialized_start=68
@@ -44,35 +44,35 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_READCLOCKRESPONSE']._serialized_start=124
   _globals['_READCLOCKRESPONSE']._serialized_end=172
   _globals['_STATUSREQUEST']._serialized_start=174
-  _globals['_STATUSREQUEST']._serialized_end=209
-  _globals['_STATUSRESPONSE']._serialized_start=212
-  _globals['_STATUSRESPONSE']._serialized_end=874
-  _globals['_FEATURELEVELS']._serialized_start=876
-  _globals['_FEATURELEVELS']._serialized_end=925
-  _globals['_UPGRADEREQUEST']._serialized_start=927
-  _globals['_UPGRADEREQUEST']._serialized_end=1007
-  _globals['_UPGRADERESPONSE']._serialized_start=1010
-  _globals['_UPGRADERESPONSE']._serialized_end=1182
-  _globals['_BACKUPREQUEST']._serialized_start=1184
-  _globals['_BACKUPREQUEST']._serialized_end=1199
-  _globals['_BACKUPRESPONSE']._serialized_start=1201
-  _globals['_BACKUPRESPONSE']._serialized_end=1231
-  _globals['_TRACEREQUEST']._serialized_start=1233
-  _globals['_TRACEREQUEST']._serialized_end=1247
-  _globals['_TRACERESPONSE']._serialized_start=1250
-  _globals['_TRACERESPONSE']._serialized_end=1527
-  _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_start=1459
-  _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_end=1512
-  _globals['_MEMBERLEVELS']._serialized_start=1529
-  _globals['_MEMBERLEVELS']._serialized_end=1619
-  _globals['_HOLDREQUEST']._serialized_start=1621
-  _globals['_HOLDREQUEST']._serialized_end=1648
-  _globals['_HOLDRESPONSE']._serialized_start=1650
-  _globals['_HOLDRESPONSE']._serialized_end=1664
-  _globals['_PEER']._serialized_start=1845
-  _globals['_PEER']._serialized_end=2019
-  _globals['_QUIESCENCE']._serialized_start=2021
-  _globals['_QUIESCENCE']._serialized_end=2104
-  _globals['_CLUSTER']._serialized_start=2107
-  _globals['_CLUSTER']._serialized_end=2418
+  _globals['_STATUSREQUEST']._serialized_end=226
+  _globals['_STATUSRESPONSE']._serialized_start=229
+  _globals['_STATUSRESPONSE']._serialized_end=908
+  _globals['_FEATURELEVELS']._serialized_start=910
+  _globals['_FEATURELEVELS']._serialized_end=959
+  _globals['_UPGRADEREQUEST']._serialized_start=961
+  _globals['_UPGRADEREQUEST']._serialized_end=1041
+  _globals['_UPGRADERESPONSE']._serialized_start=1044
+  _globals['_UPGRADERESPONSE']._serialized_end=1216
+  _globals['_BACKUPREQUEST']._serialized_start=1218
+  _globals['_BACKUPREQUEST']._serialized_end=1233
+  _globals['_BACKUPRESPONSE']._serialized_start=1235
+  _globals['_BACKUPRESPONSE']._serialized_end=1265
+  _globals['_TRACEREQUEST']._serialized_start=1267
+  _globals['_TRACEREQUEST']._serialized_end=1281
+  _globals['_TRACERESPONSE']._serialized_start=1284
+  _globals['_TRACERESPONSE']._serialized_end=1561
+  _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_start=1493
+  _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_end=1546
+  _globals['_MEMBERLEVELS']._serialized_start=1563
+  _globals['_MEMBERLEVELS']._serialized_end=1653
+  _globals['_HOLDREQUEST']._serialized_start=1655
+  _globals['_HOLDREQUEST']._serialized_end=1682
+  _globals['_HOLDRESPONSE']._serialized_start=1684
+  _globals['_HOLDRESPONSE']._serialized_end=1698
+  _globals['_PEER']._serialized_start=1879
+  _globals['_PEER']._serialized_end=2053
+  _globals['_QUIESCENCE']._serialized_start=2055
+  _globals['_QUIESCENCE']._serialized_end=2138
+  _globals['_CLUSTER']._serialized_start=2141
+  _globals['_CLUSTER']._serialized_end=2452
 # @@protoc_insertion_point(module_scope)

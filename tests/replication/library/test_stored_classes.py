@@ -1,8 +1,10 @@
 """A node never reads stored commands or a snapshot as something else than they were."""
 
+import asyncio
 import dataclasses
 import enum
-from collections import deque
+from collections import Counter, deque
+from contextlib import nullcontext
 from decimal import Decimal
 from typing import Annotated, Any, Literal, Self
 
@@ -11,10 +13,15 @@ import pytest
 from backend_nodes import ALONE
 from tests.replication.conftest import on_each_backend
 
-from matchengine import Entry, Machine, MachineError, Node, NodeConfig, migration
+from matchengine import Entry, Machine, MachineError, Node, NodeConfig, RefusedError, migration
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import DataDirError
+from matchengine.replication.backends.backup_restore import restore_backup
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.backup import fetch_backup
+from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.contracts.shapes import describe, differences
+from matchengine.replication.sessions import SessionMachine
 
 
 def put(*fields, **options):
@@ -60,6 +67,7 @@ Put, PutWithTtl, Other = put(KEY), put(KEY, TTL), msgspec.defstruct("Other", [],
         (Put, put(KEY, array_like=True), "array_like=False"),
         (put(KEY, ("b", str), array_like=True), put(("b", str), KEY, array_like=True), "place of Put.key"),
         (put(TTL, omit_defaults=True), put(("ttl", int, 5), omit_defaults=True), "had the default 0"),
+        (put(TTL, omit_defaults=True), put(("ttl", int, 5)), "had the default 0"),
     ],
 )
 def test_what_counts_as_a_difference(old, new, words):
@@ -103,9 +111,17 @@ async def test_a_rollback_is_refused_once_the_log_has_the_new_field(run):
         await run(machine(Put))
 
 
+async def test_a_rollback_needs_no_declaration_while_the_new_fields_have_their_defaults(run):
+    newer = machine(PutWithTtl, ("limit", int, 100), ("notes", list[str], []))
+    await run(machine(Put), Put("a"))
+    await run(newer, PutWithTtl("b"), snapshot=True)
+    await run(newer, PutWithTtl("c"))
+    assert (await run(machine(Put))).keys == ["a", "b", "c"]
+
+
 @pytest.mark.parametrize("is_recorded", [True, False])
-async def test_a_snapshot_loses_no_field(run, tmp_path, is_recorded):
-    await run(machine(Put, TTL), Put("a"), snapshot=True)
+async def test_a_start_loses_no_field_of_the_snapshot(run, tmp_path, is_recorded):
+    await run(lambda: machine(Put, TTL)(ttl=5), Put("a"), snapshot=True)
     if not is_recorded:
         (tmp_path / "classes.json").unlink()
     with pytest.raises(MachineError, match=r"Store\.ttl"):
@@ -174,10 +190,65 @@ async def test_migrations_read_snapshot_and_log_and_can_go_after_the_next_snapsh
 
 async def test_data_from_a_node_with_other_classes_is_never_dropped_silently(run, caplog):
     store = await run(machine(Put, ("puts", dict[str, Put], {})))
-    with pytest.raises(ValueError, match=r"Put\.ttl, which this program would lose"):
-        store.restore([b'{"puts":{"a":{"key":"a","ttl":1}}}'])
+    with pytest.raises(ValueError, match=r"Store\.items was removed or renamed"):
+        store.restore([b'{"keys":[],"items":{}}'])
+    store.restore([b'{"keys":[],"puts":{"a":{"key":"a","ttl":1}}}'])
+    assert "restored without Put.ttl" in caplog.text
     store.apply([Entry(7, 1, data=b'{"key":"a","ttl":1}')])
     assert "entry 7 is executed without its unknown field Put.ttl" in caplog.text
+
+
+def alone(name, directory, **settings):
+    (address,) = free_addresses(1)
+    return NodeConfig(name, address, directory / name, timing=ALONE, **settings)
+
+
+async def test_an_older_version_takes_the_snapshot_of_a_newer_one_and_starts_again(tmp_path, caplog):
+    """The default is not an empty value, and the older version cannot know it."""
+    first, second = alone("a", tmp_path, bootstrap=True, trailing_entries=0), alone("b", tmp_path)
+    async with Node(first, machine(PutWithTtl, ("limit", int, 100))()) as leader:
+        async with leader.client(timeout_s=120) as client:
+            await client.apply(PutWithTtl("a"))
+        index = await leader.snapshot()
+        for _ in range(2):
+            async with Node(second, machine(Put)()) as node:
+                await leader.add_nonvoter("b", second.address)
+                while (await node.status()).applied_index < index:  # noqa: ASYNC110
+                    await asyncio.sleep(0.01)
+                assert node.machine.keys == ["a"]
+    assert caplog.text.count("restored without Store.limit") == 2
+
+
+@pytest.mark.parametrize(
+    ("joining", "words"),
+    [
+        (machine(put(KEY, ("ttl", int))), r"Put\.ttl is now required"),
+        (machine(Put, ("note", bytes, b"")), r"Store\.note was str and is now bytes"),
+        (Migrating, ""),
+    ],
+)
+async def test_a_node_joins_only_with_classes_that_read_the_clusters_data(tmp_path, joining, words):
+    first, second = alone("a", tmp_path, bootstrap=True), alone("b", tmp_path)
+    leader = Node(first, machine(Put, ("note", str, ""))())
+    async with leader, leader.client(timeout_s=120), Node(second, joining()):
+        with pytest.raises(RefusedError, match=words) if words else nullcontext():
+            await leader.add_nonvoter("b", second.address)
+
+
+async def test_a_restored_backup_opens_with_a_migration_and_not_without(tmp_path):
+    first, second, backup = alone("a", tmp_path, bootstrap=True), alone("b", tmp_path), tmp_path / "backup"
+    async with Node(first, machine(Put)()) as node, node.client(timeout_s=120) as client:
+        await client.apply(Put("a"))
+        with backup.open("wb") as file:
+            await fetch_backup(Admin(channels := Channels()), [first.address], file)
+        await channels.close()
+    with pytest.raises(ValueError, match=r"Names\.keys was removed"):
+        restore_backup(backup, second, SessionMachine(Names()))
+    restore_backup(backup, second, SessionMachine(machine(Put)()))
+    with pytest.raises(MachineError, match=r"Names\.keys was removed"):
+        await Node(second, Names()).start()
+    async with Node(second, Migrating()) as node, node.client(timeout_s=120) as client:
+        assert (await client.query(Migrating.copy)).names == "a"
 
 
 @dataclasses.dataclass(eq=False)
@@ -189,6 +260,7 @@ class Identity:
     ("kind", "value", "words"),
     [
         (dict[str, str], {**dict.fromkeys(map(str, range(10_000)), "x" * 30), "n": 1}, r"\$\.field"),
+        (dict[str, int], Counter("a"), r"Store\.field is .* \(Counter\) and would come back as .* \(dict\)"),
         (dict, {7: True}, r"key 7 \(int\) of Store\.field"),
         (Any, {"a": [(1, 2)]}, r"Store\.field\['a'\]\[0\] is \(1, 2\)"),
         (Any, Identity(1), r"Store\.field is "),

@@ -20,9 +20,10 @@ import msgspec
 
 from matchengine.errors import DataDirError, MachineError, NewerVersionError, StorageError
 from matchengine.replication.backends.node_files import NodeFiles
+from matchengine.replication.contracts.levels import MAX_LEVEL
 from matchengine.replication.contracts.machine import MIGRATE, Machine, MachineCodec, codec_of
-from matchengine.replication.contracts.migrations import Form
-from matchengine.replication.contracts.shapes import Description, Difference, differences
+from matchengine.replication.contracts.migrations import Reading
+from matchengine.replication.contracts.shapes import Description, UnknownField, misfits
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.types import Entry, EntryType
 from matchengine.replication.sessions import SessionMachine
@@ -51,21 +52,27 @@ class _Format(msgspec.Struct):
     format: int
 
 
+def codec_in(replicated: StateMachine) -> MachineCodec[Any, Any] | None:
+    """The codec of the :class:`matchengine.Machine` inside a node's wrappers; None for any other state machine."""
+    sessions = getattr(replicated, "measured", replicated)
+    inner = sessions.inner if isinstance(sessions, SessionMachine) else None
+    return codec_of(type(inner)) if isinstance(inner, Machine) else None
+
+
 def require_fitting_classes(files: NodeFiles, replicated: StateMachine) -> None:
     """Raise MachineError if the machine's classes do not fit the directory, and record them otherwise; blocks."""
-    sessions = getattr(replicated, "measured", replicated)
-    if not isinstance(sessions, SessionMachine) or not isinstance(sessions.inner, Machine):
+    if (codec := codec_in(replicated)) is None:
         return
-    codec, path = codec_of(type(sessions.inner)), files.data_dir.path / "classes.json"
-    codec.on_misfit = partial(_warn, set())
-    version = _Version(codec.commands[0].description, codec.states[0].description if codec.states else None)
-    versions = _load(path)
+    codec.on_misfit, codec.on_newer_snapshot = partial(_warn_of_command, set()), _warn_of_snapshot
+    path = files.data_dir.path / "classes.json"
+    commands, states = ([form.description for form in forms] for forms in (codec.commands, codec.states))
+    version, versions = _Version(commands[0], states[0] if states else None), _load(path)
     # A migration may have gone since the last start, so the same classes are compared as well.
-    of_commands = [each for old in versions for each in _misfits(old.command, codec.commands, "the command")]
-    of_state = [each for old in versions if old.state for each in _misfits(old.state, codec.states, "the state")]
+    of_commands = [each for old in versions for each in misfits(old.command, commands, "the command")]
+    of_state = [each for old in versions if old.state for each in misfits(old.state, states, "the state")]
     if version in versions and not of_commands and not of_state:
         return
-    stored = _StoredData(codec, sessions.newest_levels.machine)
+    stored = _StoredData(codec, versions)
     stored.read(files)
     # Other nodes may still send earlier commands, so a log that fits excuses only a return to known classes.
     is_known = any(old.command == version.command for old in versions)
@@ -76,19 +83,18 @@ def require_fitting_classes(files: NodeFiles, replicated: StateMachine) -> None:
     faults += [each.text for each in of_state if stored.state_fault or (stored.has_snapshot and each.is_hidden)]
     if faults or stored.state_fault:
         found = "; ".join(dict.fromkeys(faults)) or stored.state_fault
-        name = type(sessions.inner).__name__
-        raise MachineError(f"{path.parent}: the classes of {name} do not fit the stored data: {found}. {MIGRATE}")
+        raise MachineError(f"{path.parent}: the classes of {codec.name} do not fit the stored data: {found}. {MIGRATE}")
     # Without a record, these may be the wrong classes, and recording them would lock the right ones out.
     if versions or not stored.command_fault:
         kept = [
             _Version(old.command, None if of_state else old.state)
             for old in versions
-            if old != version and not _misfits(old.command, codec.commands, "")
+            if old != version and not misfits(old.command, commands, "")
         ]
         _save(path, [*kept, version])
 
 
-def _warn(logged: set[str], entry: Entry, fault: str) -> None:
+def _warn_of_command(logged: set[str], entry: Entry, fault: str) -> None:
     """Log a command that does not fit the classes, because a node with other classes may read it differently."""
     fault = repr(fault[:200])[1:-1]  # it may quote the client
     if fault not in logged and len(logged) < _MAX_WARNINGS:
@@ -100,23 +106,26 @@ def _warn(logged: set[str], entry: Entry, fault: str) -> None:
         )
 
 
-def _misfits(old: Description, forms: Sequence[Form], place: str) -> list[Difference]:
-    """The differences of the present form from ``old`` that no migration covers."""
-    found: list[Difference] = []
-    for shape in old.type if forms else ():
-        member = Description((shape,), old.classes)
-        present, *earlier = (differences(member, form.description, place) for form in forms)
-        # A migration is never called for data that the present classes accept.
-        found += present if all(earlier) else [each for each in present if each.is_hidden]
-    return found
+def _warn_of_snapshot(fields: Sequence[UnknownField]) -> None:
+    logger.warning(
+        "the snapshot is restored without %(fields)s, which this program lacks. That is expected during a rolling "
+        "upgrade. If a newer version has stored data there, this replica now differs: upgrade it before its next "
+        "snapshot, or replace it",
+        {"fields": ", ".join(dict.fromkeys(map(str, fields)))},
+    )
 
 
 class _StoredData:
     """A state machine that only decodes the snapshot and the commands after it, and notes what does not fit."""
 
-    def __init__(self, codec: MachineCodec[Any, Any], newest_level: int) -> None:
+    newest_level = MAX_LEVEL
+
+    def __init__(self, codec: MachineCodec[Any, Any], versions: Sequence[_Version]) -> None:
         self._codec = codec
-        self.newest_level = newest_level
+        self._defaults: dict[str | int, set[str]] = {}
+        for description in (each for version in versions for each in (version.command, version.state) if each):
+            for key, field in (item for each in description.classes for item in each.fields_by_key().items()):
+                self._defaults.setdefault(key, set()).add(field.default)
         self.is_empty, self.has_snapshot = True, False
         self.command_fault = self.state_fault = ""
 
@@ -134,7 +143,7 @@ class _StoredData:
         self.is_empty = False
         for entry in entries:
             try:
-                fault = self._codec.read_command(entry.data).ignored
+                fault = self._loss_in(self._codec.read_command(entry.data))
             except ValueError as error:
                 fault = str(error)
             except Exception:  # noqa: BLE001 - raised by __post_init__ after the fields were read; replay handles it
@@ -149,21 +158,36 @@ class _StoredData:
         self.is_empty, self.has_snapshot = False, True
         if self._codec.states:
             try:
-                self._codec.read_state(b"".join(chunks))
+                self.state_fault = self._loss_in(self._codec.read_state(b"".join(chunks)))
             except ValueError as error:
                 self.state_fault = str(error)
+
+    def _loss_in(self, reading: Reading) -> str:
+        """A field that the classes lack, unless its value is the default of all recorded fields of its name."""
+        for field in reading.unknown:
+            if self._defaults.get(field.key) != {msgspec.json.encode(field.value).decode()}:
+                return f"this program would lose {field}"
+        return ""
+
+
+def decode_versions(data: bytes) -> list[_Version]:
+    """The versions in the bytes of the file; raises ValueError with the fault and the remedy."""
+    try:
+        found = msgspec.json.decode(data, type=_Format).format
+        if found == _FORMAT:
+            return msgspec.json.decode(data, type=_File).versions
+    except (ValueError, RecursionError, msgspec.MsgspecError) as error:
+        raise ValueError(f"{error}; delete the file, and start the program that ran last") from error
+    raise ValueError(f"format version {found}, this version reads {_FORMAT}; use the newer version")
 
 
 def _load(path: Path) -> list[_Version]:
     try:
-        data = read_file(OsFileSystem(), path, _MAX_BYTES)
-        if (found := msgspec.json.decode(data, type=_Format).format) != _FORMAT:
-            raise DataDirError(f"{path}: format version {found}, this version reads {_FORMAT}; use the newer version")
-        return msgspec.json.decode(data, type=_File).versions
+        return decode_versions(read_file(OsFileSystem(), path, _MAX_BYTES))
     except FileNotFoundError:
         return []
-    except (OSError, ValueError, RecursionError, msgspec.MsgspecError) as error:
-        raise DataDirError(f"{path}: {error}; delete the file, and start the program that ran last") from error
+    except (OSError, ValueError) as error:
+        raise DataDirError(f"{path}: {error}") from error
 
 
 def _save(path: Path, versions: list[_Version]) -> None:

@@ -23,7 +23,7 @@ import msgspec
 from matchengine.errors import MachineError, RejectedError
 from matchengine.replication.contracts.migrations import Form, Reading, migrations_of, read
 from matchengine.replication.contracts.round_trip import ENCODE_ERRORS, first_change, unencodable_place
-from matchengine.replication.contracts.shapes import unstorable_field
+from matchengine.replication.contracts.shapes import UnknownField, unstorable_field
 from matchengine.replication.contracts.state_machine import require_plain_function
 from matchengine.replication.raft.types import Entry
 
@@ -104,8 +104,8 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
             except ValueError as error:
                 codec.on_misfit(entry, f"is rejected as malformed: {error}")
                 return _MALFORMED
-            if reading.ignored:
-                codec.on_misfit(entry, f"is executed without its unknown field {reading.ignored}")
+            if reading.unknown:
+                codec.on_misfit(entry, f"is executed without its unknown field {reading.unknown[0]}")
             return _DONE + ordered_json(self.execute(reading.form.convert(reading.value)))
         except RejectedError as error:  # by execute, or by the command's own __post_init__
             return _REJECTED + str(error).encode(errors="replace")
@@ -123,13 +123,16 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
     def restore(self, chunks: Iterable[bytes]) -> None:
         """Take all fields from a snapshot; one that the snapshot's older version did not have gets its default.
 
-        Raises ValueError rather than lose a field of the snapshot.
+        A field that a newer version has added is left out, as it is when this version executes the commands itself, and
+        the node logs that.  Raises ValueError for a snapshot that does not fit in any other way.
         """
-        data = b"".join(chunks)
+        codec, data = codec_of(type(self)), b"".join(chunks)
         try:
-            reading = codec_of(type(self)).read_state(data)
+            reading = codec.read_state(data)
         except ValueError as error:
             raise ValueError(f"{error}. {MIGRATE}") from error
+        if reading.unknown:
+            codec.on_newer_snapshot(reading.unknown)
         restored = reading.form.convert(reading.value)
         for name in self.__struct_fields__:
             setattr(self, name, getattr(restored, name))
@@ -218,7 +221,7 @@ class MachineCodec(Generic[C, R]):
 
     def __init__(self, machine: type[Machine[C, R]]) -> None:
         command, result = _types_of(machine)
-        self._name = machine.__name__
+        self.name = machine.__name__
         earlier_commands, earlier_states = migrations_of(machine)
         #: The present form first.  A machine that has its own ``restore`` has no form of its state.
         self.commands = [Form(command), *earlier_commands]
@@ -226,7 +229,9 @@ class MachineCodec(Generic[C, R]):
         self._writes_fields = machine.snapshot is Machine.snapshot
         #: Called with each executed entry that does not fit the classes, and what happens to it; a node logs that.
         self.on_misfit: Callable[[Entry, str], None] = lambda _entry, _fault: None
-        self._result: _Result[R] = _Result(f"{self._name}.execute", result)
+        #: Called with the fields of a restored snapshot that the classes lack; a node logs them.
+        self.on_newer_snapshot: Callable[[Sequence[UnknownField]], None] = lambda _fields: None
+        self._result: _Result[R] = _Result(f"{self.name}.execute", result)
         methods = inspect.getmembers(machine, lambda member: getattr(member, "is_query", False))
         self._queries = {name: _Query(machine, name, method) for name, method in methods}
 
@@ -237,13 +242,13 @@ class MachineCodec(Generic[C, R]):
         return read(self.commands, data)
 
     def read_state(self, data: bytes) -> Reading:
-        """Raises ValueError for bytes that are not a snapshot of the machine, or have a field that it lacks."""
+        """Raises ValueError for bytes that are not a snapshot of the machine, or of a version with more fields."""
         try:
             reading = read(self.states, data)
         except ValueError as error:
-            raise ValueError(f"snapshot of {self._name}: {error}") from error
-        if reading.ignored:
-            raise ValueError(f"snapshot of {self._name}: it has {reading.ignored}, which this program would lose")
+            raise ValueError(f"snapshot of {self.name}: {error}") from error
+        if renamed := next((each for each in reading.unknown if each.may_be_renamed), None):
+            raise ValueError(f"snapshot of {self.name}: {renamed} was removed or renamed")
         return reading
 
     def require_storable(self) -> None:
@@ -260,7 +265,7 @@ class MachineCodec(Generic[C, R]):
         try:
             data = msgspec.json.encode(machine)  # not ordered: a dict must come back in the order that the others have
         except ENCODE_ERRORS as error:
-            raise self._unstorable(f"{unencodable_place(machine, self._name)} cannot be encoded: {error}") from error
+            raise self._unstorable(f"{unencodable_place(machine, self.name)} cannot be encoded: {error}") from error
         if self.states:
             try:
                 restored = self.states[0].decoder.decode(data)
@@ -268,13 +273,13 @@ class MachineCodec(Generic[C, R]):
                 raise self._unstorable(
                     f"{error}: the value has another type, or is a float that is not finite"
                 ) from error
-            if change := first_change(machine, restored, self._name):
+            if change := first_change(machine, restored, self.name):
                 raise self._unstorable(f"{change}; declare the exact type")
         return data
 
     def _unstorable(self, reason: str) -> MachineError:
         return MachineError(
-            f"snapshot of {self._name}: {reason}. Correct the program and start the nodes again; nothing is lost"
+            f"snapshot of {self.name}: {reason}. Correct the program and start the nodes again; nothing is lost"
         )
 
     def answer_query(self, machine: Machine[C, R], request: bytes) -> bytes:
@@ -284,7 +289,7 @@ class MachineCodec(Generic[C, R]):
             asked = self._queries[name]
             arguments = msgspec.structs.astuple(asked.arguments.decode(raw))
         except (KeyError, RecursionError, msgspec.MsgspecError) as error:
-            raise ValueError(f"{self._name} has no such query: {error}") from error
+            raise ValueError(f"{self.name} has no such query: {error}") from error
         return ordered_json(asked.call(machine, *arguments))
 
     # --- the client's side -----------------------------------------------------------------
@@ -295,7 +300,7 @@ class MachineCodec(Generic[C, R]):
         try:
             self.read_command(data)
         except ValueError as error:
-            raise TypeError(f"command: {command!r:.80} is not a command of {self._name}: {error}") from None
+            raise TypeError(f"command: {command!r:.80} is not a command of {self.name}: {error}") from None
         return data
 
     def result_in(self, answer: bytes) -> R:
@@ -309,7 +314,7 @@ class MachineCodec(Generic[C, R]):
         name = getattr(method, "__name__", "")
         asked = self._queries.get(name)
         if asked is None or asked.method is not method:
-            raise TypeError(f"query: {name or method!r} is not a method of {self._name} that is marked with @query")
+            raise TypeError(f"query: {name or method!r} is not a method of {self.name} that is marked with @query")
         bound = asked.signature.bind(None, *args, **kwargs)
         bound.apply_defaults()
         _, *values = bound.arguments.values()

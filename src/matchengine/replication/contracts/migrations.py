@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, Self, TypeVar, get_type_hints
 import msgspec
 
 from matchengine.replication.contracts.round_trip import ENCODE_ERRORS
-from matchengine.replication.contracts.shapes import describe, ignored_field
+from matchengine.replication.contracts.shapes import UnknownField, describe, unknown_fields
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -32,27 +32,27 @@ class Form:
         self.description = describe(kind)
         self.convert = convert
 
-    def ignored_field(self, data: bytes, value: object) -> str:
-        """A field that was skipped when ``data`` was decoded to ``value``, or ``""``."""
+    def unknown_fields(self, data: bytes, value: object) -> Sequence[UnknownField]:
+        """The fields that were skipped when ``data`` was decoded to ``value``."""
         try:
             # Nearly always these classes have written the bytes, and then writing them again is the quickest proof.
             if not self.description.classes or msgspec.json.encode(value) == data:
-                return ""
+                return ()
         except ENCODE_ERRORS:
             pass  # __post_init__ may put anything into a field
         try:
             plain = msgspec.json.decode(data)
         except (ValueError, msgspec.MsgspecError):  # a number or a text that only a skipped field or a Decimal can hold
-            return ""
-        return ignored_field(self.description, self.description.type, plain)
+            return ()
+        return list(unknown_fields(self.description, self.description.type, plain))
 
 
 class Reading(NamedTuple):
-    """A decoded value that ``form`` has yet to convert, and a field of the bytes that it lacks, or ``""``."""
+    """A decoded value that ``form`` has yet to convert, and the fields of the bytes that it lacks."""
 
     form: Form
     value: Any
-    ignored: str
+    unknown: Sequence[UnknownField]
 
 
 def read(forms: Sequence[Form], data: bytes) -> Reading:
@@ -68,8 +68,8 @@ def read(forms: Sequence[Form], data: bytes) -> Reading:
         except (msgspec.MsgspecError, TypeError) as error:  # a list cannot be in a set, for example
             reason = reason or str(error)
             continue
-        reading = Reading(form, value, form.ignored_field(data, value))
-        if not reading.ignored:
+        reading = Reading(form, value, form.unknown_fields(data, value))
+        if not reading.unknown:
             return reading
         partial = partial or reading
     if partial is None:

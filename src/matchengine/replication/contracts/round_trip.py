@@ -27,15 +27,17 @@ def unencodable_place(value: object, place: str, depth: int = 0) -> str:
 
 def first_change(value: object, restored: object, place: str) -> str:
     """Where and how ``restored`` differs from ``value``, in words; ``""`` if it does not."""
+    is_same_type = type(value) is type(restored)
     try:
-        if value == restored:
+        # A defaultdict or a Counter equals the dict that it comes back as, but behaves differently.
+        if (is_same_type or not isinstance(value, dict)) and value == restored:
             return ""
     except ArithmeticError:  # a signalling NaN cannot be compared
         pass
-    if type(value) is type(restored) is Decimal and str(value) == str(restored):
+    if is_same_type and isinstance(value, Decimal) and str(value) == str(restored):
         return ""  # NaN
     changed = f"{place} is {_shown(value)} and would come back as {_shown(restored)}"
-    if not isinstance(value, type(restored)) or (_field_names(value) is not None and type(value) is not type(restored)):
+    if not is_same_type:
         return changed
     if isinstance(value, dict) and isinstance(restored, dict):
         for key, restored_key in zip(value, restored, strict=False):

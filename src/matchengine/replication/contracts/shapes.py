@@ -6,7 +6,8 @@ messages: two types with the same JSON have no differences.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import repeat
 from typing import Any, Final, NamedTuple, TypeAlias, get_origin
 
 import msgspec
@@ -35,17 +36,24 @@ class Shape(msgspec.Struct, frozen=True, omit_defaults=True):
     #: The place of a class in :attr:`Description.classes`, which lets a class contain itself.
     number: int = 0
 
+    def __post_init__(self) -> None:
+        if not all(self.parts) or (self.kind == "dict" and len(self.parts) != 2):
+            raise ValueError(f"a {self.kind} lacks the type of a part")
+
 
 Shapes: TypeAlias = tuple[Shape, ...]
 
 
 class Field(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A field under its name in JSON.  ``omitted`` is the JSON of the default, if the class does not write that."""
+    """A field under its name in JSON."""
 
     name: str
     type: Shapes
     is_required: bool = False
-    omitted: str = ""
+    #: The JSON of its default; empty if there is none, or if a function of the user makes it.
+    default: str = ""
+    #: Whether the class writes it only if it has another value than its default.
+    may_be_omitted: bool = False
 
 
 class Class(msgspec.Struct, omit_defaults=True):
@@ -56,12 +64,23 @@ class Class(msgspec.Struct, omit_defaults=True):
     tag: tuple[str, str | int] | None = None
     is_array: bool = False
 
+    def fields_by_key(self) -> dict[str | int, Field]:
+        """The fields by their names, or by their places if the class is stored as an array."""
+        return {place if self.is_array else field.name: field for place, field in enumerate(self.fields)}
+
 
 class Description(msgspec.Struct, frozen=True):
     """A type, with all classes that occur in it."""
 
     type: Shapes
     classes: list[Class]
+
+    def __post_init__(self) -> None:
+        shapes = [*self.type, *(shape for each in self.classes for field in each.fields for shape in field.type)]
+        for shape in shapes:
+            if shape.kind == "class" and not 0 <= shape.number < len(self.classes):
+                raise ValueError(f"there is no class with the number {shape.number}")
+            shapes.extend(inner for part in shape.parts for inner in part)
 
 
 def describe(kind: Any) -> Description:
@@ -88,10 +107,7 @@ def _shapes(kind: info.Type, classes: list[Class], numbers: dict[object, int]) -
             if isinstance(kind, info.StructType):
                 described.is_array, omits = kind.array_like, kind.cls.__struct_config__.omit_defaults
                 described.tag = None if kind.tag is None else (kind.tag_field or "", kind.tag)
-            described.fields = tuple(
-                Field(each.encode_name, _shapes(each.type, classes, numbers), each.required, _omitted(each, omits))
-                for each in kind.fields
-            )
+            described.fields = tuple(_field(each, _shapes(each.type, classes, numbers), omits) for each in kind.fields)
         return (Shape("class", number=numbers[kind.cls]),)
     name = type(kind).__name__.removesuffix("Type").lower()
     parts = [getattr(kind, part) for part in ("item_type", "key_type", "value_type") if hasattr(kind, part)]
@@ -115,11 +131,15 @@ def _takes_plain_json(custom: type) -> bool:
         return False
 
 
-def _omitted(field: info.Field, omits_defaults: bool) -> str:
+def _field(field: info.Field, shapes: Shapes, omits_defaults: bool) -> Field:
+    factory = field.default_factory
+    default = factory() if factory in (list, dict, set) else field.default
     try:
-        return msgspec.json.encode(field.default).decode() if omits_defaults else ""
-    except TypeError:  # it has no default, or a factory
-        return ""
+        text = msgspec.json.encode(default).decode()
+    except (TypeError, ValueError):  # there is none, or it cannot be stored
+        text = ""
+    is_unset = default is factory is msgspec.NODEFAULT  # msgspec.UNSET, or an optional key of a typed dict
+    return Field(field.encode_name, shapes, field.required, text, not field.required and (omits_defaults or is_unset))
 
 
 # --- one type ------------------------------------------------------------------------------
@@ -145,41 +165,49 @@ def _why_unstorable(shapes: Shapes) -> str:
     return next(filter(None, map(_why_unstorable, shape.parts)), "")
 
 
-def ignored_field(description: Description, shapes: Shapes, value: object) -> str:
-    """A field of the plain JSON ``value`` that its class lacks, as ``Class.field``; ``""`` if there is none.
+class UnknownField(NamedTuple):
+    """A field in JSON that its class lacks; ``key`` is its name, or its place in an array.
 
-    msgspec must have accepted the value as one of ``shapes``.  It skips such fields silently.
+    ``may_be_renamed`` if the JSON also lacks a field of the class, and so is not just that of a newer version.
     """
-    for part, inner in _contents(description, shapes, value):
-        if isinstance(part, str):
-            return part
-        if isinstance(inner, dict | list) and (found := ignored_field(description, part, inner)):
-            return found
-    return ""
+
+    owner: str
+    key: str | int
+    value: object
+    may_be_renamed: bool
+
+    def __str__(self) -> str:
+        return f"{self.owner}.{self.key}"
 
 
-def _contents(description: Description, shapes: Shapes, value: Any) -> Iterator[tuple[Shapes | str, object]]:
-    """What is directly in ``value``, each with its type, or with its name if it has no type."""
+def unknown_fields(description: Description, shapes: Shapes, value: Any) -> Iterator[UnknownField]:
+    """The fields that msgspec has skipped silently when it accepted the plain JSON ``value`` as one of ``shapes``."""
     is_array = isinstance(value, list)
-    if not is_array and not isinstance(value, dict):
-        return
-    for shape in shapes:
+    for shape in shapes if is_array or isinstance(value, dict) else ():
+        contents: Iterable[tuple[Shapes, object]] = ()
         if shape.kind == "dict" and not is_array:
-            yield from ((shape.parts[1], each) for each in value.values())
+            contents = zip(repeat(shape.parts[1]), value.values())
         elif shape.kind in ("list", "set") and is_array:
-            yield from ((shape.parts[0], each) for each in value)
+            contents = zip(repeat(shape.parts[0]), value)
         elif shape.kind == "tuple" and is_array:
-            yield from zip(shape.parts, value, strict=False)
+            contents = zip(shape.parts, value, strict=False)
         elif shape.kind == "class" and (owner := description.classes[shape.number]).is_array is is_array:
-            yield from _fields_in(owner, value)
+            yield from _unknown_in(description, owner, value)
+        for part, inner in contents:
+            yield from unknown_fields(description, part, inner)
 
 
-def _fields_in(owner: Class, value: Any) -> Iterator[tuple[Shapes | str, object]]:
+def _unknown_in(description: Description, owner: Class, value: Any) -> Iterator[UnknownField]:
     stored = dict(enumerate(value, -1 if owner.tag else 0)) if owner.is_array else dict(value)
     if owner.tag and stored.pop(-1 if owner.is_array else owner.tag[0], owner.tag[1]) != owner.tag[1]:
         return
-    types = {place if owner.is_array else field.name: field.type for place, field in enumerate(owner.fields)}
-    yield from ((types.get(key) or f"{owner.name}.{key}", each) for key, each in stored.items())
+    fields = owner.fields_by_key()
+    lacks_one = any(key not in stored and not field.may_be_omitted for key, field in fields.items())
+    for key, inner in stored.items():
+        if key in fields:
+            yield from unknown_fields(description, fields[key].type, inner)
+        else:
+            yield UnknownField(owner.name, key, inner, lacks_one)
 
 
 # --- two types -----------------------------------------------------------------------------
@@ -198,6 +226,17 @@ class Difference(NamedTuple):
 def differences(old: Description, new: Description, place: str) -> list[Difference]:
     """What keeps ``new`` from reading every value of ``old``; ``place`` names the whole value in the texts."""
     return list(_Comparison(old, new).of_unions(old.type, new.type, place))
+
+
+def misfits(old: Description, readers: Sequence[Description], place: str) -> list[Difference]:
+    """The differences of the first reader from ``old`` that none of the others, its migrations, covers."""
+    found: list[Difference] = []
+    for shape in old.type if readers else ():
+        member = Description((shape,), old.classes)
+        present, *earlier = (differences(member, reader, place) for reader in readers)
+        # A migration is never called for data that the present classes accept.
+        found += present if all(earlier) else [each for each in present if each.is_hidden]
+    return found
 
 
 class _Comparison:
@@ -265,8 +304,8 @@ class _Comparison:
             place, was = f"{new.name}.{name}", before.get(name)
             if field.is_required and not (was and was.is_required):
                 yield Difference(f"{place} is now required")
-            elif was and was.omitted and field.omitted and was.omitted != field.omitted:
-                yield Difference(f"{place} had the default {was.omitted}, which is not stored", is_hidden=True)
+            elif was and was.may_be_omitted and was.default not in ("", field.default) and field.default:
+                yield Difference(f"{place} had the default {was.default}, which is not stored", is_hidden=True)
             if was:
                 yield from self.of_unions(was.type, field.type, place)
 
@@ -277,6 +316,10 @@ def _name(shape: Shape, classes: list[Class]) -> str:
 
 def _is_within(name: str, old: Any, new: Any) -> bool:
     """Whether all values within the old limit of this name are within the new one."""
-    if old is None or name not in (*_LOWER_LIMITS, *_UPPER_LIMITS):
+    if (
+        not isinstance(old, int | float)
+        or not isinstance(new, int | float)
+        or name not in (*_LOWER_LIMITS, *_UPPER_LIMITS)
+    ):
         return bool(old == new)
     return bool(old >= new if name in _LOWER_LIMITS else old <= new)

@@ -13,6 +13,7 @@ from matchengine.errors import BusyError, NotLeaderError, RefusedError, cluster_
 from matchengine.replication.backends.cluster_identity import new_identity
 from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.contracts.levels import CLUSTER_IDENTITY, Levels, MemberLevels, agreed_levels
+from matchengine.replication.host.member_classes import joining_misfit
 from matchengine.replication.host.peer_calls import LocalMember, ask_levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.types import Index, Server
@@ -170,7 +171,7 @@ class FeatureLevels:
     # --- joining ---------------------------------------------------------------------------
 
     async def change_membership(self, change: ChangeMembership, begin: Callable[[], asyncio.Future[Outcome]]) -> Index:
-        """Start the change by ``begin()``, unless it adds a node of another cluster, or with too low a level.
+        """Start the change by ``begin()``, unless it adds a node that cannot take part.
 
         Changes start in the order of the calls.
         """
@@ -183,7 +184,7 @@ class FeatureLevels:
         return (await changing).index
 
     async def _require_able(self, change: ChangeMembership) -> None:
-        """Raise RefusedError for a node of another cluster, or with too low a level; a silent one may be added."""
+        """Raise RefusedError for a node with another cluster, too low a level or other classes, unless it is silent."""
         if self._beginning is not None:
             await asyncio.wait([self._beginning])  # before it is applied, the levels look like those of an old cluster
         active = self.active
@@ -204,4 +205,9 @@ class FeatureLevels:
             raise RefusedError(
                 f"{change.server_id} at {change.address} executes feature levels up to {answer.newest}, and the "
                 f"cluster's is {active}; start it with a newer version"
+            )
+        if answer.id == change.server_id and (misfit := joining_misfit(self._node.machine, answer.classes)):
+            raise RefusedError(
+                f"the classes of {change.server_id} at {change.address} do not fit the cluster's data: {misfit}. "
+                "Start it with the leader's program, or with one that has a @migration from those classes"
             )

@@ -166,11 +166,12 @@ class LeaderReader:
 
 
 class Announcement(msgspec.Struct, frozen=True):
-    """The id, the highest feature levels and the cluster that a node reports; both ids may be empty."""
+    """The id, the highest feature levels, the cluster and the classes that a node reports, as far as it does."""
 
     id: str
     newest: Levels
     cluster_id: str = ""
+    classes: bytes = b""
 
 
 async def ask_levels(address: str, timeout_s: float, tls: TlsDirectory | None = None) -> Announcement | None:
@@ -180,11 +181,11 @@ async def ask_levels(address: str, timeout_s: float, tls: TlsDirectory | None = 
     """
     async with service_channel(address, tls) as channel:
         try:
-            status = await ClusterStub(channel).Status(StatusRequest(), timeout=timeout_s)
+            status = await ClusterStub(channel).Status(StatusRequest(classes=True), timeout=timeout_s)
         except grpc.aio.AioRpcError as error:
             return Announcement("", Levels()) if error.code() is grpc.StatusCode.UNIMPLEMENTED else None
     newest = status.newest_levels
-    return Announcement(status.id, Levels(newest.library, newest.machine), status.cluster_id)
+    return Announcement(status.id, Levels(newest.library, newest.machine), status.cluster_id, status.classes)
 
 
 async def ask_order_entry(address: str, timeout_s: float, tls: TlsDirectory | None = None) -> str:

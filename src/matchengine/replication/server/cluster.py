@@ -11,6 +11,7 @@ from matchengine.replication.admission.memory_limit import resident_bytes
 from matchengine.replication.auth.directory import current
 from matchengine.replication.contracts.levels import MAX_LEVEL, Levels
 from matchengine.replication.contracts.state_machine import Hashable, begin_state_hash
+from matchengine.replication.host.member_classes import announced_classes
 from matchengine.replication.host.tracing import trace_entry
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, UnsupportedError
 from matchengine.replication.raft.types import Role
@@ -91,6 +92,7 @@ class ClusterService(ClusterServicer):
             newest_levels=_wire_levels(levels.newest),
             order_entry=self._node.config.order_entry_address,
             cluster_id=self._node.cluster_id,
+            classes=announced_classes(self._node.machine) if request.classes else b"",
             clock_offset_ms=None if offset_ns is None else round(offset_ns / 1e6),
             certificate_ends_at=0 if own is None else int(own.ends_at),
             authority_ends_at=0 if own is None else int(own.authority_ends_at),

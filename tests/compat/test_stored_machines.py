@@ -1,0 +1,53 @@
+"""The directory of a user's own machine, in which a release has described no classes, opens whole."""
+
+import subprocess
+import sys
+
+import pytest
+from exchange_under_test import ENVIRONMENT, TIMEOUT_S
+
+from git_history import RELEASES, program_at
+from matchengine.cluster.processes import free_addresses
+
+pytestmark = pytest.mark.ci
+
+#: Adds a key, takes a snapshot if it is the first, adds the key again, and prints all keys.
+PROGRAM = """
+import asyncio, sys
+import msgspec
+from matchengine import Machine, Node, NodeConfig
+
+address, key, change = sys.argv[1:]
+added = [("ttl", int, 0)] if change == "default" else [("ttl", int)] if change == "required" else []
+Put = msgspec.defstruct("Put", [("key", str), *added])
+
+class Keys(Machine[Put, list[str]]):
+    keys: list[str] = []
+
+    def execute(self, command):
+        self.keys.append(command.key)
+        return self.keys
+
+async def main():
+    async with Node(NodeConfig("a", address, "data", bootstrap=True), Keys()) as node, node.client() as client:
+        if len(await client.apply(Put(key))) == 1:
+            await node.snapshot()
+        print(*await client.apply(Put(key)), sep="")
+
+asyncio.run(main())
+"""
+
+
+@pytest.mark.parametrize("release", [pytest.param("0.2.0", marks=pytest.mark.nightly), "0.3.0"])
+def test_a_directory_of_a_release_opens_and_is_protected_from_then_on(release, tmp_path, tmp_path_factory):
+    (address,) = free_addresses(1)
+
+    def run(key, change, **environment):
+        command, place = [sys.executable, "-c", PROGRAM, address, key, change], {"cwd": tmp_path, "timeout": TIMEOUT_S}
+        done = subprocess.run(command, **place, env=ENVIRONMENT | environment, capture_output=True, check=False)
+        return (done.stderr if done.returncode else done.stdout).decode().strip()
+
+    assert run("a", "", PYTHONPATH=str(program_at(RELEASES[release], tmp_path_factory))) == "aa"
+    assert not (tmp_path / "data" / "classes.json").exists()
+    assert run("b", "default") == "aabb"
+    assert "Put.ttl is now required" in run("c", "required")
