@@ -205,15 +205,15 @@ class _Query:
         fields = [(each.name, hints.get(each.name, Any)) for each in parameters]
         arguments = msgspec.defstruct(name, fields, array_like=True, forbid_unknown_fields=True)
         self.method = method
+        self._keywords = [each.name for each in parameters if each.kind is each.KEYWORD_ONLY]
         self.arguments = msgspec.json.Decoder(arguments)
         result = hints.get("return", Any)
         self.result: _Result[Any] = _Result(f"{owner.__name__}.{name}", owner if result is Self else result)
 
     def call(self, *values: object) -> object:
         """The method's result; ``values`` begin with the machine."""
-        bound = self.signature.bind_partial()
-        bound.arguments.update(zip(self.signature.parameters, values, strict=True))
-        return self.method(*bound.args, **bound.kwargs)
+        positional = len(values) - len(self._keywords)
+        return self.method(*values[:positional], **dict(zip(self._keywords, values[positional:], strict=True)))
 
 
 class MachineCodec(Generic[C, R]):
