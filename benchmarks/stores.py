@@ -15,15 +15,14 @@ from benchmarks.cluster import Plan, Rows, program
 from benchmarks.etcd import NEEDS_ETCD, etcd_leader, has_etcd
 from benchmarks.pages import Figures, Result
 from benchmarks.single_orders import closed_loop
-from matchengine import MachineClient
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.processes import free_addresses
-from matchengine.store import Put, Store
+from matchengine.store import StoreClient
 
 #: The settings of PySyncObj.  With its defaults, each call waits up to 100 ms for the next batch.
 SYNCOBJ = {
     "no batches": {"appendEntriesUseBatch": False},
-    "batches": {"appendEntriesPeriod": 0.001, "autoTickPeriod": 0.001},
+    "batches": {"appendEntriesPeriod": 0.0005, "autoTickPeriod": 0.0005},
 }
 _LOADS = {
     "writes, 1 caller": ("writes", 1),
@@ -65,12 +64,12 @@ async def measure(
 
 
 async def _ours(plan: Plan) -> dict[str, Figures]:
-    async with _nodes("store_node") as (addresses, _), MachineClient(Store, addresses, timeout_s=30) as client:
+    async with _nodes("store_node") as (addresses, _), StoreClient(addresses, timeout_s=30) as client:
 
         async def get(key: str) -> str:
-            return (await client.query(Store.get, key)).value
+            return (await client.get(key)).value
 
-        return await measure(plan, lambda key, value: client.apply(Put(key, value)), get)
+        return await measure(plan, client.put, get)
 
 
 async def _etcd(plan: Plan) -> dict[str, Figures]:

@@ -40,8 +40,8 @@ async def call(method, *arguments: str):
 
 
 def main(directory: str, addresses: str, number: str, setting: str, seconds: str) -> None:
-    # Under load, followers get entries twice, and log each time that they replace them.
-    logging.getLogger("pysyncobj.syncobj").addFilter(lambda record: "truncating" not in record.getMessage())
+    # Only exceptions are shown: under load, followers log hundreds of lines about entries that they get again.
+    logging.getLogger("pysyncobj.syncobj").addFilter(lambda record: record.exc_info)
     others = addresses.split(",")
     own, leads = others.pop(int(number)), number == "0"
     files = {"journalFile": f"{directory}/{number}.journal", "fullDumpFile": f"{directory}/{number}.dump"}
