@@ -13,14 +13,15 @@ from __future__ import annotations
 import asyncio
 import os
 import threading
-from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Generator, Iterator, Sequence
 from concurrent.futures import CancelledError, Future
-from contextlib import AbstractAsyncContextManager, ExitStack, contextmanager, suppress
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, ExitStack, closing, contextmanager, suppress
 from copy import copy
 from functools import wraps
 from types import TracebackType
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
 
+from matchengine import store
 from matchengine.errors import RefusedError
 from matchengine.replication.client import client as machine
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
@@ -31,7 +32,7 @@ from matchengine.venue.client import exchange, feeds
 from matchengine.venue.client.feed_batches import ReportBatch
 from matchengine.venue.client.journal_queries import AnyPage, next_after
 
-__all__ = ["Client", "ExchangeClient", "ExchangeReader", "MachineClient"]
+__all__ = ["Client", "ExchangeClient", "ExchangeReader", "Lease", "MachineClient", "StoreClient"]
 
 C = TypeVar("C")
 A = TypeVar("A")
@@ -114,7 +115,7 @@ class _Blocking(Generic[X]):
                 raise RefusedError("the client is not open; use it with `with`, or call its open() first")
             return asyncio.run_coroutine_threadsafe(work, loop)
 
-    def _iterate(self, elements: AsyncGenerator[T]) -> Iterator[T]:
+    def _iterate(self, elements: AsyncGenerator[T]) -> Generator[T, None, None]:
         """The elements, each of which is waited for when it is asked for."""
         step: asyncio.Task[Any] | None = None
 
@@ -264,6 +265,75 @@ class MachineClient(_Blocking[machine.MachineClient[C, R]], Generic[C, R]):
     def watch(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
         """See :meth:`matchengine.MachineClient.watch`."""
         return self._iterate(self._client.watch(method, *args, **kwargs))
+
+
+class Lease:
+    """See :class:`matchengine.store.Lease`.  The client's thread keeps it alive."""
+
+    def __init__(self, client: _Blocking[Any], lease: store.Lease) -> None:
+        self._client = client
+        self._lease = lease
+        self.id = self.token = lease.id
+
+    def __index__(self) -> int:
+        return self.id
+
+    @property
+    def is_lost(self) -> bool:
+        """See :attr:`matchengine.store.Lease.is_lost`."""
+        return self._lease.is_lost
+
+    def wait_lost(self, timeout_s: float | None = None) -> bool:
+        """See :meth:`matchengine.store.Lease.wait_lost`."""
+        return self.is_lost or self._client._run(self._lease.wait_lost(timeout_s))
+
+    def resign(self) -> None:
+        """See :meth:`matchengine.store.Lease.resign`."""
+        self._client._run(self._lease.resign())
+
+
+def _holding(
+    method: Callable[Concatenate[X, P], AbstractAsyncContextManager[store.Lease]],
+) -> Callable[Concatenate[_Blocking[X], P], AbstractContextManager[Lease]]:
+    """The method of an asynchronous client as one for an ordinary ``with``."""
+
+    @wraps(method)
+    @contextmanager
+    def call(self: _Blocking[X], /, *args: P.args, **kwargs: P.kwargs) -> Iterator[Lease]:
+        # As an iteration, it also ends a lease that is granted at the moment of a Ctrl-C.
+        async def hold() -> AsyncGenerator[store.Lease]:
+            async with method(self._client, *args, **kwargs) as lease:
+                yield lease
+
+        with closing(self._iterate(hold())) as leases:
+            yield Lease(self, next(leases))
+
+    return call
+
+
+class StoreClient(_Blocking[store.StoreClient]):
+    """See :class:`matchengine.store.StoreClient`."""
+
+    def __init__(
+        self, addresses: str | Sequence[str], *, name: str = "", timeout_s: float = TIMEOUT_S, tls: TlsPath = ""
+    ) -> None:
+        super().__init__(store.StoreClient(addresses, name=name, timeout_s=timeout_s, tls=tls))
+
+    get = _blocking(store.StoreClient.get)
+    get_prefix = _blocking(store.StoreClient.get_prefix)
+    put = _blocking(store.StoreClient.put)
+    compare_and_set = _blocking(store.StoreClient.compare_and_set)
+    delete = _blocking(store.StoreClient.delete)
+    delete_prefix = _blocking(store.StoreClient.delete_prefix)
+    watch = _iterating(store.StoreClient.watch)
+    watch_prefix = _iterating(store.StoreClient.watch_prefix)
+    grant = _blocking(store.StoreClient.grant)
+    revoke = _blocking(store.StoreClient.revoke)
+    lease = _holding(store.StoreClient.lease)
+    lock = _holding(store.StoreClient.lock)
+    campaign = _holding(store.StoreClient.campaign)
+    holder = _blocking(store.StoreClient.holder)
+    observe = _iterating(store.StoreClient.observe)
 
 
 class ExchangeReader(_Blocking[exchange.ExchangeReader]):

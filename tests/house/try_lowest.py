@@ -19,6 +19,7 @@ TESTS = (
     "tests/data/test_frames_of_a_cluster.py",
     "tests/data/test_polars_and_pandas.py",
     "tests/docs/test_notebook.py",
+    "tests/examples/test_fastapi_store.py",
     "tests/examples/test_words.py",
     "tests/export/test_kafka.py::test_the_records_have_exact_values_in_the_fields_of_the_manual",
     "tests/export/test_postgres.py::test_the_tables_have_exact_values",

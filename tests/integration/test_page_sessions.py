@@ -22,7 +22,7 @@ BY_HAND = ROOT / "docs/by-hand.md"
 #: So that those who follow a market see something.
 MARKET = "matchengine market ACME --price 200 --rate 10 --seconds 3600 &>market.txt &\n"
 #: Their programs are run by tests/docs.
-PROGRAMS_RUN_ELSEWHERE = {"README.md", "docs/levels.md", "docs/library.md"}
+PROGRAMS_RUN_ELSEWHERE = {"README.md", "docs/levels.md", "docs/library.md", "docs/store.md"}
 
 
 def is_run_here(block: Block) -> bool:

@@ -14,6 +14,7 @@ from matchengine.store import (
     KeepAlive,
     KeyValue,
     Put,
+    Release,
     Revoke,
     Store,
 )
@@ -107,6 +108,12 @@ def test_a_lock_passes_in_the_order_of_arrival_and_fences_everybody_else(store):
     assert not (store.queues or store.leases or store.deadlines)
 
 
+def test_a_release_ends_only_the_leases_of_its_owner_at_its_lock(store):
+    tokens = [send(store, Acquire(name, 1000, owner=owner)) for name, owner in ("xa", "xb", "xa", "ya")]
+    assert [send(store, Release("x", "a")) for _ in range(2)] == [2, 0]
+    assert [store.standing(each) for each in tokens] == ["ended", "holds", "ended", "holds"]
+
+
 @pytest.mark.parametrize(
     ("command", "error"),
     [
@@ -118,6 +125,7 @@ def test_a_lock_passes_in_the_order_of_arrival_and_fences_everybody_else(store):
         (Grant(99), "ttl_ms: 99 is not from 100 to 31536000000"),
         (Acquire("job", 10**30), "ttl_ms: 10+ is not from"),
         (Acquire("", 1000), "name: '' has 0 characters"),
+        (Release("job", ""), "owner: '' has 0 characters"),
         ({"type": "Put", "key": "k", "value": "v", "fense": 1}, "malformed"),
     ],
 )

@@ -121,9 +121,9 @@ def arguments(function):
 
 @pytest.mark.parametrize("name", sync.__all__)
 def test_the_synchronous_client_has_the_same_methods_with_the_same_arguments(name):
-    plain, blocking = getattr(matchengine, name), getattr(sync, name)
+    plain, blocking = getattr(matchengine, name, None) or getattr(matchengine.store, name), getattr(sync, name)
     assert methods(blocking) - {"open"} == methods(plain) - {"open"}
-    for method in {"__init__", *methods(plain)}:
+    for method in methods(plain) if name == "Lease" else {"__init__", *methods(plain)}:  # only a client makes a lease
         assert arguments(getattr(blocking, method)) == arguments(getattr(plain, method)), method
 
 
