@@ -105,7 +105,7 @@ def test_every_block_is_a_file_that_is_run():
     assert set(FILES) == {"store.py", "node.py", "use.py", "script.py", *ALONE}
 
 
-ALONE = ("counter.py", "grow.py", "store_2.py", "migrate.py", "simulate.py")
+ALONE = ("counter.py", "follow.py", "lamp.py", "grow.py", "store_2.py", "migrate.py", "simulate.py")
 
 
 @pytest.mark.ci

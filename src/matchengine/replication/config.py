@@ -56,8 +56,8 @@ class NodeConfig(msgspec.Struct, frozen=True):
     ``client_orders`` is how many orders a second this node takes from one client, ``client_calls`` how many gRPC calls,
     and ``client_open_calls`` how many of these may be in flight, streams included.  ``client_memory`` is how many MiB
     the requests of a client may take that have no answer yet, ``request_memory`` those of all clients.
-    ``client_sessions`` is how many sessions one certificate may have.  ``client_subscriptions`` is how many feeds one
-    client may follow, ``subscriptions`` all of them.  ``memory`` is how many MiB the node may have before it
+    ``client_sessions`` is how many sessions one certificate may have.  ``client_subscriptions`` is how many feeds and
+    watches one client may have, ``subscriptions`` all of them.  ``memory`` is how many MiB the node may have before it
     ends connections of clients.  0 means any number.
 
     ``quiet_share`` has no effect.

@@ -131,6 +131,7 @@ async def test_what_a_client_may_not_do_is_an_error_that_names_the_role(certific
         await cluster.leader()
         async with cluster.client("vera") as viewer:
             assert (await viewer.query(Words.copy)).counts == {}
+            assert (await anext(viewer.watch(Words.copy))).counts == {}
             with pytest.raises(SessionRefusedError, match="need the role trader or funder; this is viewer vera"):
                 await viewer.apply("x")
 

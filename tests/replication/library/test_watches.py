@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import aclosing
+from unittest.mock import AsyncMock
 
 import pytest
 from backend_nodes import until
@@ -9,6 +10,7 @@ from library_nodes import TIMEOUT_S, Words
 
 from matchengine import MachineClient, NoLeaderError, RefusedError, StoppedError, query, sync
 from matchengine.replication.client import watches as client_watches
+from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.server.machine import MachineService
 from matchengine.v1.machine_pb2_grpc import MachineServicer
 from tiers import ci
@@ -57,6 +59,7 @@ async def test_a_slow_consumer_skips_to_the_newest_result(single):
         assert await anext(slow) in (3, 4)
 
 
+@pytest.mark.ci
 async def test_a_watch_continues_at_another_node_and_repeats_nothing(cluster):
     await cluster.start(machine=Tally)
     await cluster.leader()
@@ -98,6 +101,28 @@ async def test_a_stream_that_is_not_confirmed_is_replaced_although_it_has_result
 
     monkeypatch.setattr(MachineService, "Watch", lag_at_first)
     async with single.make("a", Tally()) as node, node.client() as client, asyncio.timeout(TIMEOUT_S):
+        values = client.watch(Tally.times, "x")
+        assert await anext(values) == 0
+        await client.apply("x")
+        assert await anext(values) == 1
+
+
+@pytest.mark.ci
+async def test_a_watch_leaves_a_leader_that_accepts_connections_but_answers_nothing(cluster, monkeypatch):
+    serve, hanging = MachineService.Watch, []
+
+    async def hang_at_the_first_node(service, request, context):
+        if not hanging:
+            hanging.append(service)
+            await context.write(client_watches.pb.WatchResponse(answer=b"0", is_confirmed=True))
+        await (asyncio.Event().wait() if service in hanging else serve(service, request, context))
+
+    monkeypatch.setattr(client_watches, "SILENCE_S", 0.05)
+    monkeypatch.setattr(MachineService, "Watch", hang_at_the_first_node)
+    monkeypatch.setattr(Channels, "is_occupied", AsyncMock(return_value=True))
+    await cluster.start(machine=Tally)
+    await cluster.leader()
+    async with MachineClient(Tally, cluster.addresses, timeout_s=20) as client:
         values = client.watch(Tally.times, "x")
         assert await anext(values) == 0
         await client.apply("x")

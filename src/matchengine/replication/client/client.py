@@ -99,7 +99,7 @@ class Client(SessionClient[bytes, bytes]):
     ) -> None:
         super().__init__(MachineWire(), addresses, name=name, timeout_s=timeout_s, window=window, tls=tls)
         self._reads = ReadsInTurn(self.nodes, timeout_s, may_be_long=True)
-        self._watches = ClientWatches(self._read)
+        self._watches = ClientWatches(self._begin_watch)
 
     async def open(self) -> None:
         """Find the leader and open the session.  A viewer gets none, and can only read."""
@@ -131,8 +131,14 @@ class Client(SessionClient[bytes, bytes]):
     async def query(self, request: bytes) -> bytes:
         """A linearizable read, from any node; RefusedError when the machine cannot answer it."""
         self.session.require_open()
-        message = pb.QueryRequest(query=request)
-        response: pb.QueryResponse = await self._read(lambda stub: stub.Query(message, timeout=self.timeout_s))
+        message, reads = pb.QueryRequest(query=request), self._reads
+        reads.timeout_s = self.timeout_s
+        response: pb.QueryResponse = await reads.ask(
+            reads.next_nodes(self.session.leader),
+            lambda stub: stub.Query(message, timeout=self.timeout_s),
+            MachineStub,
+            PROBE_S,
+        )
         return response.answer
 
     async def watch(self, request: bytes) -> AsyncGenerator[bytes]:
@@ -146,10 +152,10 @@ class Client(SessionClient[bytes, bytes]):
             async for answer in answers:
                 yield answer
 
-    async def _read(self, call: StubCall[T]) -> T:
-        reads = self._reads
-        reads.timeout_s = self.timeout_s
-        return await reads.ask(reads.next_nodes(self.session.leader), call, MachineStub, PROBE_S)
+    async def _begin_watch(self, call: StubCall[T]) -> T:
+        # Unlike a query, it does not wait for a node that seems busy: the watch may have just left it for hanging.
+        reads = ReadsInTurn(self.nodes, self.timeout_s)
+        return await reads.ask(reads.next_nodes(self.session.leader), call, MachineStub)
 
 
 class MachineClient(Generic[C, R]):

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from itertools import count
 from typing import Final
 
-from matchengine.errors import RefusedError
+from matchengine.errors import SessionRefusedError
 from matchengine.replication.contracts.timers import Alarm, timers_of
 from matchengine.replication.ingress.contracts import TimerNode
 from matchengine.replication.ingress.session_requests import SessionRequests
@@ -51,13 +51,16 @@ class Timers:
         self._applied = -1
 
     async def poll(self) -> None:
-        """On the leader, apply the commands that are due.  After a MatchEngineError, a later poll tries again."""
+        """On the leader, apply the commands that are due.  After a MatchEngineError, a later poll tries again.
+
+        SessionRefusedError if the cluster has no room for a session.
+        """
         if self._next_due() is None:
             return
         # A session only while commands are due: one that is kept would expire, or outlive this leadership.
         opened = await self._requests.open(CLIENT_NAME, self._draw_id)
         if opened.status is not SESSION_OK:
-            raise RefusedError(f"no session can be opened: {opened.status.name}")
+            raise SessionRefusedError("too many sessions are open (`matchengine session list`)")
         for sequence in count(1):
             if (alarm := self._next_due()) is None:
                 break

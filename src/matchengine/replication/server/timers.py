@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from typing import TYPE_CHECKING
 
-from matchengine.errors import MatchEngineError
+from matchengine.errors import MatchEngineError, SessionRefusedError
 from matchengine.replication.contracts.timers import timers_of
-from matchengine.replication.ingress.timers import INTERVAL_S, Timers
+from matchengine.replication.ingress.timers import INTERVAL_S, REPEAT_NS, Timers
 from matchengine.replication.server.sessions import draw_session_id, sessions_of
 
 if TYPE_CHECKING:
@@ -26,8 +25,13 @@ async def run_timers(node: RaftNode) -> None:
     timers = Timers(node, machine, node.group.now_ns, draw_session_id, _log_fault)
     while True:
         await asyncio.sleep(INTERVAL_S)
-        with contextlib.suppress(MatchEngineError):  # the commands are still due at the next poll, or the next leader
+        try:
             await timers.poll()
+        except SessionRefusedError as error:
+            logger.warning("the commands of timers have to wait: %(error)s", {"error": error})
+            await asyncio.sleep(REPEAT_NS / 1e9)
+        except MatchEngineError:
+            pass  # the commands are still due at a later poll, or for the next leader
 
 
 def _log_fault(name: str, error: Exception) -> None:
