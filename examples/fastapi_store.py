@@ -36,12 +36,14 @@ def create_app(config: NodeConfig) -> FastAPI:
 
     @asynccontextmanager
     async def lifespan(_app: FastAPI):
-        async with Node(config, Store()), store:
+        async with Node(config, Store()):
+            await store.open()
             leading = asyncio.create_task(lead(store, config.id))
             yield
             leading.cancel()
-            with suppress(asyncio.CancelledError):
-                await leading
+            await asyncio.wait([leading])
+            with suppress(TimeoutError):  # the last process has no majority that could close its session
+                await asyncio.wait_for(store.close(), 2)
 
     app = FastAPI(lifespan=lifespan)
 

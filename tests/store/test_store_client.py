@@ -7,7 +7,7 @@ from contextlib import aclosing, suppress
 import pytest
 from library_nodes import TIMEOUT_S, Cluster
 
-from matchengine import RefusedError, RejectedError, sync
+from matchengine import MachineClient, RefusedError, RejectedError, StoppedError, sync
 from matchengine.cluster.processes import free_addresses
 from matchengine.store import Holder, KeyValue, Store, StoreClient
 
@@ -155,10 +155,25 @@ async def test_a_waiter_whose_lease_ends_joins_the_queue_again(store, machine):
 async def test_closing_a_client_ends_what_it_holds_and_what_it_waits_for(store, machine):
     async with store.lock("job", ttl_s=TIMEOUT_S) as held, store.lease(TIMEOUT_S):
         waiter = await wait_in_queue(store, machine)
+        late = asyncio.create_task(store.lock("job", ttl_s=TIMEOUT_S).__aenter__())
         await store.close()
         assert held.is_lost
-        await asyncio.gather(waiter, return_exceptions=True)
+        assert {type(each) for each in await asyncio.gather(waiter, late, return_exceptions=True)} == {StoppedError}
         assert not machine.leases
+
+
+async def test_close_can_be_cancelled_although_the_cluster_does_not_answer(store, monkeypatch):
+    async def hang(_self):
+        await asyncio.Event().wait()
+
+    with monkeypatch.context() as patch:
+        patch.setattr("matchengine.store.client._SHORT_WAIT_S", 0)
+        patch.setattr(MachineClient, "close", hang)
+        async with store.lock("job", ttl_s=TIMEOUT_S):
+            closing = asyncio.create_task(store.close())
+            await asyncio.sleep(0)
+            closing.cancel()
+            await until(closing.cancelled)
 
 
 async def test_a_holder_learns_of_a_revocation_at_its_next_renewal(store):
@@ -167,11 +182,13 @@ async def test_a_holder_learns_of_a_revocation_at_its_next_renewal(store):
         assert await held.wait_lost(TIMEOUT_S)
 
 
-async def test_a_holder_that_cannot_reach_the_cluster_loses_the_lock_by_its_own_clock(cluster, store):
+async def test_a_holder_that_cannot_reach_the_cluster_loses_the_lock_in_time(cluster, store, monkeypatch):
+    monkeypatch.setattr("matchengine.store.client._SHORT_WAIT_S", 0)
     async with store.lock("job", ttl_s=0.3) as held:
         await cluster.stop()
         assert await held.wait_lost()
-        await cluster.start(machine=Store)
+    assert store._endings  # leaving the block has not waited for the cluster
+    await cluster.start(machine=Store)
 
 
 async def test_a_lock_is_lost_at_once_after_a_pause_of_the_process(store, monkeypatch):
@@ -181,7 +198,7 @@ async def test_a_lock_is_lost_at_once_after_a_pause_of_the_process(store, monkey
         assert held.is_lost
 
 
-async def test_the_blocking_client_elects_observes_and_resigns(cluster, machine):
+async def test_the_blocking_client_elects_observes_and_resigns(cluster):
     def use():
         with sync.StoreClient(cluster.addresses, timeout_s=TIMEOUT_S) as store:
             leaders = store.observe("job")

@@ -35,8 +35,8 @@ from matchengine.store.machine import (
 )
 
 TTL_S: Final = 10.0
-#: How long a cancelled task waits for the cluster to end its lease.  The command continues in the background.
-_CANCELLED_WAIT_S: Final = 1.0
+#: How long a caller that was cancelled or has lost its lease waits for the cleanup.  The cluster may be unreachable.
+_SHORT_WAIT_S: Final = 1.0
 
 
 class Lease:
@@ -73,6 +73,7 @@ class Lease:
 
     async def resign(self) -> None:
         """End the lease, as leaving its block does.  If the cluster cannot be reached, the lease expires there."""
+        wait_s = _SHORT_WAIT_S if self.is_lost or _is_cancelled() else None
         self._lost.set()
         if self._renewing is not None:
             self._renewing.cancel()
@@ -80,7 +81,8 @@ class Lease:
             self._store._leases.remove(self)
             # A session keeps the order of its commands, so Release also ends an Acquire that is still in flight.
             began = self._command
-            await self._store._end(Release(began.name, began.owner) if isinstance(began, Acquire) else Revoke(self.id))
+            end = Release(began.name, began.owner) if isinstance(began, Acquire) else Revoke(self.id)
+            await asyncio.wait([self._store._end(end)], timeout=wait_s)
 
     async def _begin(self) -> None:
         if self._store._is_closing:
@@ -125,9 +127,12 @@ class StoreClient:
         """End the leases that this client keeps alive, the session and the connections."""
         self._is_closing = True
         try:
-            await asyncio.gather(*self._endings, *(lease.resign() for lease in self._leases))
+            await asyncio.gather(*(lease.resign() for lease in self._leases))
+            await asyncio.gather(*self._endings)
         finally:
-            await self._client.close()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_SHORT_WAIT_S if _is_cancelled() else None):
+                    await self._client.close()
 
     async def __aenter__(self) -> Self:
         await self._client.__aenter__()
@@ -216,17 +221,17 @@ class StoreClient:
         finally:
             await lease.resign()
 
-    async def _end(self, command: Revoke | Release) -> None:
+    def _end(self, command: Revoke | Release) -> asyncio.Task[None]:
         """Send the command in a task of its own, so that no cancellation of the caller can stop it."""
 
         async def send() -> None:
             with suppress(MatchEngineError):  # the lease expires instead
                 await self._client.apply(command)
 
-        ending, caller = asyncio.create_task(send()), asyncio.current_task()
+        ending = asyncio.create_task(send())
         self._endings.add(ending)
         ending.add_done_callback(self._endings.discard)
-        await asyncio.wait([ending], timeout=_CANCELLED_WAIT_S if caller and caller.cancelling() else None)
+        return ending
 
     # --- locks and elections ---------------------------------------------------------------
 
@@ -286,6 +291,11 @@ class StoreClient:
             await lease.resign()
             if not may_wait:
                 raise TimeoutError
+
+
+def _is_cancelled() -> bool:
+    task = asyncio.current_task()
+    return task is not None and task.cancelling() > 0
 
 
 def _check_text(**fields: object) -> None:
