@@ -8,6 +8,7 @@ from backend_nodes import until
 from library_nodes import TIMEOUT_S
 
 from matchengine import Machine, MachineClient, timer
+from tiers import ci
 
 
 class Bell(Machine[int, None]):
@@ -28,8 +29,11 @@ class Bell(Machine[int, None]):
         return (self.due_ns, 0) if self.due_ns else None
 
 
-async def test_a_timer_applies_its_command_and_leaves_no_session(single):
-    async with single.make("a", Bell()) as node:
+@pytest.mark.parametrize("engine", ["matchengine", *ci(["hashicorp"])])
+async def test_a_timer_applies_its_command_and_leaves_no_session(single, engine, request):
+    if engine == "hashicorp":
+        request.getfixturevalue("go_programs")
+    async with single.make("a", Bell(), members=single.members, engine=engine) as node:
         async with node.client() as client:
             await client.apply(time.time_ns() + 50_000_000)
         await until(lambda: node.machine.rung_by == ["timers"] and len(node._raft.machine) == 0)

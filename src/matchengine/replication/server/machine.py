@@ -94,6 +94,7 @@ class MachineService(MachineServicer):
     def __init__(self, node: RaftNode, check: CommandCheck) -> None:
         self._node = node
         self._inner = sessions_of(node).inner
+        self._is_queryable = isinstance(self._inner, Queryable)  # once, because it takes as long as a small query
         self._commands = _Commands(node, check)
         self.watches = Watches(node.group, self._answer, asyncio.sleep, asyncio.Event)
 
@@ -132,7 +133,7 @@ class MachineService(MachineServicer):
             await self.watches.serve(request.query, send_update)
 
     def _require_queries(self) -> None:
-        if not isinstance(self._inner, Queryable):
+        if not self._is_queryable:
             raise UnsupportedError(f"query: {type(self._inner).__name__} does not answer queries")
 
     def _answer(self, request: bytes) -> bytes:
