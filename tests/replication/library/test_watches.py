@@ -5,7 +5,7 @@ from contextlib import aclosing
 from unittest.mock import AsyncMock
 
 import pytest
-from backend_nodes import until
+from backend_nodes import Journal, until
 from library_nodes import TIMEOUT_S, Words
 
 from matchengine import MachineClient, NoLeaderError, RefusedError, StoppedError, query, sync
@@ -45,7 +45,9 @@ async def test_a_watch_gives_the_result_now_and_after_each_change(single, engine
                 await client.apply("x")
                 assert await anext(values) == expected
             if engine == "hashicorp":  # its process would poll for an index that a read awaits
-                assert node._raft.group.backend._applier.awaited <= node._raft.applied
+                backend = node._raft.group.backend
+                await until(lambda: backend._applier._waiting_for_more or backend._applier.awaited > backend.applied)
+                assert backend._applier._waiting_for_more
         await until(lambda: streams_of(node) == 0)
 
 
@@ -137,6 +139,15 @@ async def test_a_query_that_raises_ends_only_its_own_watches(single):
         with pytest.raises(RefusedError, match="Tally raised OverflowError: x"):
             await anext(failing)
         assert await anext(other) == 1
+
+
+async def test_an_answer_that_is_not_bytes_is_refused(single):
+    machine = Journal()
+    machine.query = bytes.decode
+    async with single.make("a", machine) as node, node.client() as client:
+        for read in (client.query(b"text"), anext(client.watch(b"text"))):
+            with pytest.raises(RefusedError, match="Journal raised TypeError"):
+                await read
 
 
 async def test_a_node_without_watches_is_queried_instead(single, monkeypatch):

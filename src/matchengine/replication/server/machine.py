@@ -96,7 +96,7 @@ class MachineService(MachineServicer):
         self._inner = sessions_of(node).inner
         self._is_queryable = isinstance(self._inner, Queryable)  # once, because it takes as long as a small query
         self._commands = _Commands(node, check)
-        self.watches = Watches(node.group, self._answer, asyncio.sleep, asyncio.Event)
+        self.watches = Watches(node.group, lambda query: self._response(query).answer, asyncio.sleep, asyncio.Event)
 
     @unary
     async def Apply(self, request: machine_pb2.ApplyRequest) -> machine_pb2.ApplyResponse:
@@ -116,7 +116,7 @@ class MachineService(MachineServicer):
         """Read the machine at a linearizable point; UNIMPLEMENTED for one that is not Queryable."""
         self._require_queries()
         index = await self._node.read_index()
-        return machine_pb2.QueryResponse(answer=self._answer(request.query), index=index)
+        return self._response(request.query, index)
 
     @streaming
     async def Watch(
@@ -136,9 +136,9 @@ class MachineService(MachineServicer):
         if not self._is_queryable:
             raise UnsupportedError(f"query: {type(self._inner).__name__} does not answer queries")
 
-    def _answer(self, request: bytes) -> bytes:
-        try:
-            return cast("Queryable", self._inner).query(request)
+    def _response(self, request: bytes, index: int = 0) -> machine_pb2.QueryResponse:
+        try:  # making the message also checks that the machine has returned bytes
+            return machine_pb2.QueryResponse(answer=cast("Queryable", self._inner).query(request), index=index)
         except ValueError as error:
             raise InvalidArgumentError(f"query: {error}") from error
         except Exception as error:
