@@ -7,6 +7,7 @@ from msgspec.structs import astuple
 
 from matchengine import Entry, Machine, SessionRefusedError, UnknownOutcomeError, timer
 from matchengine.replication.contracts.backend import Outcome
+from matchengine.replication.contracts.timers import timers_of
 from matchengine.replication.ingress.timers import REPEAT_NS, Timers
 from matchengine.replication.sessions import SessionLimits, SessionMachine, command_envelope
 
@@ -40,7 +41,8 @@ class Node:
         self.agenda = Agenda(items)
         self.machine = SessionMachine(self.agenda, **options)
         self.applied = self.now_ns = 0
-        self.timers = Timers(self, self.machine, lambda: self.now_ns, count(1).__next__, pytest.fail)
+        timers = timers_of(self.machine.inner)
+        self.timers = Timers(self, self.machine, timers, lambda: self.now_ns, count(1).__next__, pytest.fail)
 
     async def propose_envelope(self, envelope):
         self.applied += 1

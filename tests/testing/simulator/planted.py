@@ -15,6 +15,7 @@ from planted_reads import READS
 from planting import Planted, like, with_habits
 
 from matchengine.testing.simulator.simulation import Plan, Result, run
+from matchengine.testing.simulator.workloads import Workload
 
 PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *READS)
 #: Most bugs are found sooner without binary order entry, delays that only save work, journals on disk, money, and
@@ -28,13 +29,13 @@ plain = like(
 )
 
 
-def find(planted: Planted) -> Result:
+def find(planted: Planted, workload: Workload | None = None, without: tuple[str, ...] = ()) -> Result:
     """The first run that fails with the bug planted, or the last one that does not."""
     with pytest.MonkeyPatch.context() as patch:
         planted.plant(patch)
         with_habits(like(plain, planted.habits))(patch)
         for seed in (*range(planted.seed, planted.seeds), *range(planted.seed)):
-            result = run(Plan(seed, planted.steps, planted.nodes, planted.faults))
+            result = run(Plan(seed, planted.steps, planted.nodes, planted.faults, without=without), workload)
             if result.failure is not None:
                 break
     return result

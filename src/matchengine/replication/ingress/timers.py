@@ -6,12 +6,12 @@ new leader needs nothing but the machine's state.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from itertools import count
 from typing import Final
 
 from matchengine.errors import SessionRefusedError
-from matchengine.replication.contracts.timers import Alarm, timers_of
+from matchengine.replication.contracts.timers import Alarm
 from matchengine.replication.ingress.contracts import TimerNode
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.sessions import SESSION_OK, SessionCommand, SessionMachine, decode_answer
@@ -25,7 +25,7 @@ REPEAT_NS: Final = 1_000_000_000
 
 
 class Timers:
-    """The timers of the machine inside ``machine``, on one node.
+    """The ``timers`` of the machine inside ``machine``, on one node.
 
     ``now_ns`` is the clock that stamps entries, and ``draw_id`` gives ids for sessions.  ``on_fault(name, error)`` is
     called when a timer begins to fail.
@@ -35,13 +35,14 @@ class Timers:
         self,
         node: TimerNode,
         machine: SessionMachine,
+        timers: Mapping[str, Callable[[], Alarm | None]],
         now_ns: Callable[[], int],
         draw_id: Callable[[], int],
         on_fault: Callable[[str, Exception], None],
     ) -> None:
         self._node = node
         self._requests = SessionRequests(node, machine)
-        self._timers = timers_of(machine.inner)
+        self._timers = timers
         self._now_ns = now_ns
         self._draw_id = draw_id
         self._on_fault = on_fault

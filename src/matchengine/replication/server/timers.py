@@ -20,9 +20,9 @@ logger = logging.getLogger(__name__)
 async def run_timers(node: RaftNode) -> None:
     """Poll the timers until cancelled, if the machine has any."""
     machine = sessions_of(node)
-    if not timers_of(machine.inner):
+    if not (of_machine := timers_of(machine.inner)):
         return
-    timers = Timers(node, machine, node.group.now_ns, draw_session_id, _log_fault)
+    timers = Timers(node, machine, of_machine, node.group.now_ns, draw_session_id, _log_fault)
     while True:
         await asyncio.sleep(INTERVAL_S)
         try:

@@ -10,19 +10,24 @@ from collections.abc import Callable, Collection, Iterable
 from typing import Any, ClassVar, Final
 
 from matchengine.errors import MatchEngineError, StorageError
+from matchengine.replication.ingress import timers
+from matchengine.replication.ingress.watches import Update
 from matchengine.replication.raft.messages import Request, Response
 from matchengine.replication.raft.ready import SoftState, Write
 from matchengine.replication.raft.types import Entry, Index, Restored, Role, ServerId, Term
 from matchengine.replication.sessions import SessionAnswer, SessionCommand
 from matchengine.testing.simulated_files import SimulatedFileSystem
-from matchengine.testing.simulator.clients import SimulatedClient, Ticket
+from matchengine.testing.simulator.clients import BegunRead, SimulatedClient, Ticket
 from matchengine.testing.simulator.context import Context, Moment
 from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.invariants import COMMITTED_IN_ORDER, Claims, InvariantError, Seen, View
 from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.shared_reads import Question
 from matchengine.testing.simulator.simulated_process import ProcessHost, SimulatedProcess
+from matchengine.testing.simulator.watchers import SimulatedWatcher
 
+#: Counts each execution at each node.
+TIMER_COMMANDS: Final = "commands of timers"
 _HOOKS: Final = (
     "started",
     "imagined",
@@ -39,6 +44,7 @@ _HOOKS: Final = (
     "acknowledged",
     "read",
     "judged",
+    "watched",
     "stopped",
     "refused",
     "sent",
@@ -242,6 +248,8 @@ class Checkers:
 
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """The machine inside the sessions has executed a command."""
+        if entry.client == timers.CLIENT_NAME:
+            self.context.count(TIMER_COMMANDS)
         self._notify("executed", process, entry, answer)
 
     def asked(self, process: SimulatedProcess, command: SessionCommand) -> None:
@@ -273,20 +281,25 @@ class Checkers:
         self._notify("acknowledged", client, ticket, sequence, answer)
         self._acknowledged = max(self._acknowledged, answer.value)
 
-    def read(self, client: SimulatedClient, node: str, query: int, known: Index, index: Index, answer: object) -> None:
-        """A client has the answer to a read that began when ``known`` was the newest index of which a client knew."""
+    def read(self, client: SimulatedClient, read: BegunRead, index: Index, answer: object) -> None:
+        """A client has the answer to a read, as of ``index``."""
         self.context.count("reads")
-        self._notify("read", client, node, query, known, index, answer)
+        self._notify("read", client, read, index, answer)
         self._acknowledged = max(self._acknowledged, index)
 
     def judged(
         self, client: SimulatedClient, node: str, question: Question, known: Index, index: Index, *, is_refused: bool
     ) -> None:
-        """A shared read was answered, or refused for lack of a grant; ``known`` as above."""
+        """A shared read was answered, or refused for lack of a grant; ``known`` as in :class:`BegunRead`."""
         self.context.count("shared reads")
         self.context.count("reads without a grant", is_refused)
         for hook in self._hooks["judged"]:
             hook(client, node, question, known, index, is_refused=is_refused)
+
+    def watched(self, watcher: SimulatedWatcher, update: Update) -> None:
+        """``watcher`` has received an update, and is about to take it."""
+        self.context.count("watched results", update.answer is not None)
+        self._notify("watched", watcher, update)
 
     def confirmed(self, process: SimulatedProcess, begun: tuple[Term, int]) -> None:
         """A leader gives an index for a read; ``begun``: its term and the number of requests when the read began."""

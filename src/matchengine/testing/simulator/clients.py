@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 import msgspec
 
@@ -64,6 +64,15 @@ class Ticket:
         self.submitted_at = submitted_at
 
 
+class BegunRead(NamedTuple):
+    """A read of a query at a node: when it began, and the newest index of which any client knew then."""
+
+    node: str
+    query: int
+    at: int
+    known: Index
+
+
 class ClientObserver(Protocol):
     """Hears what clients are told."""
 
@@ -75,14 +84,14 @@ class ClientObserver(Protocol):
         """A client has the answer to a command."""
         ...
 
-    def read(self, client: SimulatedClient, node: str, query: int, known: Index, index: Index, answer: object) -> None:
-        """A client has the answer to a read that began when ``known`` was the newest index of which a client knew."""
+    def read(self, client: SimulatedClient, read: BegunRead, index: Index, answer: object) -> None:
+        """A client has the answer to a read, as of ``index``."""
         ...
 
     def judged(
         self, client: SimulatedClient, node: str, question: Question, known: Index, index: Index, *, is_refused: bool
     ) -> None:
-        """A shared read was answered, or refused for lack of a grant; ``known`` as above."""
+        """A shared read was answered, or refused for lack of a grant; ``known`` as in :class:`BegunRead`."""
         ...
 
     def over(self, client: SimulatedClient, error: MatchEngineError) -> None:
@@ -201,16 +210,19 @@ class SimulatedClient:
             self._share_reads(host)
             return
         query = self._chance.randrange(0, context.workload.queries)
-        known = self._observer.known()
+        read = self._begin_read(host, query)
 
         def done(result: object, error: Exception | None) -> None:
             if error is None and isinstance(result, tuple):
                 self._known = result[1]
-                self._observer.read(self, host.id, query, known, result[0], result[1])
+                self._observer.read(self, read, result[0], result[1])
 
         self.network.call(
             self.id, host.address, round(ATTEMPT_S * SECOND), lambda services, reply: services.read(query, reply), done
         )
+
+    def _begin_read(self, host: SimulatedHost, query: int) -> BegunRead:
+        return BegunRead(host.id, query, self.context.timeline.now, self._observer.known())
 
     def _share_reads(self, host: SimulatedHost) -> None:
         stream = self._read_streams.get(host.id)
@@ -220,7 +232,7 @@ class SimulatedClient:
             )
         for _ in range(self._chance.randrange(1, _MAX_READS + 1)):
             question = self._question()
-            stream.add(question, partial(self._take_result, host.id, question, self._observer.known()))
+            stream.add(question, partial(self._take_result, question, self._begin_read(host, question.query)))
         stream.send()
 
     def _question(self) -> Question:
@@ -232,13 +244,13 @@ class SimulatedClient:
         trader = chance.choice(("", *TRADERS)) if is_administrator(self.number) else ""
         return Question(query, chance.randrange(ACCOUNTS[0], ACCOUNTS[1] + 1), trader)
 
-    def _take_result(self, node: str, question: Question, known: Index, result: ReadResult) -> None:
+    def _take_result(self, question: Question, read: BegunRead, result: ReadResult) -> None:
         if result.error is None:
             self._known = result.answer
-            self._observer.read(self, node, question.query, known, result.index, result.answer)
-            self._observer.judged(self, node, question, known, result.index, is_refused=False)
+            self._observer.read(self, read, result.index, result.answer)
+            self._observer.judged(self, read.node, question, read.known, result.index, is_refused=False)
         elif isinstance(result.error, ForbiddenError):
-            self._observer.judged(self, node, question, known, result.index, is_refused=True)
+            self._observer.judged(self, read.node, question, read.known, result.index, is_refused=True)
 
 
 class SimulatedSession:

@@ -23,7 +23,8 @@ class Cluster(Context):
         self, seed: int, nodes: int, workload: Workload, *, traced: bool = False, without: Collection[str] = ()
     ) -> None:
         super().__init__(seed, nodes, workload, traced=traced, without=without)
-        self.checkers = Checkers(self, RULES, without, self._elected)
+        # The rules of a workload see the simulator's private parts, so only this project's own tests bring any.
+        self.checkers = Checkers(self, (*RULES, *getattr(workload, "checkers", ())), without, self._elected)
         self.network = SimulatedNetwork(self, self.checkers)
         self.hosts = self.network.hosts
         #: Those who use the cluster; there are none while it is built.

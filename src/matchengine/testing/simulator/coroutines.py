@@ -47,7 +47,7 @@ class Coroutines:
         # In asyncio each task has variables of its own; here all share those of the simulation's user.
         before = CALLER.set(task.caller)
         try:
-            task.work.send(None).waiting = task
+            task.work.send(None).waiting.append(task)
         except StopIteration:
             self._running.remove(task)
         finally:
@@ -69,20 +69,24 @@ class SimulatedTask:
         self._wake(self)
 
 
+def _wake(waiting: list[SimulatedTask]) -> None:
+    while waiting:
+        waiting.pop(0).wake()
+
+
 class SimulatedResult(Generic[T]):
     """A result that one coroutine waits for; see :class:`matchengine.replication.ingress.contracts.PendingOutcome`."""
 
     __slots__ = ("_result", "waiting")
 
     def __init__(self) -> None:
-        self.waiting: SimulatedTask | None = None
+        self.waiting: list[SimulatedTask] = []
         self._result: T | Failure | None = None
 
     def settle(self, result: T | Failure) -> None:
         """Set the result or the error."""
         self._result = result
-        if self.waiting is not None:
-            self.waiting.wake()
+        _wake(self.waiting)
 
     def __await__(self) -> Generator[Any, None, T]:
         if self._result is None:
@@ -97,20 +101,18 @@ class SimulatedResult(Generic[T]):
 
 
 class SimulatedSignal:
-    """See :class:`matchengine.replication.ingress.contracts.Signal`; at most one coroutine waits for it."""
+    """See :class:`matchengine.replication.ingress.contracts.Signal`."""
 
     __slots__ = ("_is_set", "waiting")
 
     def __init__(self) -> None:
-        self.waiting: SimulatedTask | None = None
+        self.waiting: list[SimulatedTask] = []
         self._is_set = False
 
     def set(self) -> None:
         """See :class:`matchengine.replication.ingress.contracts.Signal`."""
         self._is_set = True
-        if self.waiting is not None:
-            self.waiting.wake()
-            self.waiting = None
+        _wake(self.waiting)
 
     def clear(self) -> None:
         """See :class:`matchengine.replication.ingress.contracts.Signal`."""

@@ -17,6 +17,8 @@ STEPS_END: Final = "steps end"
 IDLE_SESSIONS: Final = "idle sessions end"
 MEMORY: Final = "bounded memory"
 JOURNAL: Final = "journal"
+TIMERS: Final = "timers fire"
+NEWEST_RESULT: Final = "watchers get the newest result"
 #: No rule that could be left out: whatever raised an error is at fault, and the run cannot go on.
 UNEXPECTED: Final = "unexpected error"
 

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from matchengine.errors import StorageError
+from matchengine.replication.ingress import timers
 from matchengine.replication.raft.configuration import decode_configuration
 from matchengine.replication.raft.progress import Mode
 from matchengine.replication.raft.types import (
@@ -23,7 +24,7 @@ from matchengine.replication.raft.types import (
 from matchengine.replication.sessions import SessionAnswer, decode_answer
 from matchengine.replication.storage.stable import encode
 from matchengine.testing.simulator.checkers import Checker
-from matchengine.testing.simulator.clients import SimulatedClient, Ticket
+from matchengine.testing.simulator.clients import BegunRead, SimulatedClient, Ticket
 from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.feed_rules import FollowedFeeds
 from matchengine.testing.simulator.grant_rules import GrantedAccounts
@@ -46,6 +47,7 @@ from matchengine.testing.simulator.node_rules import (
 from matchengine.testing.simulator.oracle import Oracle, digest
 from matchengine.testing.simulator.session_rules import HeldAnswers, LivingSessions, OrderOfCommands, OwnAnswers
 from matchengine.testing.simulator.simulated_process import ProcessHost, SimulatedProcess
+from matchengine.testing.simulator.watch_rules import OrderedWatches
 
 #: At every so many indexes the full states are compared, and not just the answers.
 _COMPARED: Final = 16
@@ -248,7 +250,9 @@ class ExactlyOnce(Checker):
         self._newest: dict[SimulatedProcess, tuple[Index, set[bytes]]] = {}
 
     def executed(self, process: SimulatedProcess, entry: Entry, _answer: bytes) -> None:
-        """See :class:`Checker`."""
+        """See :class:`Checker`; the commands of timers may be equal, and may come twice."""
+        if entry.client == timers.CLIENT_NAME:
+            return
         first = self._executed.setdefault(entry.data, entry.index)
         index, commands = self._newest.get(process, (0, set()))
         if index != entry.index:
@@ -264,15 +268,13 @@ class LinearizableReads(Checker):
 
     name = "linearizable reads"
 
-    def read(
-        self, client: SimulatedClient, node: ServerId, query: int, known: Index, index: Index, answer: object
-    ) -> None:
+    def read(self, client: SimulatedClient, read: BegunRead, index: Index, answer: object) -> None:
         """See :class:`Checker`."""
-        if index < known:
-            self.broken(f"{client.id} reads at {node} as of {index}, when {known} was known")
-        right = self.oracle.read(index, query)
+        if index < read.known:
+            self.broken(f"{client.id} reads at {read.node} as of {index}, when {read.known} was known")
+        right = self.oracle.read(index, read.query)
         if answer != right:
-            self.broken(f"{client.id} reads {answer} at {node} as of {index}, rightly {right}")
+            self.broken(f"{client.id} reads {answer} at {read.node} as of {index}, rightly {right}")
 
 
 class RealMajorities(Checker):
@@ -472,4 +474,5 @@ RULES: Final[tuple[type[Checker], ...]] = (
     ListedInstruments,
     ConservedMoney,
     KeptJournal,
+    OrderedWatches,
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Coroutine
+from contextlib import suppress
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar
 
 import msgspec
@@ -12,6 +13,8 @@ from matchengine.errors import MatchEngineError
 from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.replication.client.contracts import SliceBounds
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
+from matchengine.replication.contracts.machine import ordered_json
+from matchengine.replication.contracts.timers import timers_of
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
@@ -20,13 +23,16 @@ from matchengine.replication.ingress.request_stream import RequestStream, answer
 from matchengine.replication.ingress.session_expiry import SessionExpiry
 from matchengine.replication.ingress.session_requests import SessionRequests
 from matchengine.replication.ingress.slices import slices
+from matchengine.replication.ingress.timers import INTERVAL_S, Timers
+from matchengine.replication.ingress.watches import Watches
 from matchengine.replication.raft.types import Index
 from matchengine.replication.sessions import MAX_SESSION_ID, SessionAnswer, SessionCommand, decode_answer
 from matchengine.testing.simulator.context import Moment
 from matchengine.testing.simulator.coroutines import SimulatedResult, SimulatedSignal
+from matchengine.testing.simulator.invariants import TIMERS
 from matchengine.testing.simulator.order_entry import SimulatedOrderEntry
 from matchengine.testing.simulator.simulated_process import ProcessNetwork, SimulatedProcess
-from matchengine.testing.simulator.timeline import MS
+from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.util.answers import whole
 
 T = TypeVar("T")
@@ -112,7 +118,7 @@ class _ObservedCommands(GroupedCommands):
 class _IngressNode:
     """A process as the ingress sees it.
 
-    See :class:`matchengine.replication.ingress.contracts.IngressNode`, ``ReadSource`` there, and
+    See :class:`matchengine.replication.ingress.contracts.IngressNode`, ``WatchSource`` there, and
     :class:`matchengine.replication.ingress.session_requests.CommandNode`.
     """
 
@@ -186,6 +192,11 @@ class _IngressNode:
         self._process.replica.wait_applied(index, reached.settle)
         await reached
 
+    async def wait_beyond(self, index: Index) -> None:
+        passed: SimulatedResult[Outcome] = SimulatedResult()
+        self._process.replica.wait_beyond(index, passed.settle)
+        await passed
+
 
 class _SimulatedCommands:
     """Commands of the workload; see :class:`matchengine.replication.ingress.contracts.Commands`."""
@@ -224,6 +235,35 @@ class SimulatedServices:
         self._expiry = SessionExpiry(process.sessions, process.context.session_idle_us * 1000)
         self._expires_at = 0
         self._chance = process.context.stream("sessions", process.number)
+        self.watches = Watches(self.node, self._watched_query, self.sleep, SimulatedSignal)
+        process.coroutines.start(self.watches.publish())
+        process.coroutines.start(self.watches.confirm())
+        if timers := timers_of(process.user):
+            clock = process.host.now_ns
+            process.coroutines.start(
+                self._poll(Timers(self.node, process.sessions, timers, clock, self._draw_id, self._timer_failed))
+            )
+
+    async def sleep(self, seconds: float) -> None:
+        """Continue after this time, as ``asyncio.sleep`` does."""
+        over = SimulatedSignal()
+        self.process.context.timeline.after(round(seconds * SECOND), self.process.enter, over.set)
+        await over.wait()
+
+    def _watched_query(self, request: bytes) -> bytes:
+        return ordered_json(self.process.answer(int(request)))
+
+    async def _poll(self, timers: Timers) -> None:
+        while True:
+            await self.sleep(INTERVAL_S)
+            with suppress(MatchEngineError):
+                await timers.poll()
+
+    def _timer_failed(self, name: str, error: Exception) -> None:
+        self.process.context.fail(TIMERS, f"{name} raises {error!r} at {self.process.id}")
+
+    def _draw_id(self) -> int:
+        return self._chance.randrange(1, MAX_SESSION_ID)
 
     @property
     def commands_in_flight(self) -> int:
@@ -253,7 +293,7 @@ class SimulatedServices:
 
     def open_session(self, caller: str, name: str, reply: Reply) -> None:
         """A :class:`SessionAnswer` with the new session's id; ``caller`` is whom the client's certificate names."""
-        self._answer(self._requests.open(name, lambda: self._chance.randrange(1, MAX_SESSION_ID)), reply, caller)
+        self._answer(self._requests.open(name, self._draw_id), reply, caller)
 
     def keep_alive(self, caller: str, session_id: int, reply: Reply) -> None:
         """A :class:`SessionStatus`."""

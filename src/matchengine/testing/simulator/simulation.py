@@ -8,12 +8,16 @@ import threading
 import traceback
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from types import FrameType, TracebackType
 from typing import Any, Final, Self
 
 import msgspec
 
+from matchengine.replication.contracts.machine import ordered_json
+from matchengine.replication.contracts.timers import timers_of
+from matchengine.testing.simulator.checkers import TIMER_COMMANDS
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.faults import ALL, Fault
 from matchengine.testing.simulator.host import End
@@ -22,8 +26,10 @@ from matchengine.testing.simulator.invariants import (
     IDLE_SESSIONS,
     JOURNAL,
     MEMORY,
+    NEWEST_RESULT,
     PROGRESS,
     STEPS_END,
+    TIMERS,
     UNEXPECTED,
     InvariantError,
 )
@@ -34,6 +40,7 @@ from matchengine.testing.simulator.schedule import Schedule
 from matchengine.testing.simulator.session_rules import idle_longer_than
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.testing.simulator.timeline import SECOND, WORLD, Timeline
+from matchengine.testing.simulator.watchers import SimulatedWatcher
 from matchengine.testing.simulator.workloads import ExchangeWorkload, Workload
 from matchengine.testing.simulator.world import World
 
@@ -45,6 +52,8 @@ _STALL_US: Final = 10 * SECOND
 _ANSWERED_US: Final = 10 * SECOND
 #: Within this time the journals of a cluster at rest have copied what they miss.
 _REPAIRED_US: Final = 20 * SECOND
+#: Timers that are due within this time after the last command of a client are waited for.
+_TIMERS_US: Final = 5 * SECOND
 #: Whether sessions that are idle for longer end is not waited for.
 _LONGEST_IDLE_US: Final = 20 * SECOND
 DEFAULT_STEPS: Final = 20_000
@@ -156,12 +165,42 @@ class _Simulation:
 
         if self._comes_true(all_have_answers, bound, "a client gets no answers"):
             world.is_closing = True
-            if self._catch_up(bound):
+            if self._catch_up(bound) and self._timers_fire() and self._catch_up(bound):
                 self._compare()
                 self._comes_true(self._nothing_is_held, bound, "something is kept that no request needs", MEMORY)
                 self._comes_true(self._idle_sessions_are_over, bound, "an idle session stays", IDLE_SESSIONS)
                 self._wait_for_repairs()
+                self._wait_for_watchers()
                 self._ask_a_restarted_node()
+
+    def _timers_fire(self) -> bool:
+        """Whether the timers that are due soon apply their commands, now that no client sends any."""
+        world = self._world
+        alarms, horizon = timers_of(world.checkers.oracle.user).values(), world.timeline.now + _TIMERS_US
+
+        def is_one_due() -> bool:
+            leader, ahead_ns = world.leader(), (horizon - world.timeline.now) * 1000
+            times = [alarm[0] for ask in alarms if (alarm := ask())]
+            return any(leader is None or time <= leader.now_ns() + ahead_ns for time in times)
+
+        def has_fired(before: int) -> bool:
+            return world.counts[TIMER_COMMANDS] > before or not is_one_due()
+
+        while world.timeline.now < horizon and is_one_due():
+            fires = partial(has_fired, world.counts[TIMER_COMMANDS])
+            if not self._comes_true(fires, horizon + _ANSWERED_US, "a timer is due and applies no command", TIMERS):
+                return False
+        return True
+
+    def _wait_for_watchers(self) -> None:
+        world = self._world
+
+        def has_newest(watcher: SimulatedWatcher) -> bool:
+            return watcher.answer == ordered_json(world.workload.read(world.checkers.oracle.user, watcher.query))
+
+        bound = world.timeline.now + RECOVERY_US
+        for watcher in world.watchers:
+            self._comes_true(partial(has_newest, watcher), bound, f"{watcher.id} has an old result", NEWEST_RESULT)
 
     def _wait_for_repairs(self) -> None:
         bound = self._world.timeline.now + _REPAIRED_US

@@ -27,7 +27,9 @@ class Workload(Protocol):
     """A state machine and its users.
 
     No two commands may be equal, or the simulator could not tell one that was executed twice.  Equal states must
-    give equal snapshots, byte for byte.
+    give equal snapshots, byte for byte.  The timers of a :class:`matchengine.Machine` run as on a real node.  If the
+    workload has an attribute ``watchers``, so many clients watch one of its queries each, whose answers must be
+    encodable as JSON.
     """
 
     @property

@@ -1,4 +1,4 @@
-"""All parts of a simulation: the cluster, its operator and its clients."""
+"""All parts of a simulation: the cluster, its operator, its clients and its watchers."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.cluster import Cluster
 from matchengine.testing.simulator.journal_copying import JournalCopying
 from matchengine.testing.simulator.operators import Operator
+from matchengine.testing.simulator.watchers import SimulatedWatcher
 from matchengine.testing.simulator.workloads import Workload
 
 
@@ -27,3 +28,7 @@ class World(Cluster):
         ]
         if self.has_money:
             self.clients.append(BackOffice(self))
+        self.watchers = [
+            SimulatedWatcher(self.checkers, self.network, self.clients[number % self.client_count].id, number + 1)
+            for number in range(getattr(workload, "watchers", 0))
+        ]

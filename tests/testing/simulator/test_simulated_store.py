@@ -1,0 +1,40 @@
+"""The store, with its watches and timers, keeps its promises under faults, and each of its rules can fail."""
+
+import secrets
+from collections import Counter
+
+import pytest
+from planted import find
+from planted_store import STALE_READS, STORE
+from store_workload import StoreWorkload
+
+from matchengine.testing.simulator import Plan, failure_report, run, shrink
+
+
+def counts_of(plan):
+    """What happened in a run in which every rule held."""
+    workload = StoreWorkload()
+    result = run(plan, workload)
+    assert result.failure is None, failure_report(result, shrink(result, workload), workload)
+    return Counter(result.counts)
+
+
+def test_every_rule_holds():
+    counts = counts_of(Plan(1, steps=4000, nodes=3)) + counts_of(Plan(2, steps=4000, nodes=3))
+    for what in ("histories: yes", "fenced commands", "watched results", "commands of timers"):
+        assert counts[what], what
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("_part", range(20))
+def test_every_rule_holds_on_fresh_seeds(_part):
+    for _ in range(15):
+        counts_of(Plan(secrets.randbits(40)))
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("planted", STORE, ids=lambda planted: planted.name)
+def test_a_planted_bug_is_found_by_its_rule(planted):
+    failure = find(planted, StoreWorkload(), ("linearizable reads",) if planted is STALE_READS else ()).failure
+    assert failure is not None
+    assert failure.invariant == planted.caught_by, failure
