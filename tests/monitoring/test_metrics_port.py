@@ -66,10 +66,11 @@ async def test_calls_are_counted_by_their_status(exchange):
     assert {name[1:]: count for name, count in found.items() if name[0] == "calls_total"} == {
         ("OK", "matchengine.v1.MarketData/Instruments"): 1,
         ("OK", "matchengine.v1.Cluster/Status"): 1,  # the reader learns the identity of the cluster
+        ("OK", "RaftAdmin/GetConfiguration"): 1,  # and its members
         ("NOT_FOUND", "matchengine.v1.MarketData/Depth"): 1,
         ("NOT_FOUND", "matchengine.v1.Feeds/Trades"): 1,
     }
-    assert (found["call_seconds_count",], found["role", "leader"], found["role", "follower"]) == (3, 1, 0)
+    assert (found["call_seconds_count",], found["role", "leader"], found["role", "follower"]) == (4, 1, 0)
 
 
 @pytest.mark.parametrize(

@@ -25,6 +25,7 @@ from matchengine.replication.client.reads_in_turn import ReadsInTurn
 from matchengine.replication.sessions import SessionLimits, close_envelope
 from matchengine.v1 import exchange_pb2
 from matchengine.v1 import machine_pb2 as pb
+from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.machine_pb2_grpc import MachineStub
 from matchengine.venue.client.exchange import ExchangeClient
 from shifted_loop import on_shifted_loop
@@ -358,6 +359,29 @@ async def test_a_command_alone_that_no_leader_has_taken_can_be_given_up(memory_c
         cluster.leader = cluster.nodes[0]
         assert await client.apply(b"y") == b"did y"
         assert cluster.recorder.commands == [b"y"]
+
+
+async def test_a_command_alone_waits_for_a_slow_leader_and_leaves_one_that_was_replaced(memory_cluster, monkeypatch):
+    monkeypatch.setattr(calls, "ATTEMPT_S", 0.01)
+    async with memory_cluster(2) as cluster, Client(addresses(cluster)) as client:
+        leaders, polls, statuses = [], [], client.session._calls._statuses
+
+        async def hang_at_first(*arguments):
+            leaders.append(client.session.leader)
+            return await (alone(b"x")(*arguments) if len(leaders) > 1 else asyncio.Future())
+
+        async def count(others):
+            polls.append(others)
+            if len(polls) != 3:
+                return await statuses(others)
+            assert len(leaders) == 1
+            cluster.leader = cluster.nodes[1]
+            return {others[0]: StatusResponse(term=99, leader_address=others[0])}
+
+        monkeypatch.setattr(client.session._calls, "_statuses", count)
+        await asyncio.wait_for(client.session.alone(hang_at_first), 20)
+        assert len(set(leaders)) == 2
+        assert cluster.recorder.commands == [b"x"]
 
 
 async def test_a_command_alone_that_is_given_up_ends_the_session(memory_cluster):

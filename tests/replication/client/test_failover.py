@@ -356,6 +356,16 @@ def test_a_silent_node_is_left_when_nobody_leads(cluster: FakeCluster, conversin
     assert cluster.streams[0].cancelled
 
 
+def test_a_node_that_is_slow_to_say_that_it_leads_keeps_its_stream(
+    cluster: FakeCluster, conversing: SessionDriver[bytes, str]
+) -> None:
+    """If many clients left a busy leader every two seconds, it would do nothing but accept their new streams."""
+    send(conversing, "one")
+    for _ in range(4):
+        cluster.passes(ATTEMPT_S)
+    assert not cluster.streams[0].cancelled
+
+
 def test_a_new_stream_has_its_own_time(cluster: FakeCluster, conversing: SessionDriver[bytes, str]) -> None:
     cluster.passes(ATTEMPT_S / 2)
     conversing.failed(cluster.streams[0], CallFailure("broken"))

@@ -113,11 +113,11 @@ async def test_a_foreign_address_is_passed_over_while_the_own_cluster_answers(fo
 async def test_a_successor_answers_at_most_addresses_and_the_own_cluster_at_none(monkeypatch, nodes, successor):
     """The client's cluster is a.  A node is down (-), has no identity (.), or answers for a cluster."""
 
-    async def status_at(address, *_):
+    async def try_status(_channels, address, *_):
         node = nodes[int(address)]
         return None if node == "-" else StatusResponse(cluster_id=node.strip(".") * 16)
 
-    monkeypatch.setattr(cluster_check, "status_at", status_at)
+    monkeypatch.setattr(Channels, "try_status", try_status)
     channels = Channels(cluster=ClusterIdentity("a" * 16))
     assert await cluster_check.successor_of([*map(str, range(len(nodes)))], channels) == successor * 16
 
@@ -175,10 +175,10 @@ async def test_a_refused_read_costs_a_cluster_without_an_identity_no_further_cal
     node = await found(feature_level=Levels(3, 6))
     async with ExchangeReader(node.config.address) as reader:
         await reader.depth("ACME")
-        monkeypatch.setattr(cluster_check, "status_at", status_at := AsyncMock(return_value=None))
+        monkeypatch.setattr(Channels, "try_status", try_status := AsyncMock(return_value=None))
         with pytest.raises(RefusedError):
             await reader.depth("NONE")
-        status_at.assert_not_called()
+        try_status.assert_not_called()
 
 
 async def test_an_upgrade_does_not_take_a_namesake_in_another_cluster_for_a_member(found):

@@ -21,7 +21,6 @@ from matchengine.v1 import machine_pb2
 from matchengine.v1.cluster_pb2 import (
     BackupRequest,
     FeatureLevels,
-    StatusRequest,
     StatusResponse,
     TraceRequest,
     TraceResponse,
@@ -53,8 +52,7 @@ class Admin:
 
     async def status(self, address: str, *, state_hash: bool = False, timeout_s: float = ATTEMPT_S) -> StatusResponse:
         """The status of the node; with ``state_hash``, also the hash of its state."""
-        stub = ClusterStub(self._channels.get(address))
-        response: StatusResponse = await stub.Status(StatusRequest(state_hash=state_hash), timeout=timeout_s)
+        response = await self._channels.status(address, timeout_s, state_hash=state_hash)
         self.has_answered = True
         return response
 
@@ -146,7 +144,7 @@ class Admin:
         while True:
             after = found[-1].number if found else 0
             request = machine_pb2.ListSessionsRequest(after=after, client_name=client_name)
-            page = await stub.List(request, timeout=ATTEMPT_S)
+            page = await stub.List(request, timeout=TIMEOUT_S)
             found += page.sessions
             if not page.more:
                 return found
@@ -162,7 +160,7 @@ class Admin:
     async def _close_sessions(self, leader: str, request: machine_pb2.CloseSessionRequest) -> int:
         stub = SessionsStub(self._channels.get(leader))
         try:
-            response: machine_pb2.CloseSessionResponse = await stub.Close(request, timeout=ATTEMPT_S)
+            response: machine_pb2.CloseSessionResponse = await stub.Close(request, timeout=TIMEOUT_S)
         except grpc.aio.AioRpcError as error:
             if error.code() in (*_REFUSALS, grpc.StatusCode.NOT_FOUND):
                 raise RefusedError(str(error.details())) from error
@@ -172,45 +170,45 @@ class Admin:
     async def add_voter(self, leader: str, server_id: str, address: str) -> int:
         """Make a running node a voter; returns the index of the new configuration."""
         stub = RaftAdminStub(self._channels.get(leader))
-        operation = await stub.AddVoter(pb.AddVoterRequest(id=server_id, address=address), timeout=ATTEMPT_S)
+        operation = await stub.AddVoter(pb.AddVoterRequest(id=server_id, address=address), timeout=TIMEOUT_S)
         return await self._await(stub, operation)
 
     async def add_nonvoter(self, leader: str, server_id: str, address: str) -> int:
         """Make a running node a member without a vote; returns as :meth:`add_voter`."""
         stub = RaftAdminStub(self._channels.get(leader))
         request = pb.AddNonvoterRequest(id=server_id, address=address)
-        return await self._await(stub, await stub.AddNonvoter(request, timeout=ATTEMPT_S))
+        return await self._await(stub, await stub.AddNonvoter(request, timeout=TIMEOUT_S))
 
     async def demote_voter(self, leader: str, server_id: str) -> int:
         """Make a voter a member without a vote; returns as :meth:`add_voter`."""
         stub = RaftAdminStub(self._channels.get(leader))
-        return await self._await(stub, await stub.DemoteVoter(pb.DemoteVoterRequest(id=server_id), timeout=ATTEMPT_S))
+        return await self._await(stub, await stub.DemoteVoter(pb.DemoteVoterRequest(id=server_id), timeout=TIMEOUT_S))
 
     async def remove_server(self, leader: str, server_id: str) -> int:
         """Remove a node from the cluster; returns as :meth:`add_voter`."""
         stub = RaftAdminStub(self._channels.get(leader))
-        return await self._await(stub, await stub.RemoveServer(pb.RemoveServerRequest(id=server_id), timeout=ATTEMPT_S))
+        return await self._await(stub, await stub.RemoveServer(pb.RemoveServerRequest(id=server_id), timeout=TIMEOUT_S))
 
     async def transfer_leadership(self, leader: str) -> None:
         """Hand leadership to the most up-to-date voter."""
         stub = RaftAdminStub(self._channels.get(leader))
-        await self._await(stub, await stub.LeadershipTransfer(pb.LeadershipTransferRequest(), timeout=ATTEMPT_S))
+        await self._await(stub, await stub.LeadershipTransfer(pb.LeadershipTransferRequest(), timeout=TIMEOUT_S))
 
     async def transfer_leadership_to(self, leader: str, server_id: str, address: str) -> None:
         """Hand leadership to this voter."""
         stub = RaftAdminStub(self._channels.get(leader))
         request = pb.LeadershipTransferToServerRequest(id=server_id, address=address)
-        await self._await(stub, await stub.LeadershipTransferToServer(request, timeout=ATTEMPT_S))
+        await self._await(stub, await stub.LeadershipTransferToServer(request, timeout=TIMEOUT_S))
 
     async def barrier(self, leader: str) -> None:
         """Return when all that the leader has in its log is committed."""
         stub = RaftAdminStub(self._channels.get(leader))
-        await self._await(stub, await stub.Barrier(pb.BarrierRequest(), timeout=ATTEMPT_S))
+        await self._await(stub, await stub.Barrier(pb.BarrierRequest(), timeout=TIMEOUT_S))
 
     async def snapshot(self, address: str) -> None:
         """Have one node take a snapshot now."""
         stub = RaftAdminStub(self._channels.get(address))
-        await self._await(stub, await stub.Snapshot(pb.SnapshotRequest(), timeout=ATTEMPT_S))
+        await self._await(stub, await stub.Snapshot(pb.SnapshotRequest(), timeout=TIMEOUT_S))
 
     async def configuration(self, address: str) -> pb.GetConfigurationResponse:
         """The members that the node knows."""

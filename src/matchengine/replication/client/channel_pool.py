@@ -15,16 +15,21 @@ from matchengine.replication.auth.directory import TlsDirectory, current
 from matchengine.replication.auth.expiry import CertificateExpiry
 from matchengine.replication.auth.identity import AccessRole, session_name
 from matchengine.replication.auth.probe import explain_silence
-from matchengine.replication.client.contracts import PROBE_S
+from matchengine.replication.client.contracts import ATTEMPT_S, PROBE_S
 from matchengine.replication.client.forking import connected, require_no_inherited_connections
-from matchengine.replication.client.shared_reads import SharingChannel
+from matchengine.replication.client.server_role import is_leader
+from matchengine.replication.client.shared_reads import SharingChannel, stub_on
 from matchengine.replication.transport.cluster_calls import for_cluster
 from matchengine.replication.transport.grpc_endpoints import service_channel
-from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.replication.transport.renewed_channel import RenewedChannel
+from matchengine.v1.cluster_pb2 import StatusRequest, StatusResponse
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
 #: The directory of a client's certificate (``docs/security.md``); if it is empty, connections are not encrypted.
 TlsPath: TypeAlias = str | os.PathLike[str]
+
+#: The calls for a status that are in flight in this process, by event loop, certificate and address.
+_asking: dict[tuple[asyncio.AbstractEventLoop, str, str], asyncio.Future[StatusResponse | None]] = {}
 
 
 class ClusterIdentity:
@@ -50,7 +55,7 @@ class Channels:
     When the files in the directory have changed, new calls get new channels, which show the new certificate.
     Calls name the ``cluster`` once it is known (:mod:`matchengine.replication.client.cluster_check`).
     Reads share a stream (:mod:`matchengine.replication.client.shared_reads`).
-    For ``max_unread_bytes`` see :func:`transport.grpc_endpoints.service_channel`.
+    For ``max_unread_bytes`` and ``connect_s`` see :func:`transport.grpc_endpoints.service_channel`.
     """
 
     def __init__(
@@ -59,13 +64,16 @@ class Channels:
         max_unread_bytes: int | None = None,
         *,
         cluster: ClusterIdentity | None = None,
+        connect_s: float = ATTEMPT_S,
     ) -> None:
         self.cluster = cluster or ClusterIdentity()
         self._max_unread_bytes = max_unread_bytes
+        self._connect_s = connect_s
         self._directory = os.fspath(tls)
         self._tls = TlsDirectory(tls) if tls else None
         self._credentials = current(self._tls)
         self._channels: dict[str, SharingChannel] = {}
+        self._by_name: dict[str, RenewedChannel] = {}
         #: Calls that began before a change go on here; gRPC ends a connection that is not used.
         self._outdated: list[SharingChannel] = []
 
@@ -86,9 +94,60 @@ class Channels:
         if channel is None:
             require_no_inherited_connections()
             connected.add(os.getpid())
-            naming = for_cluster(service_channel(address, self._tls, self._max_unread_bytes), lambda: self.cluster.id)
+            plain = service_channel(address, self._tls, self._max_unread_bytes, self._connect_s)
+            if isinstance(plain, RenewedChannel):
+                self._by_name[address] = plain
+            naming = for_cluster(plain, lambda: self.cluster.id)
             channel = self._channels[address] = SharingChannel(naming, lambda: self.cluster.id)
         return channel
+
+    async def status(self, address: str, timeout_s: float, *, state_hash: bool = False) -> StatusResponse:
+        """The status of the node, which may be of any cluster; raises grpc.aio.AioRpcError if it does not answer."""
+        stub = stub_on(self.get(address), ClusterStub)
+        status: StatusResponse = await stub.Status(StatusRequest(state_hash=state_hash), timeout=timeout_s)
+        self._check_name(address, status)
+        return status
+
+    def _check_name(self, address: str, status: StatusResponse) -> None:
+        """Look a host name up again if another node answers there; gRPC does that only when a connection fails.
+
+        The connection to the own leader is kept: a name may stand for several nodes, and this is the right one.
+        """
+        is_stranger = self.cluster.id not in ("", status.cluster_id)
+        if address in self._by_name and (is_stranger or not (status.address == address or is_leader(status))):
+            self._by_name[address].look_up_again()
+
+    async def try_status(self, address: str, timeout_s: float = ATTEMPT_S) -> StatusResponse | None:
+        """As :meth:`status`; None if the node does not answer.
+
+        It shares a call that another client of the process has in flight.  So a thousand clients connect to the leader
+        only, and do not flood a node that is slow.
+        """
+        loop = asyncio.get_running_loop()
+        key, deadline_s = (loop, self._directory, address), loop.time() + timeout_s
+        while shared := _asking.get(key):
+            if not (await asyncio.wait([shared], timeout=deadline_s - loop.time()))[0]:
+                return None
+            if not shared.cancelled():
+                if (status := shared.result()) is None:
+                    return None
+                if not status.cluster_id:
+                    break  # the node may have got an identity since that call began
+                self._check_name(address, status)
+                return status
+        # Cancelled if the call ends for a reason of this caller's; another one takes over then.
+        own: asyncio.Future[StatusResponse | None] = loop.create_future()
+        _asking.setdefault(key, own)
+        try:
+            own.set_result(await self.status(address, deadline_s - loop.time()))
+        except grpc.aio.AioRpcError as error:
+            if error.code() is not grpc.StatusCode.DEADLINE_EXCEEDED:
+                own.set_result(None)
+        finally:
+            own.cancel()
+            if _asking.get(key) is own:
+                del _asking[key]
+        return None if own.cancelled() else own.result()
 
     async def is_occupied(self, address: str) -> bool:
         """Whether the node's process runs, while its event loop answers nothing, as during a long query.
@@ -129,4 +188,5 @@ class Channels:
         for channel in (*self._channels.values(), *self._outdated):
             await channel.close()
         self._channels.clear()
+        self._by_name.clear()
         self._outdated.clear()

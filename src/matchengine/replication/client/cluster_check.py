@@ -13,28 +13,16 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
-import grpc
-
 from matchengine.errors import WrongClusterError
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.server_role import is_leader
-from matchengine.v1.cluster_pb2 import StatusRequest, StatusResponse
-from matchengine.v1.cluster_pb2_grpc import ClusterStub
+from matchengine.v1.cluster_pb2 import StatusResponse
 
 #: How long a new client waits for the other nodes after the first one, so that a machine that is off costs little.
 _OTHERS_S: Final = 0.25
 #: How often a client that reads asks a cluster without an identity whether it was upgraded.
 ASK_AGAIN_S: Final = 10.0
-
-
-async def status_at(address: str, channels: Channels, timeout_s: float = ATTEMPT_S) -> StatusResponse | None:
-    """The status of a node of any cluster; None if it does not answer."""
-    try:
-        status: StatusResponse = await ClusterStub(channels.get(address)).Status(StatusRequest(), timeout=timeout_s)
-    except grpc.aio.AioRpcError:
-        return None
-    return status
 
 
 def cluster_of(status: StatusResponse) -> str | None:
@@ -76,7 +64,7 @@ async def notice_upgrade(address: str, addresses: Sequence[str], channels: Chann
     if not cluster.id and time.monotonic() >= cluster.ask_again_s:
         cluster.ask_again_s = time.monotonic() + ASK_AGAIN_S
         # The others are asked only then, because one that is off would delay the reader each time.
-        if (status := await status_at(address, channels)) is not None and status.cluster_id:
+        if (status := await channels.try_status(address)) is not None and status.cluster_id:
             await learn_cluster([*addresses, address], channels)
 
 
@@ -93,7 +81,7 @@ async def is_usable(address: str, status: StatusResponse, addresses: Sequence[st
 
 async def confirm_cluster(address: str, addresses: Sequence[str], channels: Channels) -> bool:
     """Whether the first response of a client or a stream from ``address`` may be used; errors as above."""
-    status = await status_at(address, channels) if channels.cluster.id else None
+    status = await channels.try_status(address) if channels.cluster.id else None
     if status is not None and not await is_usable(address, status, addresses, channels):
         return False
     await learn_cluster([*addresses, address], channels)
@@ -132,7 +120,7 @@ async def _statuses_at(
     silent = set(addresses)
 
     async def ask(address: str) -> None:
-        status = await status_at(address, channels, timeout_s)
+        status = await channels.try_status(address, timeout_s)
         silent.remove(address)
         if status is not None:
             found[address] = status

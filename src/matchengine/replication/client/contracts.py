@@ -94,7 +94,7 @@ class SessionWorld(Nodes, Protocol):
         ...
 
     def keep_alive(self, address: str, session_id: int, done: Callable[[int | CallFailure], None]) -> None:
-        """Keep the session alive, within ``ATTEMPT_S``; the result is a ``SessionStatus``."""
+        """Keep the session alive; the result is a ``SessionStatus``.  It fails as :meth:`open_session` does."""
         ...
 
 

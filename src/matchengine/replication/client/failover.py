@@ -214,13 +214,15 @@ class SessionDriver(Generic[C, T]):
             if self._attempt != attempt:
                 return
             suspicion = timeout.check(self.commands.in_flight, self.commands.progress)
-            if suspicion is Suspicion.GONE or (suspicion is Suspicion.SILENT and self._search.is_on):
+            if suspicion is Suspicion.GONE or (
+                suspicion is Suspicion.SILENT and self.leader in self._search.not_leading
+            ):
                 self._search_again("")
                 return
-            if suspicion is Suspicion.SILENT:
-                self._search.begin(self._found_meanwhile)
-            else:
+            if suspicion is Suspicion.NONE:
                 self._search.stop()
+            elif not self._search.is_on:
+                self._search.begin(self._found_meanwhile)
             self._cluster.later(ATTEMPT_S, check)
 
         self._cluster.later(ATTEMPT_S, check)

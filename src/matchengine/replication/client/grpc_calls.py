@@ -6,23 +6,25 @@ import asyncio
 import logging
 import random
 import time
-from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, Final
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from typing import Any, Final, TypeVar
 
 import grpc
 
 from matchengine.errors import ForbiddenError, RefusedError, WrongClusterError
-from matchengine.replication.client.cluster_check import is_usable, status_at
+from matchengine.replication.client.cluster_check import is_usable
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, NodeStatus, Opened
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_search import pause_s
 from matchengine.replication.client.server_role import is_leader
-from matchengine.replication.contracts.failures import FailureReason, read_leader, read_reason
+from matchengine.replication.contracts.failures import LEADER_KEY, FailureReason, read_leader, read_reason
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 
 logger = logging.getLogger(__name__)
+
+T = TypeVar("T")
 
 #: A follower is asked again after this multiple of the time that its answer took.
 _BACKOFF: Final = 4
@@ -49,6 +51,8 @@ class Calls:
         self._asking: dict[str, Callable[[NodeStatus | None], None]] = {}
         #: The term of the last leader that was found.
         self._term = 0
+        #: The identities of the clusters that have answered at the given addresses.
+        self._given_clusters = set[str]()
         self._addresses = addresses
         self._on_wrong_cluster = on_wrong_cluster
         self._tasks: set[asyncio.Task[None]] = set()
@@ -87,7 +91,7 @@ class Calls:
 
     async def _ask_status(self, address: str) -> None:
         began_s = time.monotonic()
-        status, found = await status_at(address, self.channels, max(self.timeout_s, ATTEMPT_S)), None
+        status, found = await self.channels.try_status(address, max(self.timeout_s, ATTEMPT_S)), None
         try:
             if status is not None and await self._is_usable(address, status):
                 found = NodeStatus(is_leader(status), status.leader_address)
@@ -104,10 +108,51 @@ class Calls:
             done(found)
 
     async def _is_usable(self, address: str, status: StatusResponse) -> bool:
-        if self.channels.cluster.id and address not in self.nodes.given:
-            # Behind NAT, a stranger may answer at a member's address.  That says nothing about the client's cluster.
+        if address in self.nodes.given:
+            self._given_clusters |= {status.cluster_id} - {""}
+            return await is_usable(address, status, self._addresses(), self.channels)
+        # Behind NAT, a stranger may answer at a member's address.  That says nothing about the client's cluster.
+        if self.channels.cluster.id:
             return self.nodes.accept(address, status)
-        return await is_usable(address, status, self._addresses(), self.channels)
+        return not self._given_clusters or status.cluster_id in self._given_clusters
+
+    # --- calls to the leader ---------------------------------------------------------------
+
+    async def while_leading(self, leader: str, call: Awaitable[T]) -> T:
+        """The result of a call to ``leader``, however slow.  It fails as UNAVAILABLE once another node leads."""
+        limit = asyncio.timeout(None)
+
+        async def give_up() -> str:
+            successor = await self._successor_of(leader)
+            limit.reschedule(0)
+            return successor
+
+        search = asyncio.create_task(give_up())
+        try:
+            async with limit:
+                return await call
+        except TimeoutError:
+            if not limit.expired():
+                raise
+            hint, text = grpc.aio.Metadata((LEADER_KEY, search.result())), f"{leader} no longer leads"
+            raise grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), hint, text) from None
+        finally:
+            search.cancel()
+
+    async def _successor_of(self, leader: str) -> str:
+        """Wait until a later term has a leader.  ``leader`` is not asked: it hangs, or it is busy enough."""
+        term = self._term
+        while True:
+            await asyncio.sleep(ATTEMPT_S)
+            for status in (await self._statuses([each for each in self._addresses() if each != leader])).values():
+                if status.term > term and status.leader_address:
+                    return status.leader_address
+
+    async def _statuses(self, addresses: Sequence[str]) -> dict[str, StatusResponse]:
+        """The status of each node of the client's cluster that answers."""
+        found = zip(addresses, await asyncio.gather(*map(self.channels.try_status, addresses)), strict=True)
+        own = {self.channels.cluster.id} - {""} or self._given_clusters
+        return {address: status for address, status in found if status and (not own or status.cluster_id in own)}
 
     # --- tasks -----------------------------------------------------------------------------
 
@@ -148,8 +193,10 @@ class SessionCalls(Calls):
         self._openings.append(opening := asyncio.create_task(self._open(address)))
 
         async def report() -> None:
-            successor = await self._wait_while_leading(opening)
-            done(CallFailure(f"{address} no longer leads", hint=successor) if successor else opening.result())
+            try:
+                done(await self.while_leading(address, asyncio.shield(opening)))
+            except grpc.aio.AioRpcError as error:
+                done(failure(error))
 
         self.spawn(report())
 
@@ -185,62 +232,32 @@ class SessionCalls(Calls):
     async def _close(self, address: str, session_id: int) -> bool:
         """Whether the node has given a final answer."""
         call = SessionsStub(self.channels.get(address)).Close(pb.CloseSessionRequest(session_id=session_id))
-        closing = asyncio.ensure_future(call)
         try:
-            if await self._wait_while_leading(closing):
-                return False
-            closing.result()
+            await self.while_leading(address, call)
         except grpc.aio.AioRpcError as error:
             return not may_retry(error)
-        finally:
-            closing.cancel()
         return True
 
     async def _next_to_ask(self, last: str) -> str:
         """The leader, or ``last`` during an election; ``""`` if too few nodes run to wait for one."""
-        statuses = await self._statuses()
+        statuses = await self._statuses(self._addresses())
         if leaders := [address for address, status in statuses.items() if is_leader(status)]:
             leader = max(leaders, key=lambda address: statuses[address].term)
             self._term = statuses[leader].term
             return leader
         return last if len({status.id for status in statuses.values()}) > 1 else ""
 
-    async def _wait_while_leading(self, call: asyncio.Future[Any]) -> str:
-        """Wait for a call to the leader; if a later term has a leader first, returns its address instead of ``""``."""
-
-        async def successor() -> str:
-            wait_s = ATTEMPT_S
-            while True:
-                await asyncio.sleep(wait_s * (1 + self.jitter()))
-                wait_s *= 2  # many clients that wait must not keep a busy leader from answering
-                for status in (await self._statuses()).values():
-                    if status.term > self._term and status.leader_address:
-                        return status.leader_address
-
-        search = asyncio.create_task(successor())
-        try:
-            await asyncio.wait([call, search], return_when=asyncio.FIRST_COMPLETED)
-            return "" if call.done() else search.result()
-        finally:
-            search.cancel()
-
-    async def _statuses(self) -> dict[str, StatusResponse]:
-        """The status of each node of the client's cluster that answers."""
-        addresses, own = self._addresses(), self.channels.cluster.id
-        found = zip(
-            addresses, await asyncio.gather(*(status_at(each, self.channels) for each in addresses)), strict=True
-        )
-        return {address: status for address, status in found if status is not None and own in ("", status.cluster_id)}
-
     def keep_alive(self, address: str, session_id: int, done: Callable[[int | CallFailure], None]) -> None:
         """See :class:`matchengine.replication.client.contracts.SessionWorld`."""
         self.spawn(self._keep_alive(address, session_id, done))
 
     async def _keep_alive(self, address: str, session_id: int, done: Callable[[int | CallFailure], None]) -> None:
-        stub = SessionsStub(self.channels.get(address))
+        stub, request = SessionsStub(self.channels.get(address)), pb.KeepAliveRequest(session_id=session_id)
         result: int | CallFailure
         try:
-            result = (await stub.KeepAlive(pb.KeepAliveRequest(session_id=session_id), timeout=ATTEMPT_S)).status
+            result = (
+                await self.while_leading(address, stub.KeepAlive(request, timeout=max(self.timeout_s, ATTEMPT_S)))
+            ).status
             self.nodes.answered(address)
         except grpc.aio.AioRpcError as error:
             result = failure(error)

@@ -19,8 +19,9 @@ from typing import Any, Final, TypeAlias
 import grpc
 
 from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.cluster_check import adopt_identity, learn_cluster, status_at
+from matchengine.replication.client.cluster_check import adopt_identity, learn_cluster
 from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.shared_reads import stub_on
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationRequest, GetConfigurationResponse
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
@@ -170,9 +171,11 @@ class KnownNodes:
             self._add(leader)
         self._due_s = time.monotonic() + SURVEY_S
 
-    async def learn_members(self, address: str, timeout_s: float) -> Sequence[GetConfigurationResponse.Server]:
+    async def learn_members(
+        self, address: str, timeout_s: float = ATTEMPT_S
+    ) -> Sequence[GetConfigurationResponse.Server]:
         """The members that one node knows, which are remembered; none if it does not answer."""
-        stub = RaftAdminStub(self.channels.get(address))
+        stub = stub_on(self.channels.get(address), RaftAdminStub)
         try:
             response: GetConfigurationResponse = await stub.GetConfiguration(
                 GetConfigurationRequest(), timeout=timeout_s
@@ -183,12 +186,19 @@ class KnownNodes:
         self._members = [*(each for each in self._members if each not in named), *named][-_MAX_MEMBERS:]
         return response.servers
 
+    async def members_at(self, address: str) -> Sequence[GetConfigurationResponse.Server]:
+        """As :meth:`learn_members`, with the time limit of a probe; concurrent callers share one call."""
+        servers: Sequence[GetConfigurationResponse.Server] = await asyncio.shield(
+            self._begin(self.learn_members, address)
+        )
+        return servers
+
     def ask_for_members(self, address: str) -> None:
         """Learn the members from a node that cannot serve.  One that was removed knows no leader, but knows them."""
         self._begin(self._ask_for_members, address)
 
     async def _ask_for_members(self, address: str) -> None:
-        if await self.learn_members(address, ATTEMPT_S):
+        if await self.members_at(address):
             await adopt_identity(self.given, self.channels)
         await asyncio.sleep(ATTEMPT_S)  # during an election, calls fail far more often than members change
 
@@ -202,7 +212,7 @@ class KnownNodes:
 
     async def _take_survey(self, first: str) -> None:
         for address in self.in_order(self.surveys, self.surveys, first):
-            if servers := await self.learn_members(address, ATTEMPT_S):
+            if servers := await self.members_at(address):
                 nonvoters = [each.address for each in servers if each.suffrage != GetConfigurationResponse.Server.VOTER]
                 break
         else:
@@ -220,7 +230,7 @@ class KnownNodes:
 
     async def _probe(self, address: str) -> None:
         """Find out whether a node is of the client's cluster, and has recovered if it had failed."""
-        status = await status_at(address, self.channels)
+        status = await self.channels.try_status(address)
         if status is not None and (self.accept(address, status) or address in self.given):
             if status.leader_address:
                 self._failed.discard(address)

@@ -20,7 +20,7 @@ from grpc_health.v1.health_pb2_grpc import HealthStub
 
 from matchengine.errors import NoLeaderError
 from matchengine.replication.client.channel_pool import Channels
-from matchengine.replication.client.cluster_check import learn_cluster, require_cluster, status_at
+from matchengine.replication.client.cluster_check import learn_cluster, require_cluster
 from matchengine.replication.client.forking import require_no_inherited_connections
 from matchengine.replication.client.grpc_calls import Calls, may_retry, refusal
 from matchengine.replication.client.known_nodes import KnownNodes
@@ -100,7 +100,7 @@ class LeaderFinder:
 async def no_leader(addresses: Sequence[str], channels: Channels, timeout_s: float) -> NoLeaderError:
     """The error for a search that found none, with what each node says about itself when asked once more."""
     statuses = dict(
-        zip(addresses, await asyncio.gather(*(status_at(each, channels) for each in addresses)), strict=True)
+        zip(addresses, await asyncio.gather(*(channels.try_status(each) for each in addresses)), strict=True)
     )
     for address, status in statuses.items():
         if status is not None and is_leader(status) and channels.cluster.id in ("", status.cluster_id):

@@ -41,6 +41,8 @@ class LeaderSearch:
         self._hints: dict[str, None] = {} if hints is None else hints
         self._asked: set[str] = set()
         self.is_on = False
+        #: The nodes that have said during this search that they do not lead.
+        self.not_leading = set[str]()
         #: The number of the search; answers to earlier ones are ignored.
         self._round = 0
 
@@ -60,6 +62,7 @@ class LeaderSearch:
     def stop(self) -> None:
         """End the search."""
         self._round += 1
+        self.not_leading.clear()
         self.is_on = False
 
     def hint(self, address: str) -> None:
@@ -87,6 +90,7 @@ class LeaderSearch:
                 return
             self._nodes.later(pause_s(self._nodes.jitter()), again)
             if status is not None:
+                self.not_leading.add(address)
                 self.hint(status.leader_address)
                 self._ask(status.leader_address, found)
 

@@ -65,16 +65,16 @@ class ReadsInTurn:
         read = _Read(self, order, lambda channel: call(stub_on(channel, stub)), patience_s)
         with waiting(nodes.given, channels.cluster):
             address, answer = await read.first_answer()
-            while not channels.cluster.has_answered:
-                if await confirm_cluster(address, nodes.given, channels):
-                    await nodes.learn_members(address, ATTEMPT_S)
-                    break
+            is_first = not channels.cluster.has_answered
+            while not (channels.cluster.has_answered or await confirm_cluster(address, nodes.given, channels)):
                 address, answer = await read.first_answer()
         await notice_upgrade(address, nodes.given, channels)
         # Once for all reads that began together.
         if self._turn == turn and not channels.is_leader(order[0]):
             self._turn, self._first = turn + 1, ""
         nodes.answered(address, getattr(answer, "index", 0))
+        if is_first:
+            await nodes.members_at(address)  # this node may be the next to fail
         return answer
 
 

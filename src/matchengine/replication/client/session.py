@@ -12,6 +12,7 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from types import TracebackType
 from typing import Any, Final, Generic, Protocol, Self, TypeAlias, TypeVar
+from weakref import WeakValueDictionary
 
 import grpc
 
@@ -23,6 +24,7 @@ from matchengine.errors import (
     UnknownOutcomeError,
     WrongClusterError,
 )
+from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
 from matchengine.replication.client.command_queue import LoneCommand, MovedError
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, SliceBounds
@@ -47,6 +49,10 @@ NewStream: TypeAlias = Callable[["ClientSession[Any, Any]", Calls, str], Command
 TIMEOUT_S: Final = 10.0
 #: As many requests as a node reads ahead on a stream.  With half as many, large batches leave it idle at times.
 WINDOW: Final = 64
+#: How many clients with one event loop and the same addresses open at a time.  Each makes a connection, and a thousand
+#: TLS handshakes at once would keep the leader from sending heartbeats.
+_MAX_OPENING: Final = 128
+_turns = WeakValueDictionary[tuple[asyncio.AbstractEventLoop, tuple[str, ...]], asyncio.Semaphore]()
 
 
 class ClientAnswer(Protocol):
@@ -193,11 +199,12 @@ class ClientSession(Generic[C, A]):
         self._failure, self._calls.timeout_s = None, timeout_s
         self._loop = asyncio.get_running_loop()
         self._opened = self._loop.create_future()
-        self.driver.begin()
         deadline_s = self._loop.time() + timeout_s
+        turn = _turns.setdefault((self._loop, self._nodes.given), asyncio.Semaphore(_MAX_OPENING))
         try:
             with waiting(self._nodes.given, self._nodes.channels.cluster):
-                async with asyncio.timeout_at(deadline_s):
+                async with asyncio.timeout_at(deadline_s), turn:
+                    self.driver.begin()
                     await self._opened
                 await self._nodes.meet(self.leader, max(deadline_s - self._loop.time(), ATTEMPT_S))
         except WrongClusterError as error:
@@ -282,9 +289,8 @@ class ClientSession(Generic[C, A]):
             leader = self.leader
             lone.called()
             try:
-                response = await call(
-                    self._calls.channels.get(leader), self.session_id, lone.sequence, self.acknowledged
-                )
+                calling = call(self._calls.channels.get(leader), self.session_id, lone.sequence, self.acknowledged)
+                response = await self._calls.while_leading(leader, calling)
                 lone.answered(response.sequence, response.status)
             except MovedError:
                 self.driver.moved_from(leader, "")
@@ -461,7 +467,8 @@ class SessionClient(Generic[C, A]):
     ) -> None:
         self.addresses = parse_addresses(addresses)
         self.timeout_s = timeout_s
-        self.channels = Channels(tls, cluster=cluster)
+        # A session asks all nodes at once, so it can wait for a slow handshake as long as a node does.
+        self.channels = Channels(tls, cluster=cluster, connect_s=HANDSHAKE_S)
         self.nodes = KnownNodes(self.addresses, self.channels)
         self.session = ClientSession(wire, self.nodes, name=name, window=window, new_stream=new_stream)
 

@@ -56,7 +56,6 @@ _SERVICE_OPTIONS: Final = (
     _LARGE_FRAMES,
     _LOOKAHEAD,
     ("grpc.max_reconnect_backoff_ms", 200),
-    (_CONNECT_MS, 1000),
     # Nodes from before slices send the answer to a sweep through a large book in one message.
     ("grpc.max_receive_message_length", MAX_MESSAGE_BYTES),
     ("grpc.max_send_message_length", _MAX_REQUEST_BYTES),
@@ -90,13 +89,14 @@ _TLS_OPTIONS: Final = (("grpc.max_connection_age_ms", 3_600_000),)
 
 
 def service_channel(
-    address: str, tls: TlsDirectory | None = None, max_unread_bytes: int | None = None
+    address: str, tls: TlsDirectory | None = None, max_unread_bytes: int | None = None, connect_s: float = 1.0
 ) -> grpc.aio.Channel:
     """A channel to the services of the node at ``address``, for clients and for other nodes.
 
     ``max_unread_bytes`` is a fixed window of flow control for each call.  By itself gRPC widens it to many megabytes.
+    One attempt to connect may take ``connect_s``.
     """
-    options = dict(_SERVICE_OPTIONS)
+    options = dict((*_SERVICE_OPTIONS, (_CONNECT_MS, int(1000 * connect_s))))
     if max_unread_bytes is not None:
         options |= {_LOOKAHEAD[0]: max_unread_bytes, "grpc.http2.bdp_probe": 0}
     return _channel(address, tuple(options.items()), tls, ANY_NODE)

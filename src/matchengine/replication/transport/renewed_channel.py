@@ -40,10 +40,17 @@ class RenewedChannel:
         self._channel, self._made_at = self._make(), self._clock()
         self._calls[self._channel] = WeakSet()
 
+    def look_up_again(self) -> None:
+        """Make new calls on a new connection, because this one may lead to the host's former IP address."""
+        if self._is_old():
+            self._renew()
+
+    def _is_old(self) -> bool:
+        return self._clock() - self._made_at >= _RENEW_S
+
     def _method(self, kind: str, *method: Any, **codecs: Any) -> Callable[..., Any]:
         def call(*arguments: Any, **options: Any) -> Any:
-            is_old = self._clock() - self._made_at >= _RENEW_S
-            if is_old and self._channel.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE:
+            if self._is_old() and self._channel.get_state() is grpc.ChannelConnectivity.TRANSIENT_FAILURE:
                 self._renew()
             begun = getattr(self._channel, kind)(*method, **codecs)(*arguments, **options)
             self._calls[self._channel].add(begun)

@@ -629,8 +629,8 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             try:
                 if isinstance(request, pb.SetRulesRequest) and request.rules.maker_rebate:
                     # A leader that knows no assets would ignore the rebate, and set the other rules.
-                    await MarketDataStub(channel).Assets(pb.AssetsRequest(), timeout=ATTEMPT_S)
-                return await getattr(stub(channel), method)(request, timeout=ATTEMPT_S)
+                    await MarketDataStub(channel).Assets(pb.AssetsRequest())
+                return await getattr(stub(channel), method)(request)
             except grpc.aio.AioRpcError as error:
                 if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
                     raise

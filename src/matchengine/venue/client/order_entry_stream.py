@@ -15,8 +15,6 @@ from matchengine.replication.client.grpc_calls import Calls, failure
 from matchengine.replication.client.order_entry_frames import OrderEntryFrames
 from matchengine.replication.client.session import ClientSession
 from matchengine.replication.ingress.order_frames import ReportsFrame
-from matchengine.v1.cluster_pb2 import StatusRequest
-from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.exchange_pb2 import SubmitResponse
 
 
@@ -64,21 +62,23 @@ class OrderEntryStream(asyncio.Protocol):
     # --- the connection --------------------------------------------------------------------
 
     async def _connect(self) -> None:
-        stub = ClusterStub(self._calls.channels.get(self._leader))
+        calls, leader = self._calls, self._leader
+        timeout_s = max(calls.timeout_s, ATTEMPT_S)
         try:
-            address = (await stub.Status(StatusRequest(), timeout=ATTEMPT_S)).order_entry
+            address = (await calls.while_leading(leader, calls.channels.status(leader, timeout_s))).order_entry
             if not address:
                 self.failed(
                     CallFailure(f"{self._leader} leads and has no port for binary order entry", may_retry=False)
                 )
                 return
             host, _, port = address.rpartition(":")
-            async with asyncio.timeout(ATTEMPT_S):
-                context = self._calls.channels.tls_context()
+            async with asyncio.timeout(timeout_s):
+                context = calls.channels.tls_context()
                 name = None if context is None else ANY_NODE
-                await asyncio.get_running_loop().create_connection(
+                connecting = asyncio.get_running_loop().create_connection(
                     lambda: self, host.strip("[]"), int(port), ssl=context, server_hostname=name
                 )
+                await calls.while_leading(leader, connecting)
             # Without commands in flight, nothing else would notice a node that accepts connections and hangs.
             async with asyncio.timeout(TIMEOUT_S):
                 await self._resumed.wait()
