@@ -213,7 +213,8 @@ async def test_an_older_version_takes_the_snapshot_of_a_newer_one_and_starts_aga
         for _ in range(2):
             async with Node(second, machine(Put)()) as node:
                 await leader.add_nonvoter("b", second.address)
-                while (await node.status()).applied_index < index:  # noqa: ASYNC110
+                while (status := await node.status()).applied_index < index:
+                    assert not status.is_shut_down
                     await asyncio.sleep(0.01)
                 assert node.machine.keys == ["a"]
     assert caplog.text.count("restored without Store.limit") == 2

@@ -95,6 +95,8 @@ class Context:
         self.traps = Traps()
         #: Whether clients send no more commands.
         self.is_closing = False
+        #: Whether timers apply no more commands; with one that repeats, the cluster would never come to rest.
+        self.are_timers_stopped = False
         #: Whether exchange time may have gone back, so that the times of batches do not tell their order.
         self.may_repair_time = False
         self._processes = 0

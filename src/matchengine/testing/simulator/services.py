@@ -254,7 +254,7 @@ class SimulatedServices:
         return ordered_json(self.process.answer(int(request)))
 
     async def _poll(self, timers: Timers) -> None:
-        while True:
+        while not self.process.context.are_timers_stopped:
             await self.sleep(INTERVAL_S)
             with suppress(MatchEngineError):
                 await timers.poll()

@@ -165,7 +165,9 @@ class _Simulation:
 
         if self._comes_true(all_have_answers, bound, "a client gets no answers"):
             world.is_closing = True
-            if self._catch_up(bound) and self._timers_fire() and self._catch_up(bound):
+            self._wait_for_timers()
+            world.are_timers_stopped = True
+            if self._catch_up(bound):
                 self._compare()
                 self._comes_true(self._nothing_is_held, bound, "something is kept that no request needs", MEMORY)
                 self._comes_true(self._idle_sessions_are_over, bound, "an idle session stays", IDLE_SESSIONS)
@@ -173,10 +175,13 @@ class _Simulation:
                 self._wait_for_watchers()
                 self._ask_a_restarted_node()
 
-    def _timers_fire(self) -> bool:
-        """Whether the timers that are due soon apply their commands, now that no client sends any."""
+    def _wait_for_timers(self) -> None:
+        """Check that the timers that are due soon apply their commands, once no client sends any."""
         world = self._world
-        alarms, horizon = timers_of(world.checkers.oracle.user).values(), world.timeline.now + _TIMERS_US
+        if not (alarms := timers_of(world.checkers.oracle.user).values()):
+            return
+        self._comes_true(self._clients_rest, world.timeline.now + RECOVERY_US, "a client gets no answers")
+        horizon = world.timeline.now + _TIMERS_US
 
         def is_one_due() -> bool:
             leader, ahead_ns = world.leader(), (horizon - world.timeline.now) * 1000
@@ -188,9 +193,7 @@ class _Simulation:
 
         while world.timeline.now < horizon and is_one_due():
             fires = partial(has_fired, world.counts[TIMER_COMMANDS])
-            if not self._comes_true(fires, horizon + _ANSWERED_US, "a timer is due and applies no command", TIMERS):
-                return False
-        return True
+            self._comes_true(fires, horizon + _ANSWERED_US, "a timer is due and applies no command", TIMERS)
 
     def _wait_for_watchers(self) -> None:
         world = self._world
@@ -284,10 +287,13 @@ class _Simulation:
         members = {server.address for server in leader.process.core.membership.latest.servers}
         return members.isdisjoint(client.known_addresses)
 
+    def _clients_rest(self) -> bool:
+        return all(client.is_resting or self._is_cut_off(client) for client in self._world.clients)
+
     def _all_are_as_far(self) -> bool:
         """Whether no client has a command in flight, and all members have applied everything that the leader has."""
         world = self._world
-        if not all(client.is_resting or self._is_cut_off(client) for client in world.clients):
+        if not self._clients_rest():
             return False
         leader = world.leader()
         if leader is None or leader.process is None:
