@@ -68,7 +68,7 @@ func runBridged(s settings, b *bridge) (err error) {
 		go newMemoryLimit(port, int64(s.memory)<<20).enforce()
 	}
 	options := slices.Concat(access.serverOptions, services.serverOptions(), cluster.serverOptions(), refuseMalformed())
-	server := grpc.NewServer(options...)
+	server := grpc.NewServer(append(options, refuseOwnCalls(s.raftID))...)
 	node.transport.Register(server)
 	b.serve(node.raft)
 	return server.Serve(port)

@@ -64,12 +64,15 @@ func openNode(s settings, machine raft.FSM, kept *stores, dial ...grpc.DialOptio
 	if err := finishInstall(kept); err != nil {
 		return nil, err
 	}
-	peers := transport.New(raft.ServerAddress(s.address), slices.Concat(reconnecting(s.electionTimeout), forBatches(), dial))
+	check := newPeerCheck()
+	options := slices.Concat(reconnecting(s.electionTimeout), check.dialOptions(), forBatches(), dial)
+	peers := transport.New(raft.ServerAddress(s.address), options)
 	guard := newInstallGuard(peers.Transport(), kept.logs)
 	r, err := raft.NewRaft(configure(s), machine, guard.logs, kept.stable, kept.snapshots, guard)
 	if err != nil {
 		return nil, fmt.Errorf("raft: %w", err)
 	}
+	check.raft.Store(r)
 	go guard.relay(r)
 	return &node{r, peers}, nil
 }

@@ -31,7 +31,6 @@ func reconnecting(connect time.Duration) []grpc.DialOption {
 	return []grpc.DialOption{
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: max(minPeerConnect, connect)}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: peerPing, Timeout: peerSilence}),
-		grpc.WithContextDialer(dialPeer), // also keeps gRPC from a proxy in the environment, which is meant for the web
 	}
 }
 

@@ -35,7 +35,7 @@ func (p peerCredentials) ClientHandshake(
 	if time.Now().After(ownEnd) {
 		return nil, nil, fmt.Errorf("the certificate of this node expired on %v", ownEnd)
 	}
-	secured, info, err := credentials.NewTLS(p.files.Client(p.memberAt(address))).ClientHandshake(ctx, address, conn)
+	secured, info, err := credentials.NewTLS(p.files.Client(memberAt(p.raft.Load(), address))).ClientHandshake(ctx, address, conn)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -46,16 +46,4 @@ func (p peerCredentials) ClientHandshake(
 // Clone implements credentials.TransportCredentials.
 func (p peerCredentials) Clone() credentials.TransportCredentials {
 	return p
-}
-
-// memberAt is the id of the member with this address, or "" before Raft has started and for addresses of no member.
-func (p peerCredentials) memberAt(address string) string {
-	if r := p.raft.Load(); r != nil {
-		for _, server := range r.GetConfiguration().Configuration().Servers {
-			if string(server.Address) == address {
-				return string(server.ID)
-			}
-		}
-	}
-	return ""
 }
