@@ -43,8 +43,8 @@ def test_a_directory_says_for_whom_it_is(directory):
 
 def test_files_are_verified_again_only_when_they_have_changed(certificates, directory, monkeypatch):
     verified = []
-    shake_hands = directory_module._shake_hands
-    monkeypatch.setattr(directory_module, "_shake_hands", lambda *ends: verified.append(ends) or shake_hands(*ends))
+    examine = directory_module._examine
+    monkeypatch.setattr(directory_module, "_examine", lambda *ends: verified.append(ends) or examine(*ends))
     assert read_credentials(directory) == read_credentials(directory)
     assert len(verified) == 1
     take(certificates, "ours/ada", directory)

@@ -11,15 +11,22 @@ import math
 import os
 import ssl
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from matchengine.replication.auth.certificate_faults import (
+    NOT_FOR_CLIENTS,
+    NOT_FOR_SERVERS,
+    WRONG_PURPOSE,
+    key_fault,
+    name_fault,
+)
 from matchengine.replication.auth.expiry import CertificateExpiry, end_in, remedy
-from matchengine.replication.auth.identity import Identity, parse_identity
+from matchengine.replication.auth.identity import ANY_NODE, AccessRole, Identity, host_of, parse_identity
 from matchengine.util.user_files import expand_home
 
 AUTHORITIES: Final = "ca.crt"
@@ -50,6 +57,8 @@ class Credentials(msgspec.Struct, frozen=True):
     hosts: tuple[str, ...] = ()
     #: When the authority ends that has signed the certificate.
     authority_ends_at: float = math.inf
+    #: Why some connections cannot be made with it, although its authority has signed it.
+    faults: tuple[str, ...] = ()
 
     @property
     def expiries(self) -> tuple[CertificateExpiry, CertificateExpiry]:
@@ -61,6 +70,8 @@ class _Verified(NamedTuple):
     """The fields of a certificate, and the contexts in which it is shown."""
 
     details: dict[str, Any]
+    der: bytes
+    may_serve: bool
     server_context: ssl.SSLContext
     client_context: ssl.SSLContext
 
@@ -93,6 +104,8 @@ class TlsDirectory:
         return next((expiry for expiry in self.current.expiries if expiry.has_passed), None)
 
     def _announce(self) -> None:
+        if faults := self._current.faults:
+            _log_once(logging.WARNING, faults_text(self.directory, faults), day(time.time()))
         for expiry in self._current.expiries:
             if expiry.is_near:
                 _log_once(logging.ERROR if expiry.has_passed else logging.WARNING, str(expiry), day(time.time()))
@@ -107,6 +120,8 @@ class TlsDirectory:
                 return  # files are still arriving
             if found.identity != self._current.identity:
                 raise ValueError(f"tls: {self.directory} is for {found.identity} now, not for {self._current.identity}")
+            if faults := [fault for fault in found.faults if fault not in self._current.faults]:
+                raise ValueError(faults_text(self.directory, faults))
         except ValueError as error:
             if stamp != self._refused:
                 _logger.warning("%(error)s; the files from before stay in force", {"error": error})
@@ -123,6 +138,11 @@ def _log_once(level: int, text: str, today: str) -> None:
     """Once a day, however many clients of the process use the certificate."""
     del today
     _logger.log(level, "%(notice)s", {"notice": text})
+
+
+def faults_text(directory: Path, faults: Sequence[str]) -> str:
+    """The message about :attr:`Credentials.faults`."""
+    return f"tls: connections with {directory / CERTIFICATE} will fail: {'; '.join(faults)} (see docs/security.md)"
 
 
 def current(tls: TlsDirectory | None) -> Credentials | None:
@@ -146,11 +166,14 @@ def _stamp(directory: Path) -> tuple[object, ...]:
 def read_credentials(directory: Path, now: float | None = None) -> Credentials:
     """The files in ``directory``; ValueError unless they fit together and are in force at ``now``, in epoch seconds."""
     authorities, certificate, key = (_read(directory, name) for name in (AUTHORITIES, CERTIFICATE, KEY))
-    details, server, client = _verified(directory, _stamp(directory))
+    details, der, may_serve, server, client = _verified(directory, _stamp(directory))
     names = details.get("subjectAltName", ())
     uris = [value for kind, value in names if kind == "URI"]
     if len(uris) != 1:
-        raise ValueError(f"tls: {directory / CERTIFICATE} has {len(uris)} URIs; one names the node or the client")
+        raise ValueError(
+            f"tls: {directory / CERTIFICATE} has {len(uris)} URIs; one names the node or the client, as the subject "
+            "alternative name spiffe://matchengine/ROLE/NAME"
+        )
     try:
         identity = parse_identity(uris[0])
     except ValueError as error:
@@ -167,7 +190,14 @@ def read_credentials(directory: Path, now: float | None = None) -> Credentials:
     # An intermediate authority, which comes with the certificate, is not among them.
     signers = [each for each in trusted if each["subject"] == details["issuer"]] or trusted
     authority_ends_at = max(map(end_in, signers), default=ends_at)
-    return Credentials(identity, authorities, certificate, key, server, client, ends_at, hosts, authority_ends_at)
+    faults = [key_fault(der)]
+    if identity.role is AccessRole.NODE:
+        faults += ["" if may_serve else NOT_FOR_SERVERS]
+        faults += [name_fault(hosts, host) for host in (ANY_NODE, host_of(identity.name))]
+    found = tuple(filter(None, faults))
+    return Credentials(
+        identity, authorities, certificate, key, server, client, ends_at, hosts, authority_ends_at, found
+    )
 
 
 def day(seconds: float) -> str:
@@ -204,8 +234,10 @@ def _verified(directory: Path, stamp: tuple[object, ...]) -> _Verified:
             context.minimum_version = ssl.TLSVersion.TLSv1_2
             context.load_verify_locations(directory / AUTHORITIES)
             context.load_cert_chain(directory / CERTIFICATE, directory / KEY, password="")
-        return _Verified(_details_in(server, client), server, client)
+        return _examine(server, client)
     except ssl.SSLCertVerificationError as error:
+        if error.verify_code == WRONG_PURPOSE:
+            raise ValueError(faults_text(directory, [NOT_FOR_CLIENTS])) from None
         raise ValueError(
             f"tls: no authority in {directory / AUTHORITIES} has signed {directory / CERTIFICATE}: "
             f"{error.verify_message}"
@@ -215,19 +247,23 @@ def _verified(directory: Path, stamp: tuple[object, ...]) -> _Verified:
         raise ValueError(f"tls: the files in {directory} do not fit together: {reason}") from None
 
 
-def _details_in(server: ssl.SSLContext, client: ssl.SSLContext) -> dict[str, Any]:
-    """The fields of the certificate that both have, which may be one for clients only, or have ended."""
+def _examine(server: ssl.SSLContext, client: ssl.SSLContext) -> _Verified:
+    """The certificate that both have, which may be one for clients only, or have ended."""
     flags = server.verify_flags
-    server.verify_flags |= ssl.VerifyFlags(_NO_CHECK_TIME)
-    client.check_hostname, client.verify_mode = False, ssl.CERT_NONE
-    details = _shake_hands(server, client)
-    server.verify_flags = flags
+    server.verify_flags = client.verify_flags = flags | ssl.VerifyFlags(_NO_CHECK_TIME)
+    client.check_hostname, may_serve = False, True
+    try:
+        seen = _shake_hands(server, client)
+    except ssl.SSLCertVerificationError:
+        client.verify_mode, may_serve = ssl.CERT_NONE, False
+        seen = _shake_hands(server, client)
+    server.verify_flags = client.verify_flags = flags
     client.verify_mode, client.check_hostname = ssl.CERT_REQUIRED, True
-    return details
+    return _Verified(seen.getpeercert() or {}, seen.getpeercert(binary_form=True) or b"", may_serve, server, client)
 
 
-def _shake_hands(server: ssl.SSLContext, client: ssl.SSLContext) -> dict[str, Any]:
-    """The client's certificate as the server sees it."""
+def _shake_hands(server: ssl.SSLContext, client: ssl.SSLContext) -> ssl.SSLObject:
+    """The server's end of a connection, which has the client's certificate."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     serving = server.wrap_bio(to_server, to_client, server_side=True)
     calling = client.wrap_bio(to_client, to_server)
@@ -238,4 +274,4 @@ def _shake_hands(server: ssl.SSLContext, client: ssl.SSLContext) -> dict[str, An
             end.do_handshake()
         except ssl.SSLWantReadError:
             waiting.append(end)
-    return serving.getpeercert() or {}
+    return serving

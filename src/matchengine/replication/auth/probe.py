@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from matchengine.errors import MatchEngineError
+from matchengine.replication.auth.certificate_faults import NOT_FOR_SERVERS, WRONG_PURPOSE, key_fault, name_fault
 from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY, read_credentials
 from matchengine.replication.auth.identity import ANY_NODE, Identity, parse_identity
 
@@ -21,10 +22,10 @@ _HAS_EXPIRED: Final = 10
 _HELLO: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes((0, 0, 0, 4, 0, 0, 0, 0, 0))
 
 
-def explain_silence(address: str, directory: str) -> str:
+def explain_silence(address: str, directory: str, host: str = ANY_NODE) -> str:
     """Why a client with the certificate in ``directory``, or with none, hears nothing from a node that listens.
 
-    ``""`` if the reason is not TLS.
+    ``""`` if the reason is not TLS.  The node's certificate must be valid for ``host``.
     """
     with contextlib.suppress(OSError), _connect(address, _SHORT_S) as plain:
         if not directory:
@@ -32,7 +33,7 @@ def explain_silence(address: str, directory: str) -> str:
             return reason if _talks_tls(plain) else ""
         try:
             read_credentials(Path(directory))  # the client's own certificate may have expired since its start
-            _shake_hands(plain, address, Path(directory))
+            _shake_hands(plain, address, Path(directory), host)
         except (MatchEngineError, ValueError) as error:
             return str(error)
     return ""
@@ -61,15 +62,16 @@ def probe(address: str, directory: str) -> tuple[Identity, str]:
         raise MatchEngineError(f"nothing answers at {address}: {error.strerror or error}") from None
 
 
-def _shake_hands(plain: socket.socket, address: str, directory: Path) -> tuple[Identity, str]:
+def _shake_hands(plain: socket.socket, address: str, directory: Path, host: str = ANY_NODE) -> tuple[Identity, str]:
     """As :func:`probe`; TimeoutError if the node is silent, which has nothing to do with TLS."""
     try:
-        connection = _context(directory).wrap_socket(plain, server_hostname=ANY_NODE)
+        connection = _context(directory).wrap_socket(plain)
     except TimeoutError:
         raise
     except ssl.SSLCertVerificationError as error:
         trusted = f"{directory / AUTHORITIES} has the authorities that are trusted here"
-        hint = "`matchengine cert node` makes a new one" if error.verify_code == _HAS_EXPIRED else trusted
+        hints = {_HAS_EXPIRED: "`matchengine cert node` makes a new one", WRONG_PURPOSE: NOT_FOR_SERVERS}
+        hint = hints.get(error.verify_code, trusted)
         raise MatchEngineError(
             f"the certificate of the node at {address} is not accepted: {error.verify_message}; {hint}"
         ) from None
@@ -79,9 +81,13 @@ def _shake_hands(plain: socket.socket, address: str, directory: Path) -> tuple[I
             "the node there was started without --tls, or it is another program"
         ) from None
     with connection:
-        _require_welcome(connection, address)
         details: dict[str, Any] = connection.getpeercert() or {}
-        uri = next((value for kind, value in details["subjectAltName"] if kind == "URI"), "")
+        names = details.get("subjectAltName", ())
+        hosts = (value for kind, value in names if kind == "DNS")
+        if fault := name_fault(hosts, host) or key_fault(connection.getpeercert(binary_form=True) or b""):
+            raise MatchEngineError(f"the certificate of the node at {address} is not accepted: {fault}")
+        _require_welcome(connection, address, directory)
+        uri = next((value for kind, value in names if kind == "URI"), "")
         return parse_identity(uri), str(connection.version())
 
 
@@ -92,13 +98,14 @@ def _connect(address: str, timeout_s: float) -> socket.socket:
 
 def _context(directory: Path) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False  # OpenSSL's error would not say what to add
     context.load_verify_locations(directory / AUTHORITIES)
     context.load_cert_chain(directory / CERTIFICATE, directory / KEY)
     context.set_alpn_protocols(["h2"])
     return context
 
 
-def _require_welcome(connection: ssl.SSLSocket, address: str) -> None:
+def _require_welcome(connection: ssl.SSLSocket, address: str, directory: Path) -> None:
     """The node judges the client's certificate only after the client has finished its part."""
     reason = "it closed the connection"
     with contextlib.suppress(TimeoutError):
@@ -108,7 +115,6 @@ def _require_welcome(connection: ssl.SSLSocket, address: str) -> None:
                 return
         except OSError as error:
             reason = getattr(error, "reason", None) or reason
-    raise MatchEngineError(
-        f"the node at {address} does not accept the certificate shown to it ({reason}): "
-        "it is from an authority that the node does not trust, or has ended by the node's clock"
-    )
+    unknown = "it is from an authority that the node does not trust, or has ended by the node's clock"
+    why = "; ".join(read_credentials(directory).faults) or unknown
+    raise MatchEngineError(f"the node at {address} does not accept the certificate shown to it ({reason}): {why}")

@@ -14,13 +14,15 @@ from matchengine.errors import MachineError, MatchEngineError, StoppedError, tex
 from matchengine.replication.admission.admission import Admission
 from matchengine.replication.admission.expiring_calls import ExpiringCalls
 from matchengine.replication.admission.guard import Guard, caller, forwarded_caller
-from matchengine.replication.auth.directory import TlsDirectory
-from matchengine.replication.auth.identity import AccessRole, Identity, node_name
+from matchengine.replication.auth.certificate_faults import name_fault
+from matchengine.replication.auth.directory import TlsDirectory, faults_text
+from matchengine.replication.auth.identity import ANY_NODE, AccessRole, Identity, host_of, node_name
 from matchengine.replication.backends.choose import reserve_ports
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.host.group import Group
 from matchengine.replication.raft.types import Configuration
+from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.cluster_calls import OtherClusters
 from matchengine.replication.transport.grpc_endpoints import add_port, make_server, services_of
 from matchengine.util.bind_errors import bind_failure
@@ -52,7 +54,7 @@ class Host:
         self, config: NodeConfig, machine: StateMachine, add_services: Callable[[grpc.aio.Server], object]
     ) -> None:
         self._config, self._add_services = config, add_services
-        self.tls = open_tls(config)
+        self.tls = open_tls(config, has_clients=isinstance(machine, SessionMachine))
         self.group = Group(config, machine, self.tls, self._group_stopped)
         self.admission = Admission(config, self.group.read_index)
         self._tasks: set[asyncio.Task[None]] = set()
@@ -201,7 +203,7 @@ class Host:
             self._failure = self._failure or error
 
 
-def open_tls(config: NodeConfig) -> TlsDirectory | None:
+def open_tls(config: NodeConfig, *, has_clients: bool = True) -> TlsDirectory | None:
     """The node's certificate; ValueError if it cannot be used, or is for somebody else."""
     if not config.tls:
         return None
@@ -212,6 +214,13 @@ def open_tls(config: NodeConfig) -> TlsDirectory | None:
             f"tls: the certificate in {config.tls} is for {found}, not for node {name}; "
             f"`matchengine cert node {name}` makes one"
         )
+    # Only clients and peers ask for these names.  A node that has none can do without, and has logged a warning.
+    spare = {
+        "" if has_clients else name_fault((), ANY_NODE),
+        "" if len(config.members) > 1 else name_fault((), host_of(name)),
+    }
+    if not spare.issuperset(tls.current.faults):
+        raise ValueError(faults_text(tls.directory, tls.current.faults))
     return tls
 
 
