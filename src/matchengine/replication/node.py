@@ -145,7 +145,8 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         """Make a running node a voter, or give a voter a new address; returns the index of the new configuration.
 
         RefusedError when the node says that its version is too old for the cluster's feature level, or its classes do
-        not fit those of this node.
+        not fit those of this node.  This and the other changes also raise it if no majority of the new voters answers
+        within ten seconds.
         """
         return await self._change(ChangeKind.ADD_VOTER, id, address)
 

@@ -21,6 +21,7 @@ from matchengine import (
     StoppedError,
 )
 from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL
+from matchengine.replication.host import majority_check
 from matchengine.replication.raft.types import HardState
 from matchengine.replication.storage.storage import open_storage
 
@@ -108,6 +109,35 @@ async def test_a_program_that_is_too_old_is_refused_as_soon_as_the_founder_leads
     await cluster.start("b", machine=Words, feature_level=None)
     with pytest.raises(RefusedError, match="start it with a newer version"):
         await (await cluster.leader()).add_voter("b", cluster.members["b"])
+
+
+@pytest.mark.parametrize("there", ["nothing", "another node"])
+async def test_a_single_node_adds_no_voter_that_does_not_run_and_stays_the_leader(cluster, monkeypatch, there):
+    monkeypatch.setattr(majority_check, "WAIT_S", 0.2)
+    await cluster.start("a", bootstrap=True)
+    if there == "another node":
+        await cluster.start("c", listen="")
+    leader = await cluster.leader()
+    with pytest.raises(RefusedError, match=r"without a leader: it needs 2 of 2 voters, and b at \S+ does not answer"):
+        await leader.add_voter("b", cluster.members["c"])
+    await leader.add_nonvoter("b", cluster.members["b"])
+    assert (await leader.status()).configuration.voters() == ("a",)
+
+
+async def test_a_voter_may_start_late_while_the_others_are_a_majority(cluster, monkeypatch):
+    await cluster.start("a", bootstrap=True)
+    leader = await cluster.leader()
+    adding = asyncio.create_task(leader.add_voter("b", cluster.members["b"]))
+    await cluster.start("b", listen="")
+    await adding
+    await leader.add_voter("c", cluster.members["c"])
+    with monkeypatch.context() as patch:
+        patch.setattr(majority_check, "WAIT_S", 0.05)
+        for change in (leader.remove, leader.demote):
+            with pytest.raises(RefusedError, match=r"it needs 2 of 2 voters, and c at \S+ does not answer"):
+                await change("b")
+    await leader.remove("c")
+    assert (await leader.status()).configuration.voters() == ("a", "b")
 
 
 async def test_members_are_added_demoted_and_removed_and_leadership_moves(cluster):

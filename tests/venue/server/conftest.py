@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequenc
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import grpc
 import msgspec
@@ -18,7 +19,7 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Done, EngineStatus, Failure, Outcome, Settle
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.contracts.state_machine import StateMachine
-from matchengine.replication.host import group
+from matchengine.replication.host import feature_levels, group
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.types import Configuration, Entry, Role, Server, Suffrage
@@ -160,6 +161,12 @@ class ServedBackend(MemoryBackend):
             terms_seen=2,
             last_contact_ms=self.last_contact_ms,
         )
+
+
+@pytest.fixture(autouse=True)
+def imaginary_voters(monkeypatch):
+    """The members of a backend in memory run nowhere, so a change of members does not wait for their answers."""
+    monkeypatch.setattr(feature_levels, "require_majority", AsyncMock())
 
 
 class ServedNode(RaftNode):

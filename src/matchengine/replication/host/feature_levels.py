@@ -13,6 +13,7 @@ from matchengine.errors import BusyError, NotLeaderError, RefusedError, cluster_
 from matchengine.replication.backends.cluster_identity import new_identity
 from matchengine.replication.contracts.backend import Outcome
 from matchengine.replication.contracts.levels import CLUSTER_IDENTITY, Levels, MemberLevels, agreed_levels
+from matchengine.replication.host.majority_check import require_majority
 from matchengine.replication.host.member_classes import joining_misfit
 from matchengine.replication.host.peer_calls import LocalMember, ask_levels
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
@@ -171,11 +172,12 @@ class FeatureLevels:
     # --- joining ---------------------------------------------------------------------------
 
     async def change_membership(self, change: ChangeMembership, begin: Callable[[], asyncio.Future[Outcome]]) -> Index:
-        """Start the change by ``begin()``, unless it adds a node that cannot take part.
+        """Start the change by ``begin()``, unless it adds a node that cannot take part or loses the majority.
 
         Changes start in the order of the calls.
         """
         async with self._asking:
+            await require_majority(self._node, change)
             if change.kind in _ADDING:
                 await self._require_able(change)
                 # The levels must not rise before it is a member, which an upgrade would ask.

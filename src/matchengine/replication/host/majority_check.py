@@ -1,0 +1,83 @@
+"""Refuses a change of members after which too few voters would be running.
+
+A new configuration is in force at once.  Without a majority of its voters the leader steps down, and then no node can
+take the change back.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from typing import Final
+
+import grpc
+
+from matchengine.errors import RefusedError
+from matchengine.replication.auth.identity import host_of
+from matchengine.replication.auth.probe import explain_silence
+from matchengine.replication.host.peer_calls import LocalMember
+from matchengine.replication.raft.membership_rules import changed
+from matchengine.replication.raft.proposals import ChangeMembership
+from matchengine.replication.raft.types import Configuration, Server
+from matchengine.replication.transport.grpc_endpoints import peer_channel
+from matchengine.replication.transport.pending import is_refusal
+from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub
+
+#: How long a change waits for its majority: a script may add a node that it has only just started.
+WAIT_S: Final = 10.0
+_PAUSE_S: Final = 0.1
+
+
+async def require_majority(node: LocalMember, change: ChangeMembership) -> None:
+    """Return as soon as a majority of the voters after ``change`` has answered ``node``; otherwise RefusedError."""
+    present = (await node.status()).configuration
+    try:
+        voters = _voters(changed(present, change))
+    except ValueError:
+        return  # the backend refuses the change, as it does on a follower
+    if not node.is_leader or voters == _voters(present):
+        return
+    absent = {server: "does not answer" for server in voters if server.id != node.config.id}
+    asking = [asyncio.create_task(_wait_for(node, server, absent)) for server in absent]
+    majority = len(voters) // 2 + 1
+    try:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(WAIT_S):
+                while len(voters) - len(absent) < majority:
+                    await asyncio.wait([each for each in asking if not each.done()], return_when="FIRST_COMPLETED")
+                return
+    finally:
+        for task in asking:
+            task.cancel()
+    reasons = await asyncio.gather(*(_explain(node, server, why) for server, why in absent.items()))
+    raise RefusedError(
+        f"this change would leave the cluster without a leader: it needs {majority} of {len(voters)} voters, and "
+        f"{'; '.join(reasons)}. Start a node before you add it, and remove voters that are down before others"
+    )
+
+
+def _voters(configuration: Configuration) -> list[Server]:
+    return [server for server in configuration.servers if configuration.is_voter(server.id)]
+
+
+async def _wait_for(node: LocalMember, server: Server, absent: dict[Server, str]) -> None:
+    """Take ``server`` out of ``absent`` when it answers on such a connection as Raft would make."""
+    async with peer_channel(server.address, WAIT_S, node.tls, server.id) as channel:
+        while True:
+            try:
+                status = await ClusterStub(channel).Status(StatusRequest())
+            except grpc.aio.AioRpcError as error:
+                if is_refusal(error):  # a node of HashiCorp's own has no status
+                    break
+            else:
+                if status.id == server.id:
+                    break
+                absent[server] = f"does not answer (node {status.id} is there)"
+            await asyncio.sleep(_PAUSE_S)
+        del absent[server]
+
+
+async def _explain(node: LocalMember, server: Server, why: str) -> str:
+    tls = await asyncio.to_thread(explain_silence, server.address, str(node.config.tls), host_of(server.id))
+    return f"{server.id} at {server.address} {why}" + (f" ({tls})" if tls else "")
