@@ -37,12 +37,31 @@ class ReadClockRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class ReadClockResponse(_message.Message):
-    __slots__ = ("time_ns", "id")
+    __slots__ = ("time_ns", "id", "cluster_id", "checksums")
+    class ChecksumsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: Checksum
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[Checksum, _Mapping]] = ...) -> None: ...
     TIME_NS_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    CHECKSUMS_FIELD_NUMBER: _ClassVar[int]
     time_ns: int
     id: str
-    def __init__(self, time_ns: _Optional[int] = ..., id: _Optional[str] = ...) -> None: ...
+    cluster_id: str
+    checksums: _containers.MessageMap[str, Checksum]
+    def __init__(self, time_ns: _Optional[int] = ..., id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., checksums: _Optional[_Mapping[str, Checksum]] = ...) -> None: ...
+
+class Checksum(_message.Message):
+    __slots__ = ("at", "value")
+    AT_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    at: int
+    value: bytes
+    def __init__(self, at: _Optional[int] = ..., value: _Optional[bytes] = ...) -> None: ...
 
 class StatusRequest(_message.Message):
     __slots__ = ("state_hash", "classes")

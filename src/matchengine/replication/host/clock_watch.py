@@ -31,7 +31,7 @@ from matchengine.replication.replica.clock_comparison import (
 )
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.grpc_endpoints import peer_channel
-from matchengine.v1.cluster_pb2 import ReadClockRequest
+from matchengine.v1.cluster_pb2 import Checksum, ReadClockRequest
 from matchengine.v1.cluster_pb2_grpc import PeerStub
 
 logger = logging.getLogger(__name__)
@@ -47,10 +47,11 @@ _MAX_WAITING: Final = 65_536
 
 
 class ClockWatch:
-    """The clock of ``node``.  All methods run on its event loop."""
+    """The clock of ``node``; ``on_checksums`` gets those that voters send with their time."""
 
-    def __init__(self, node: LocalMember) -> None:
+    def __init__(self, node: LocalMember, on_checksums: Callable[[ServerId, Mapping[str, Checksum]], None]) -> None:
         self._node = node
+        self._on_checksums = on_checksums
         self._comparison: Comparison | None = None
         self._valid_until_ns = 0
         self._waiting: deque[tuple[Callable[[], None], Done]] = deque()
@@ -173,9 +174,11 @@ class ClockWatch:
             if is_older or (hangs and not is_wrong(self.offset_ns or 0)):
                 answers[server.id] = None
         else:
-            if told.id in ("", server.id):  # another member may have taken its former IP address
+            # Another node may have taken its former IP address.
+            if told.id in ("", server.id) and len({told.cluster_id, self._node.cluster_id} - {""}) < 2:
                 answers[server.id] = ClockReading(told.time_ns, asked_ns, time.monotonic_ns())
                 self._idle.setdefault(key, channel)
+                self._on_checksums(server.id, told.checksums)
         finally:
             if self._idle.get(key) is not channel:
                 await channel.close()  # after a failure it would back off, while a new one connects at once

@@ -23,6 +23,7 @@ from matchengine.replication.host.clock_watch import ClockWatch
 from matchengine.replication.host.feature_levels import FeatureLevels
 from matchengine.replication.host.measurements import MeasuredMachine, Measurements
 from matchengine.replication.host.peer_calls import LeaderReader, settler, soon
+from matchengine.replication.host.replica_check import ReplicaCheck
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.group_commit import GroupedProposals
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
@@ -44,10 +45,12 @@ class Group:
         self, config: NodeConfig, machine: StateMachine, tls: TlsDirectory | None, on_stop: Callable[[Exception], None]
     ) -> None:
         self.config, self.machine, self.tls = config, machine, tls
-        self.measurements = Measurements() if config.metrics else None
-        if self.measurements is not None and isinstance(machine, SessionMachine):
-            machine = MeasuredMachine(machine, self.measurements)
-        self.clock = ClockWatch(self)
+        measurements = Measurements()
+        self.measurements = measurements if config.metrics else None
+        if isinstance(machine, SessionMachine):  # also without metrics, for the comparison of replicas
+            machine = MeasuredMachine(machine, measurements)
+        self.replica_check = ReplicaCheck(self, measurements)
+        self.clock = ClockWatch(self, self.replica_check.compare)
         self.backend = make_backend(config, machine, self, tls)
         self.feature_levels = FeatureLevels(self, lambda: self.backend.has_founded, config.feature_level)
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
@@ -77,6 +80,7 @@ class Group:
         """What has to run beside the open group, until it is cancelled."""
         if isinstance(self.machine, SessionMachine):
             yield keep_identity(self.machine, self.backend)
+            yield self.replica_check.keep_hashing()
         yield self.clock.keep_comparing()
         yield self.clock.settle_doubts()
 

@@ -1,4 +1,4 @@
-"""What a node with a metrics port measures while it works: about a microsecond for each entry of the log.
+"""What a node measures while it works: about a microsecond for each entry of the log.
 
 An entry holds a batch of a client, or many small commands, so this is next to nothing for each order.
 """
@@ -74,6 +74,8 @@ class Measurements:
         #: How long the last restore from a snapshot took, in nanoseconds.
         self.restore_ns = 0
         self.is_restoring = False
+        #: The size of the largest snapshot that was written or restored.
+        self.largest_snapshot_bytes = 0
         self.answers = AnswersCheck()
         self.calls = CountedCalls()
         #: By the old role and the new one.  All begin with 0: Prometheus sees no rise in a counter that appears.
@@ -141,7 +143,14 @@ class MeasuredMachine:
 
     def snapshot(self) -> Iterator[bytes]:
         """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
-        return self.measured.snapshot()
+        return self._sized(self.measured.snapshot())
+
+    def _sized(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        size, measurements = 0, self._measurements
+        for chunk in chunks:
+            size += len(chunk)
+            measurements.largest_snapshot_bytes = max(measurements.largest_snapshot_bytes, size)
+            yield chunk
 
     def bytes_to_copy(self) -> int:
         """See :class:`matchengine.replication.contracts.state_machine.Copying`."""
@@ -152,7 +161,7 @@ class MeasuredMachine:
         started = perf_counter_ns()
         self._measurements.is_restoring = True
         try:
-            self.measured.restore(chunks)
+            self.measured.restore(self._sized(chunks))
         finally:
             self._measurements.is_restoring = False
         self._measurements.restore_ns = perf_counter_ns() - started

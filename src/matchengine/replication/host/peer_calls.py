@@ -43,6 +43,11 @@ class LocalMember(Protocol):
         """Whether this node leads, as far as it knows."""
         ...
 
+    @property
+    def cluster_id(self) -> str:
+        """The identity of the node's cluster, or ``""``."""
+        ...
+
     def propose_envelope(self, envelope: bytes) -> asyncio.Future[Outcome]:
         """Replicate one entry for the session table; the future gets its index and result."""
         ...

@@ -51,8 +51,14 @@ class PeerService(PeerServicer):
 
     @unary
     async def ReadClock(self, _request: cluster_pb2.ReadClockRequest) -> cluster_pb2.ReadClockResponse:
-        """Another member compares its clock with this one."""
-        return cluster_pb2.ReadClockResponse(time_ns=self._node.group.clock.read_ns(), id=self._node.config.id)
+        """Another member compares its clock and its checksums with these."""
+        group = self._node.group
+        return cluster_pb2.ReadClockResponse(
+            time_ns=group.clock.read_ns(),
+            id=group.config.id,
+            cluster_id=group.cluster_id,
+            checksums=group.replica_check.checksums,
+        )
 
 
 class ClusterService(ClusterServicer):

@@ -65,7 +65,7 @@ async def found_in_the_past(
     unfinished = Path(founder.data_dir).with_suffix(".unfinished")
     shutil.rmtree(unfinished, ignore_errors=True)
     node = exchange_node(replace(founder, data_dir=unfinished))
-    clock = node.group.clock = _PastClock(node.group)
+    clock = node.group.clock = _PastClock(node.group, node.group.replica_check.compare)
     end_ns, longest_s = time.time_ns(), max(flow.past_s for flow in flows)
     clock.now_ns = end_ns - longest_s * _SECOND_NS
     await node.start()
