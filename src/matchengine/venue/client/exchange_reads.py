@@ -45,9 +45,9 @@ async def unless_older(call: Awaitable[T]) -> T | None:
         raise
 
 
-async def journal_status(stub: JournalStub) -> JournalStatus:
+async def journal_status(stub: JournalStub, timeout_s: float = ATTEMPT_S) -> JournalStatus:
     """That of a node; an empty one if it has no journal."""
-    return await unless_older(stub.Status(JournalStatusRequest(), timeout=ATTEMPT_S)) or JournalStatus()
+    return await unless_older(stub.Status(JournalStatusRequest(), timeout=timeout_s)) or JournalStatus()
 
 
 def still_repairing(timeout_s: float) -> NoLeaderError:
@@ -93,7 +93,7 @@ class ExchangeReads(ReadsInTurn):
             if not set(nodes).issuperset(self.nodes.addresses):
                 continue
             best, turn = min(answers, key=lambda each: forgotten(each[0]))
-            status = await self.ask(turn, journal_status, JournalStub)
+            status = await self.ask(turn, lambda stub: journal_status(stub, self.timeout_s), JournalStub)
             if not status.is_repairing:
                 # Its repair may have ended since its answer.
                 return (
