@@ -32,7 +32,7 @@ T = TypeVar("T")
 
 
 class LocalMember(Protocol):
-    """What the clock watch and the feature levels need of their :class:`~host.group.Group`."""
+    """What the checks of clocks, replicas and members need of their :class:`~host.group.Group`."""
 
     config: NodeConfig
     machine: StateMachine
@@ -46,6 +46,20 @@ class LocalMember(Protocol):
     @property
     def cluster_id(self) -> str:
         """The identity of the node's cluster, or ``""``."""
+        ...
+
+    @property
+    def applied(self) -> Index:
+        """Index of the newest entry that the machine has passed."""
+        ...
+
+    @property
+    def machine_is_readable(self) -> bool:
+        """False while a command is half executed, or another thread uses the state."""
+        ...
+
+    async def examine_copy(self, copy: Callable[[], Callable[[], T]]) -> tuple[Index, T]:
+        """The applied index, and the result of the function that ``copy()`` returns there."""
         ...
 
     def propose_envelope(self, envelope: bytes) -> asyncio.Future[Outcome]:

@@ -12,15 +12,13 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from matchengine.replication.contracts.state_machine import begin_state_hash, bytes_to_copy
 from matchengine.replication.host.measurements import Measurements
+from matchengine.replication.host.peer_calls import LocalMember
 from matchengine.replication.raft.types import ServerId
 from matchengine.v1.cluster_pb2 import Checksum
-
-if TYPE_CHECKING:
-    from matchengine.replication.host.group import Group
 
 logger = logging.getLogger(__name__)
 
@@ -41,7 +39,7 @@ _REMEDY: Final = (
 class ReplicaCheck:
     """The checksums of ``group``.  All methods run on its event loop."""
 
-    def __init__(self, group: Group, measurements: Measurements) -> None:
+    def __init__(self, group: LocalMember, measurements: Measurements) -> None:
         self._group = group
         self._measurements = measurements
         self._state = Checksum()
