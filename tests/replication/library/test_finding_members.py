@@ -66,9 +66,7 @@ async def test_a_client_that_gives_up_opening_leaves_no_session(single, monkeypa
 
 
 async def test_clients_that_open_together_connect_to_the_leader_only_and_leave_no_session(cluster, monkeypatch):
-    await cluster.start()
-    leader, connected, connect = await cluster.leader(), [], channel_pool.service_channel
-    await leader.read_index()
+    (leader, _), connected, connect = await started(cluster), [], channel_pool.service_channel
     monkeypatch.setattr(channel_pool, "service_channel", lambda *to: connected.append(to[0]) or connect(*to))
     clients = [Client(cluster.addresses, timeout_s=TIMEOUT_S) for _ in range(50)]
     try:

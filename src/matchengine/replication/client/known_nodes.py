@@ -164,9 +164,13 @@ class KnownNodes:
 
     async def meet(self, leader: str, timeout_s: float) -> None:
         """Learn the cluster's identity and members at once, because the ``leader`` may be the next node to fail."""
-        await asyncio.gather(
-            learn_cluster([*self.given, leader], self.channels, timeout_s), self.learn_members(leader, timeout_s)
+        _, status = await asyncio.gather(
+            learn_cluster([*self.given, leader], self.channels, timeout_s), self.channels.try_status(leader, timeout_s)
         )
+        if status is not None and status.members:
+            self._remember(status.members)
+        elif status is not None:  # of an older version
+            await self.learn_members(leader, timeout_s)
         if self.channels.cluster.id:
             self._add(leader)
         self._due_s = time.monotonic() + SURVEY_S
@@ -182,9 +186,11 @@ class KnownNodes:
             )
         except grpc.aio.AioRpcError:
             return ()
-        named = [server.address for server in response.servers]
-        self._members = [*(each for each in self._members if each not in named), *named][-_MAX_MEMBERS:]
+        self._remember([server.address for server in response.servers])
         return response.servers
+
+    def _remember(self, named: Sequence[str]) -> None:
+        self._members = [*(each for each in self._members if each not in named), *named][-_MAX_MEMBERS:]
 
     async def members_at(self, address: str) -> Sequence[GetConfigurationResponse.Server]:
         """As :meth:`learn_members`, with the time limit of a probe; concurrent callers share one call."""
