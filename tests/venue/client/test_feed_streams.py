@@ -21,7 +21,7 @@ from matchengine.venue.client.feeds import FeedNodes
 class GivenNodes(KnownNodes):
     """The channels of these tests carry nothing but feeds."""
 
-    async def learn_members(self, _address, _timeout_s):
+    async def learn_members(self, _address, _timeout_s=0):
         return ()
 
     async def _probe(self, _address):
