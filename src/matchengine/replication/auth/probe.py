@@ -27,7 +27,7 @@ def explain_silence(address: str, directory: str, host: str = ANY_NODE) -> str:
 
     ``""`` if the reason is not TLS.  The node's certificate must be valid for ``host``.
     """
-    with contextlib.suppress(OSError), _connect(address, _SHORT_S) as plain:
+    with contextlib.suppress(OSError, ValueError), _connect(address, _SHORT_S) as plain:  # ValueError: no host:port
         if not directory:
             reason = f"{address} talks TLS, and this client has no certificate (option --tls)"
             return reason if _talks_tls(plain) else ""
