@@ -12,6 +12,7 @@ import pytest
 from matchengine.errors import NoLeaderError
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
 from matchengine.replication.client.known_nodes import KnownNodes
+from matchengine.replication.client.reads_in_turn import ReadsInTurn
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.venue.client import feeds
@@ -76,6 +77,36 @@ async def test_a_follower_can_be_cancelled_while_a_response_arrives() -> None:
     await asyncio.wait([following], timeout=60)
     assert following.cancelled() and call.is_cancelled
     await channels.close()
+
+
+class FailsWhenCancelled(Call):
+    """What gRPC does if a call fails at the moment at which its task is cancelled."""
+
+    async def read(self):
+        try:
+            return await super().read()
+        except asyncio.CancelledError:
+            raise grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), grpc.aio.Metadata()) from None
+
+
+def follow_a_feed(nodes, next_call):
+    return anext(FeedNodes(nodes, 60).stream(lambda _stub, _after: next_call(), lambda: None))
+
+
+def read_once(nodes, next_call):
+    return ReadsInTurn(nodes, 60).ask(nodes.given, lambda _stub: next_call().read(), FeedsStub)
+
+
+@pytest.mark.parametrize("retrying", [follow_a_feed, read_once])
+async def test_a_cancellation_that_grpc_reports_as_a_failure_ends_the_retries(retrying) -> None:
+    first, second, nodes = FailsWhenCancelled(), Call(), GivenNodes(["127.0.0.1:1"], Channels())
+    second.responses.put_nowait(AssertionError("it has tried again"))
+    task = asyncio.ensure_future(retrying(nodes, iter([first, second]).__next__))
+    await first.is_read.wait()
+    task.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await task
+    await nodes.close()
 
 
 @pytest.fixture

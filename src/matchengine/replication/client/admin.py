@@ -13,7 +13,7 @@ from matchengine.errors import MatchEngineError, RefusedError, UnknownOutcomeErr
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.grpc_calls import failure_text
-from matchengine.replication.client.leader_finder import LeaderFinder, parse_addresses, pause
+from matchengine.replication.client.leader_finder import LeaderFinder, cancellation_check, parse_addresses, pause
 from matchengine.replication.client.session import TIMEOUT_S
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.contracts.levels import Levels
@@ -123,12 +123,14 @@ class Admin:
 
     async def _first_answer(self, address: str) -> StatusResponse | None:
         """The status of the node; None if it is not a node of this project."""
+        check_cancelled = cancellation_check()
         while True:
             try:
                 return await self.status(address)
             except grpc.aio.AioRpcError as error:
                 if error.code() is grpc.StatusCode.UNIMPLEMENTED:
                     return None
+            check_cancelled()
             await pause()
 
     async def _check_cluster(self, leader: str, address: str) -> None:

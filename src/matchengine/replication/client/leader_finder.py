@@ -11,7 +11,7 @@ import contextlib
 import json
 import random
 import socket
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final
 
 import grpc
@@ -61,6 +61,23 @@ def _without_scheme(target: str) -> str:
 async def pause() -> None:
     """A short pause between attempts, with jitter so that clients do not retry at the same time."""
     await asyncio.sleep(pause_s(random.random()))
+
+
+def cancellation_check() -> Callable[[], None]:
+    """A function that raises CancelledError if this task has been cancelled since now; for a loop that retries calls.
+
+    If a call fails at the moment of a cancellation, gRPC raises the call's error instead, and the loop would continue.
+    Earlier cancellations do not count, so that a cancelled task can still clean up.
+    """
+    task = asyncio.current_task()
+    assert task is not None
+    before = task.cancelling()
+
+    def check() -> None:
+        if task.cancelling() > before and task is asyncio.current_task():
+            raise asyncio.CancelledError
+
+    return check
 
 
 class LeaderFinder:
@@ -169,8 +186,10 @@ async def connect(addresses: Sequence[str], channels: Channels, timeout_s: float
 
 
 async def _reach(channel: grpc.aio.Channel, service: str) -> None:
+    check_cancelled = cancellation_check()
     await channel.channel_ready()
     while service and not await _is_serving(channel, service):
+        check_cancelled()
         await pause()
 
 

@@ -17,7 +17,7 @@ from matchengine.replication.client.cluster_check import confirm_cluster, notice
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.grpc_calls import is_silence, may_retry
 from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import no_answer, pause, require_temporary
+from matchengine.replication.client.leader_finder import cancellation_check, no_answer, pause, require_temporary
 from matchengine.replication.client.shared_reads import stub_on
 from matchengine.replication.client.waiting import waiting
 
@@ -119,7 +119,7 @@ class _Read(Generic[T]):
         raise await self._unanswered(silent) from self._error
 
     async def _try_nodes(self) -> tuple[str, T]:
-        nodes = self._nodes
+        nodes, check_cancelled = self._nodes, cancellation_check()
         while True:
             address = self._untried.pop(0) if self._untried else await self._begin_round()
             self._asked.append(address)
@@ -131,6 +131,7 @@ class _Read(Generic[T]):
             finally:
                 timer.cancel()
             await self._take_failure(address, self._error)
+            check_cancelled()
 
     async def _take_failure(self, address: str, error: grpc.aio.AioRpcError) -> None:
         nodes = self._nodes

@@ -16,6 +16,7 @@ import grpc
 import msgspec
 
 from matchengine.errors import StoppedError
+from matchengine.replication.client.leader_finder import cancellation_check
 from matchengine.v1 import machine_pb2 as pb
 
 #: A node confirms its watches every second.  After this time without a confirmation, the client opens a new stream.
@@ -70,6 +71,7 @@ class ClientWatches:
             task.cancel()  # this also keeps asyncio from logging an error that the caller has not waited for
 
     async def _follow(self, request: pb.QueryRequest, take: Callable[[bytes], None]) -> NoReturn:
+        check_cancelled = cancellation_check()
         while True:
             streams: list[Any] = []
             try:
@@ -80,6 +82,7 @@ class ClientWatches:
                     await _read(begun.stream, take)
             finally:
                 _cancel(streams)
+            check_cancelled()
             await asyncio.sleep(REOPEN_S)
 
 

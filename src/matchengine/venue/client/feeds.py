@@ -15,7 +15,7 @@ from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
 from matchengine.replication.client.cluster_check import confirm_cluster, notice_upgrade
 from matchengine.replication.client.grpc_calls import is_silence
 from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import no_answer, pause, require_temporary
+from matchengine.replication.client.leader_finder import cancellation_check, no_answer, pause, require_temporary
 from matchengine.replication.client.waiting import waiting
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
@@ -91,7 +91,7 @@ class FeedNodes:
             while True:
                 address = route.choose()
                 self._turn = route.turn
-                channel, call = self._channels.get(address), None
+                channel, call, check_cancelled = self._channels.get(address), None, cancellation_check()
                 try:
                     # Before the stream is opened, because the check may need the client's last subscription.
                     await self._require_history(address, has_history)
@@ -133,6 +133,7 @@ class FeedNodes:
                 finally:
                     if call is not None:
                         call.cancel()
+                check_cancelled()
                 await pause()
 
     async def has_history(self, check: HistoryCheck) -> bool:
