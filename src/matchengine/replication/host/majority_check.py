@@ -20,7 +20,6 @@ from matchengine.replication.raft.membership_rules import changed
 from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.types import Configuration, Server
 from matchengine.replication.transport.grpc_endpoints import peer_channel
-from matchengine.replication.transport.pending import is_refusal
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
@@ -67,8 +66,9 @@ async def _wait_for(node: LocalMember, server: Server, absent: dict[Server, str]
         while True:
             try:
                 status = await ClusterStub(channel).Status(StatusRequest())
-            except grpc.aio.AioRpcError as error:
-                if is_refusal(error):  # a node of HashiCorp's own has no status
+            except grpc.aio.AioRpcError:
+                # A server runs there.  It may be busy, or be a node of HashiCorp's own, which has no status.
+                if channel.get_state() is grpc.ChannelConnectivity.READY:
                     break
             else:
                 if status.id == server.id:
