@@ -9,7 +9,7 @@ from itertools import pairwise
 import pytest
 
 from matchengine.errors import UnknownOutcomeError
-from matchengine.exchange.codec import pack_batch, unpack_answer
+from matchengine.exchange.codec import CommandRecord, pack_batch, unpack_answer
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND, INSTRUMENT, KIND_INSTRUMENT, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
@@ -97,6 +97,49 @@ def test_the_makers_notice_a_stranger_although_their_prices_stay():
     for _ in range(40):
         agents.take(engine.execute(agents.turn(), 0))
     assert sum(level[1] for level in engine.depth(1, 100)[1] if level[0] < PRICE + 10) > 400
+
+
+def order(number, side, price, lots):
+    """A stranger's order, which stays in the book."""
+    terms = {"ord_type": OrdType.LIMIT, "time_in_force": TimeInForce.GTC, "price": price, "quantity": lots}
+    return pack_batch(
+        CommandRecord(CommandType.NEW, side=side, instrument=1, account=7, cl_ord_id=number, **terms).pack()
+    )
+
+
+def worst_loss(answer, value):
+    """The most that the agents have paid above the value, or taken below it, in a trade with the stranger."""
+    fills = [each for each in unpack_answer(answer) if each.last_qty and each.account == 7]
+    return max(((each.last_px / value - 1) * (-1 if each.side == Side.BUY else 1) for each in fills), default=0)
+
+
+@pytest.mark.parametrize(
+    ("side", "other", "far"), [(Side.SELL, Side.BUY, 100 * PRICE), (Side.BUY, Side.SELL, PRICE // 100)]
+)
+def test_the_agents_do_not_take_a_far_price_that_is_alone_in_the_book(side, other, far):
+    engine, agents = exchange(), Agents(MarketSettings(seed=1, volatility=0, rate=20, account=1001), 1, PRICE)
+    engine.execute(order(1, side, far, 10**6), 0)
+    for turn in range(100):
+        answer = engine.execute(agents.turn(), 0)
+        agents.take(answer)
+        assert worst_loss(answer, PRICE) < 0.003
+        engine.execute(order(2 + turn, other, (far + PRICE) // 2, 10**6), 0)
+        cancel = CommandRecord(CommandType.CANCEL, account=7, orig_cl_ord_id=2 + turn)
+        engine.execute(pack_batch(cancel.pack()), 0)
+
+
+@pytest.mark.parametrize(("volatility", "gift"), [(0, 100 * PRICE), (0.1, 0)])
+def test_no_bid_of_the_agents_stays_far_above_their_value(volatility, gift):
+    """Neither after one lot was sold at a high price, nor when the value falls fast."""
+    engine, agents = exchange(), Agents(MarketSettings(seed=1, volatility=volatility, rate=20, account=1001), 1, PRICE)
+    for _ in range(200):
+        agents.take(engine.execute(agents.turn(), 0))
+        assert all(price < 1.003 * agents.value for price, *_ in engine.depth(1, 1)[0])
+        engine.execute(SWEEP, 0)  # so that no maker trades with such a bid
+        if gift:  # as if the last trade of the turn had been with such a bid
+            other = exchange()
+            other.execute(order(1, Side.BUY, gift, 1), 0)
+            agents.take(other.execute(order(2, Side.SELL, gift, 1), 0))
 
 
 def test_a_jump_leaves_no_trade_in_the_gap():

@@ -23,7 +23,7 @@ from matchengine.tools.up.recording import read_recorded_flow
 from matchengine.tools.venue_file.plan import apply, plan
 from matchengine.tools.venue_file.reading import read_venue
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
+from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.server import exchange_services
@@ -31,7 +31,7 @@ from matchengine.venue.server import exchange_services
 MINUTE = 60 * 10**9
 VENUE = """
 assets = { USD.decimals = 8, BTC.decimals = 8 }
-accounts.alice = { number = 1, funds = { USD = "100000" } }
+accounts.alice = { number = 1, funds = { USD = "100000", BTC = "1" } }
 
 [instruments.BTCUSD]
 base = "BTC"
@@ -53,7 +53,8 @@ class Founder:
         self.events = []
 
     def traders(self):
-        return SimulatedTraders("BTCUSD", self.file.instruments[0].flow, self.events.append)
+        bookmark = self.file.path.with_name("BTCUSD.value")
+        return SimulatedTraders("BTCUSD", self.file.instruments[0].flow, bookmark, self.events.append)
 
     async def declare(self):
         await apply(await plan(self.file, self.place.address, self.file.path.with_name("keys.json")))
@@ -107,6 +108,30 @@ async def test_a_past_has_candles_and_its_traders_go_on_after_a_halt(tmp_path):
     assert last.ord_status == "2"
     assert float(last.last_px) == pytest.approx(2 * float(trades[-1].price), rel=0.01)
     assert [event for event in founder.events if event.event == "flow"] == []
+
+
+@pytest.mark.parametrize(("has_bookmark", "price"), [(True, 120_000), (False, 900_000)])
+async def test_one_trade_before_a_restart_does_not_move_the_value(tmp_path, has_bookmark, price):
+    """A directory of an earlier release has no bookmark, and continues from its last price."""
+    founder = Founder(tmp_path)
+
+    async def trade(jump):
+        flow = founder.traders()
+        assert await flow.look(reader)
+        flow.jump(jump)
+        await flow.turn(client, reader, 0.5)
+
+    async with founder.running() as (client, reader):
+        await trade(2)
+        await client.set_rules("BTCUSD", phase=pb.PHASE_HALTED, cancel_orders=True)
+        await client.set_rules("BTCUSD", phase=pb.PHASE_CONTINUOUS)
+        for cl_ord_id, side in enumerate((BUY, SELL), 1):
+            await client.new_order("BTCUSD", side, "0.001", "900000", cl_ord_id=cl_ord_id)
+        assert Decimal((await reader.instrument_status("BTCUSD")).last_price) == 900_000
+        if not has_bookmark:
+            (tmp_path / "BTCUSD.value").unlink()
+        await trade(1)
+        assert float((await reader.depth("BTCUSD")).bids[0].price) == pytest.approx(price, rel=0.01)
 
 
 async def test_a_recording_meets_the_orders_of_users_and_goes_on_where_it_was(tmp_path):

@@ -1,7 +1,8 @@
 """Simulated traders: market makers, a trader who follows trends, and noise.
 
 Rules of this file.  A turn stands for a fixed time.  What the agents send in it depends only on the seed and on the
-answers to the turns before.  Agents that trade alone therefore make the same prices again.
+answers to the turns before.  Agents that trade alone therefore make the same prices again.  Strangers control the
+rest of the book, so no trade moves the agents' value, and every order has a limit close to that value or better.
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ AGENTS: Final = _MAKERS + 2
 _TURNS_PER_S: Final = 50
 #: What the first maker earns on each side, as a share of the price.  The others ask for two and three times as much.
 _SPREAD: Final = 2e-4
+#: The most that an agent pays above the value, or accepts below it, as a share of the value.
+_REACH: Final = 2e-3
 #: The value stays between a hundredth of the first price and a hundred times as much.
 _RANGE: Final = 100
 _REPLACE: Final = OrderFlag.QUANTITY_IS_LEAVES | OrderFlag.LOSE_PLACE
@@ -73,12 +76,24 @@ _EVERY_TICK: Final = OrderGrid()
 
 
 class _View(msgspec.Struct):
-    """What agents look at, in ticks.  Only the makers know the ``value``; ``trend`` is how far the price has moved."""
+    """What agents look at, in ticks.
+
+    ``price`` is the last price, or the nearest one within reach of the ``value``.  ``trend`` is how far it has moved.
+    """
 
     value: float
-    last: int
-    spread: int
+    price: float
+    step: int
     trend: float = 0
+
+    @property
+    def spread(self) -> int:
+        return max(self.step, round(self.value * _SPREAD))
+
+    def worst(self, side: int) -> float:
+        """The highest price at which an agent buys, or the lowest at which it sells."""
+        reach = max(2 * self.step, self.value * _REACH)  # with large ticks, the makers are two steps away
+        return self.value + (reach if side == Side.BUY else -reach)
 
 
 class Agent(ABC):
@@ -94,8 +109,8 @@ class Agent(ABC):
         self._number = number
         #: How much it trades at a time.  Resting orders have to last for what comes in a turn.
         self._lots = 10 * settings.commands * grid.unit
-        #: (price, lots) of its open orders by client id.
-        self._open: dict[int, tuple[int, int]] = {}
+        #: (side, price, lots) of its open orders by client id.
+        self._open: dict[int, tuple[int, int, int]] = {}
 
     @abstractmethod
     def act(self, view: _View, chance: random.Random) -> Iterable[bytes]:
@@ -117,23 +132,26 @@ class Agent(ABC):
             if report.reason == Reason.UNKNOWN_ORDER:
                 self._open.pop(report.orig_cl_ord_id, None)
         elif report.leaves_qty:
-            self._open[report.cl_ord_id] = (report.price, report.leaves_qty)
+            self._open[report.cl_ord_id] = (report.side, report.price, report.leaves_qty)
         else:
             self._open.pop(report.cl_ord_id, None)
 
-    def _order(self, cl_ord_id: int, side: Side, lots: int, price: int = 0) -> bytes:
-        """A new order; without a price, a market order."""
+    def _order(self, cl_ord_id: int, side: Side, lots: int, price: int, stays: TimeInForce = TimeInForce.GTC) -> bytes:
         return CommandRecord(
             CommandType.NEW,
             side=side,
-            ord_type=OrdType.LIMIT if price else OrdType.MARKET,
-            time_in_force=TimeInForce.GTC if price else TimeInForce.IOC,
+            ord_type=OrdType.LIMIT,
+            time_in_force=stays,
             instrument=self._instrument,
             account=self.account,
             cl_ord_id=cl_ord_id,
             price=price,
             quantity=min(lots, self._grid.most),
         ).pack()
+
+    def _taking_order(self, cl_ord_id: int, side: Side, lots: int, view: _View) -> bytes:
+        """An order that takes what the book has within reach of the value."""
+        return self._order(cl_ord_id, side, lots, self._on_grid(side, view.worst(side)), TimeInForce.IOC)
 
     def _on_grid(self, side: Side, price: float) -> int:
         """The next possible price, away from the other side."""
@@ -164,7 +182,7 @@ class Maker(Agent):
             if known is None:
                 yield self._order(cl_ord_id, side, lots, price)
             # Also an order that seems right: only the answer tells that a stranger has traded with it.
-            elif known != (price, lots) or chance.random() < 0.2:
+            elif known != (side, price, lots) or chance.random() < 0.2:
                 yield self._change(CommandType.REPLACE, cl_ord_id, _REPLACE, price, lots)
 
 
@@ -176,11 +194,11 @@ class TrendFollower(Agent):
         if abs(view.trend) > 2 * view.spread and chance.random() < 0.3:
             side = Side.BUY if view.trend > 0 else Side.SELL
             if abs(self.position + (self._lots if side == Side.BUY else -self._lots)) <= 20 * self._lots:
-                yield self._order(_BID, side, self._lots)
+                yield self._taking_order(_BID, side, self._lots, view)
 
 
 class Noise(Agent):
-    """Trades without a reason: orders at prices near the last one, market orders, and cancels of old orders."""
+    """Trades without a reason: orders at prices near the last one, orders that take, and cancels of old orders."""
 
     def __init__(self, name: str, settings: MarketSettings, instrument: int, number: int, grid: OrderGrid) -> None:
         super().__init__(name, settings, instrument, number, grid)
@@ -196,21 +214,28 @@ class Noise(Agent):
                 if oldest in self._open:
                     yield self._change(CommandType.CANCEL, oldest)
                     continue
-            yield self.new_order(view, chance, is_limit=chance.random() >= 0.3)
+            yield self.new_order(view, chance, rests=chance.random() >= 0.3)
 
-    def new_order(self, view: _View, chance: random.Random, *, is_limit: bool) -> bytes:
+    def withdraw(self, view: _View) -> Iterator[bytes]:
+        """Cancels of the orders that the value has left behind."""
+        highest, lowest = view.worst(Side.BUY), view.worst(Side.SELL)
+        for cl_ord_id, (side, price, _) in self._open.items():
+            if price > highest if side == Side.BUY else price < lowest:
+                yield self._change(CommandType.CANCEL, cl_ord_id)
+
+    def new_order(self, view: _View, chance: random.Random, *, rests: bool) -> bytes:
         """An order on either side."""
         self._ids += 1
         side, lots = (
             chance.choice((Side.BUY, Side.SELL)),
             chance.randint(self._grid.unit, _NOISE_UNITS * self._grid.unit),
         )
-        if not is_limit:
-            return self._order(self._ids, side, lots)
+        if not rests:
+            return self._taking_order(self._ids, side, lots, view)
         away = 1 + int(chance.expovariate(1 / (5 * view.spread)))
         self._sent.append(self._ids)
         return self._order(
-            self._ids, side, lots, self._on_grid(side, view.last + (-away if side == Side.BUY else away))
+            self._ids, side, lots, self._on_grid(side, view.price + (-away if side == Side.BUY else away))
         )
 
 
@@ -225,13 +250,15 @@ class Agents:
     def __init__(self, settings: MarketSettings, instrument: int, price: int, grid: OrderGrid = _EVERY_TICK) -> None:
         self.settings = settings
         self.first = price
+        #: The price of their last trade.
+        self.last = price
         self.trades = 0
         self.lots = 0
         self.lowest = self.highest = price
         #: How many orders the exchange has refused, by reason.
         self.rejected = Counter[str]()
         self._chance = random.Random(settings.seed)
-        self._view = _View(price, price, max(grid.step, round(price * _SPREAD)))
+        self._view = _View(price, price, grid.step)
         self._average = float(price)
         self._has_answer = False
         self._acting: list[Agent] = [
@@ -245,9 +272,9 @@ class Agents:
         self._by_account = {agent.account: agent for agent in self.all}
 
     @property
-    def last(self) -> int:
-        """The last price, in ticks."""
-        return self._view.last
+    def value(self) -> float:
+        """What they think the instrument is worth, in ticks."""
+        return self._view.value
 
     def turn(self, seconds: float = 0, jump: float = 1) -> bytes:
         """The commands of the next turn, as a packed batch.  It stands for ``seconds``, by default for ``turn_s``.
@@ -261,19 +288,21 @@ class Agents:
         view.value = min(max(view.value, self.first / _RANGE), self.first * _RANGE)
         start = [] if self._has_answer and jump == 1 else self._fresh_start()
         self._has_answer = False
-        self._average += (view.last - self._average) / 20
-        view.trend = view.last - self._average
-        commands = [command for agent in self._acting for command in agent.act(view, chance)]
+        view.price = min(max(self.last, view.worst(Side.SELL)), view.worst(Side.BUY))
+        self._average += (view.price - self._average) / 20
+        view.trend = view.price - self._average
+        commands = [*self._noise.withdraw(view)]
+        commands += [command for agent in self._acting for command in agent.act(view, chance)]
         noise = self._noise.act(view, chance)
         commands += [next(noise) for _ in range(settings.commands - len(commands))]
         if seconds > settings.turn_s:  # it may be all that a candle has
-            commands.append(self._noise.new_order(view, chance, is_limit=False))
+            commands.append(self._noise.new_order(view, chance, rests=False))
         return pack_batch(b"".join(start + commands))
 
     def _fresh_start(self) -> list[bytes]:
-        self._average = self._view.last = round(self._view.value)
+        self._average = self._view.price = self.last = round(self._view.value)
         cancels = [agent.leave() for agent in self.all]
-        return cancels + [self._noise.new_order(self._view, self._chance, is_limit=True) for _ in range(_FIRST_ORDERS)]
+        return cancels + [self._noise.new_order(self._view, self._chance, rests=True) for _ in range(_FIRST_ORDERS)]
 
     def leave(self) -> bytes:
         """A batch that cancels the orders of all agents."""
@@ -295,7 +324,7 @@ class Agents:
                     self.short.add(agent.account)
 
     def _note(self, price: int, lots: int) -> None:
-        self._view.last = price
+        self.last = price
         self.lowest, self.highest = min(self.lowest, price), max(self.highest, price)
         self.trades += 1
         self.lots += lots

@@ -111,7 +111,7 @@ async def fund(client: ExchangeClient, reader: ExchangeReader, instrument: pb.In
         for agent in agents.all:
             if agent.account in agents.short:
                 base = agent.stake * Decimal(instrument.lot_size)
-                quote = base * agents.last * Decimal(instrument.tick_size)
+                quote = base * math.ceil(agents.value) * Decimal(instrument.tick_size)
                 await fill_up(
                     client, reader, agent.account, {instrument.assets.base: base, instrument.assets.quote: quote}
                 )

@@ -54,11 +54,12 @@ class DeclaredVenue:
 
     def _new_flows(self) -> Iterator[InstrumentFlow]:
         for each in self.file.instruments:
+            name = quote(each.symbol, safe="")
             if isinstance(each.flow, SimulatedFlow):
-                yield SimulatedTraders(each.symbol, each.flow, self._on_event)
+                yield SimulatedTraders(each.symbol, each.flow, self.directory / f"{name}.value", self._on_event)
             elif isinstance(each.flow, RecordedFlow):
                 recording = read_recorded_flow(each.flow.path, each.flow.format)
-                bookmark = self.directory / f"{quote(each.symbol, safe='')}.played"
+                bookmark = self.directory / f"{name}.played"
                 yield RecordedOrders(each.symbol, recording, each.flow.speed, bookmark, self._on_event)
 
     async def _trade_the_past(self, founder: NodeConfig) -> None:

@@ -8,6 +8,8 @@ orders again at the next start.
 from __future__ import annotations
 
 import asyncio
+import os
+import re
 import time
 from abc import ABC, abstractmethod
 from bisect import bisect_right
@@ -32,6 +34,7 @@ _NO_ORDERS: Final = (pb.PHASE_HALTED, pb.PHASE_CLOSED, pb.PHASE_DELISTED)
 _RETRY_S: Final = 0.5
 #: Rejections that are no fault of the file.
 _USUAL: Final = frozenset({Reason.NOT_IN_THIS_PHASE.name, Reason.INSUFFICIENT_FUNDS.name})
+_PRICE: Final = re.compile(r"[0-9]+(\.[0-9]+)?")
 _RECORDED_TURN_S: Final = 0.1
 _MOST_RECORDED: Final = 1000
 #: Of each asset: a recording has no limit of its own.
@@ -102,14 +105,18 @@ class InstrumentFlow(ABC):
 
 
 class SimulatedTraders(InstrumentFlow):
-    """The traders of ``matchengine market``, who go on from the last price."""
+    """The traders of ``matchengine market``.
+
+    The file ``bookmark`` has their value, from which they continue after a halt or a restart.  The last price would not
+    do, because any user can set it with one lot.
+    """
 
     _agents: Agents
 
-    def __init__(self, symbol: str, flow: SimulatedFlow, on_event: OnEvent) -> None:
+    def __init__(self, symbol: str, flow: SimulatedFlow, bookmark: Path, on_event: OnEvent) -> None:
         super().__init__(symbol, MarketSettings(0, 0, flow.rate, 0).turn_s, on_event)
         self.past_s = flow.past_s
-        self._flow = flow
+        self._flow, self._bookmark = flow, bookmark
         self._jump = 1.0
 
     def jump(self, factor: float) -> None:
@@ -118,10 +125,20 @@ class SimulatedTraders(InstrumentFlow):
 
     def _enter(self, status: pb.InstrumentStatusResponse) -> None:
         flow, listed = self._flow, self._instrument
-        price = max(1, int(Decimal(status.last_price or flow.price) / Decimal(listed.tick_size)))
+        saved = _PRICE.match(self._bookmark.read_text(errors="replace") if self._bookmark.exists() else "")
+        # An instrument that has never traded is new, whatever an interrupted start has left in the bookmark.
+        start = (saved[0] if saved else status.last_price) if status.last_price else flow.price
+        price = max(1, int(Decimal(start) / Decimal(listed.tick_size)))
         # With the price in the seed, neither the next start nor another instrument repeats the moves.
         settings = MarketSettings(flow.seed + price, flow.volatility / 100, flow.rate, self._account)
         self._agents = Agents(settings, listed.instrument, price, order_grid(status, price))
+        self._save_value()
+
+    def _save_value(self) -> None:
+        value = round(self._agents.value) * Decimal(self._instrument.tick_size)
+        # In place and always of one length: a kill leaves a whole value, and no turn waits for the disk.
+        with open(os.open(self._bookmark, os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
+            file.write(f"{value:<60f}\n")
 
     async def turn(self, client: ExchangeClient, reader: ExchangeReader, seconds: float) -> Iterable[str]:
         """See :class:`InstrumentFlow`."""
@@ -130,6 +147,7 @@ class SimulatedTraders(InstrumentFlow):
             await fund(client, reader, self._instrument, agents)
         agents.rejected.clear()
         batch, self._jump = agents.turn(seconds, self._jump), 1.0
+        self._save_value()
         agents.take((await client.apply(batch)).packed)
         return agents.rejected
 
