@@ -82,7 +82,9 @@ SIGNED = {
     "myTrades": ACME,
     "account.status": {},
     "account.rateLimits.orders": {},
-    "/sapi/v1/asset/tradeFee": {},
+    **{f"/sapi/v1/account/{path}": {} for path in ("apiRestrictions", "status", "apiTradingStatus", "info")},
+    **{f"/sapi/v1/asset/{path}": {} for path in ("tradeFee", "assetDetail", "get-funding-asset")},
+    **{f"/sapi/{path}": {} for path in ("v1/bnbBurn", "v1/capital/config/getall", "v3/asset/getUserAsset")},
 }
 #: The same of those for everybody.
 PUBLIC = {
@@ -96,7 +98,7 @@ WITHOUT_KEYS = {
     *("/", "/page/{name:path}", "/cluster", "/fapi/v1/exchangeInfo", "/dapi/v1/exchangeInfo"),
     *("/sapi/v1/spot/delist-schedule", "/{path:path}"),
     *("/ws", "/ws/{names:path}", "/stream", "/stream/ws", "/stream/ws/{names:path}"),
-    *(f"/sapi/v1/{path}" for path in ("capital/config/getall", "margin/allPairs", "margin/isolated/allPairs")),
+    *(f"/sapi/v1/{path}" for path in ("margin/allPairs", "margin/isolated/allPairs")),
 }
 FOR_THE_PAGE = ("/markets", "/ranking", "/ranking.csv", "/whoami", "/positions")
 BY_NAME = {operation.name or operation.path: operation for operation in OPERATIONS}
@@ -134,7 +136,7 @@ def code_of(answer):
     """Binance's code of an error, or 0; of ``cancelReplace``, that for the new order."""
     if not isinstance(answer, dict):
         return 0
-    return code_of(answer["data"]["newOrderResponse"]) if "data" in answer else answer.get("code", 0)
+    return code_of(answer["data"]["newOrderResponse"]) if {"code", "data"} <= {*answer} else answer.get("code", 0)
 
 
 @asynccontextmanager

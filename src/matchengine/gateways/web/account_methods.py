@@ -111,8 +111,7 @@ async def own_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 async def commission(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The fee rates of a market; every account has the same."""
     reader, symbol = gateway.reader_of(call), await gateway.listed(call.parameters.text("symbol"))
-    # The first read is refused if the account is not granted.
-    _, found = await asyncio.gather(reader.last_report(), reader.instrument_status(symbol))
+    _, found = await asyncio.gather(gateway.require_grant(call), reader.instrument_status(symbol))
     return commissions.of_market(found)
 
 

@@ -21,7 +21,14 @@ from matchengine.gateways.web.connection import RESTART, WebConnection
 from matchengine.gateways.web.connection_limits import HttpConnection
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_streams import MarketStreams
-from matchengine.gateways.web.operations import OPERATIONS, ApiOperation, public_call, require_milliseconds, signed_call
+from matchengine.gateways.web.operations import (
+    COINS,
+    OPERATIONS,
+    ApiOperation,
+    public_call,
+    require_milliseconds,
+    signed_call,
+)
 from matchengine.gateways.web.operator_methods import OPERATOR_OPERATIONS
 from matchengine.gateways.web.outcome import BUSY, json_response, outcome_of
 from matchengine.gateways.web.page_methods import PAGE_OPERATIONS
@@ -35,8 +42,8 @@ MAX_BODY_BYTES: Final = 64 * 1024
 _BODY_TIMEOUT_S: Final = 10.0
 #: Open WebSockets.  There is room for more connections, so that requests can still be made.
 MOST_SOCKETS: Final = 800
-#: Of the wallet, of margin trading, and of markets that are to be delisted.
-_LISTS: Final = ("capital/config/getall", "margin/allPairs", "margin/isolated/allPairs", "spot/delist-schedule")
+#: Of margin trading, and of markets that are to be delisted.
+_LISTS: Final = ("margin/allPairs", "margin/isolated/allPairs", "spot/delist-schedule")
 #: Plain market streams.  ccxt takes an address for that of a spot market only if "/stream" is in it.
 _PLAIN_STREAMS: Final = ("/ws", "/ws/{names:path}", "/stream/ws", "/stream/ws/{names:path}")
 _SOCKETS: Final = (*_PLAIN_STREAMS, "/stream", "/ws-api/v3", "/cluster", "/{path:path}")
@@ -123,6 +130,8 @@ async def _body_of(request: web.BaseRequest) -> str:
 
 
 async def _operate(gateway: WebGateway, operation: ApiOperation, request: web.BaseRequest, client: str) -> web.Response:
+    if operation.path == COINS and "x-mbx-apikey" not in request.headers:
+        return json_response([])  # as up to version 0.3.0, where this route needed no key
     call: Call | None = None
 
     async def handle() -> Any:

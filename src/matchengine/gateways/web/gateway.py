@@ -105,6 +105,10 @@ class WebGateway:
         """The reader of a signed call's account."""
         return self._reader_for(call.account, call.trader)
 
+    async def require_grant(self, call: Call) -> None:
+        """Raise ForbiddenError unless the account is granted, for a method that reads nothing else of it."""
+        await self.reader_of(call).last_report()
+
     def feed_of(self, call: Call) -> AccountFeed:
         """The feed of a signed call's account.  Each trader has its own, which the nodes end with its grant."""
         return self.accounts.get((call.account, call.trader))

@@ -109,7 +109,7 @@ async def exchange_info(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 async def trade_fees(gateway: WebGateway, call: Call) -> list[dict[str, str]]:
     """The fee rates of one market or of all; every account has the same."""
-    await gateway.reader_of(call).last_report()  # refused if the account is not granted
+    await gateway.require_grant(call)
     return [commissions.fee_row(status) for status in await _statuses(gateway, call)]
 
 

@@ -15,6 +15,7 @@ from matchengine.gateways.web import account_methods as account
 from matchengine.gateways.web import market_methods as market
 from matchengine.gateways.web import order_list_methods as lists
 from matchengine.gateways.web import order_methods as order
+from matchengine.gateways.web import wallet_methods as wallet
 from matchengine.gateways.web.api_errors import ApiError, unsupported, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
@@ -28,6 +29,7 @@ from matchengine.gateways.web.signatures import ApiKey, authenticate, require_re
 _LIST: Final = 5
 #: No parameter could change their answers, and monitors add some to get past caches.
 _PROBES: Final = ("ping", "time")
+COINS: Final = "/sapi/v1/capital/config/getall"
 #: ccxt signs some requests that need no key.
 _OF_SIGNATURES: Final = ("apiKey", "signature", "timestamp", "recvWindow")
 
@@ -73,6 +75,15 @@ OPERATIONS: Final = (
     ApiOperation("GET", "ticker/bookTicker", "ticker.book", market.best_prices),
     ApiOperation("GET", "/sapi/v1/system/status", "", market.system_status),
     ApiOperation("GET", "/sapi/v1/asset/tradeFee", "", market.trade_fees, is_signed=True),
+    ApiOperation("GET", "/sapi/v1/account/apiRestrictions", "", wallet.key_rights, is_signed=True),
+    ApiOperation("GET", "/sapi/v1/account/status", "", wallet.account_status, is_signed=True),
+    ApiOperation("GET", "/sapi/v1/account/apiTradingStatus", "", wallet.trading_status, is_signed=True),
+    ApiOperation("GET", "/sapi/v1/account/info", "", wallet.products, is_signed=True),
+    ApiOperation("GET", "/sapi/v1/bnbBurn", "", wallet.fees_in_bnb, is_signed=True),
+    ApiOperation("GET", COINS, "", wallet.coins, is_signed=True, weight=_LIST),
+    ApiOperation("GET", "/sapi/v1/asset/assetDetail", "", wallet.asset_details, is_signed=True),
+    ApiOperation("POST", "/sapi/v3/asset/getUserAsset", "", wallet.owned_assets, is_signed=True, weight=_LIST),
+    ApiOperation("POST", "/sapi/v1/asset/get-funding-asset", "", wallet.funding_assets, is_signed=True),
     ApiOperation("GET", "rateLimit/order", "account.rateLimits.orders", market.order_rate, is_signed=True),
     ApiOperation("POST", "order", "order.place", order.place, is_signed=True),
     ApiOperation("POST", "order/test", "order.test", order.try_out, is_signed=True),
