@@ -1022,16 +1022,20 @@ class TotalsResponse(_message.Message):
     def __init__(self, orders: _Optional[int] = ..., trades: _Optional[int] = ..., rejects: _Optional[_Mapping[str, int]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class InstrumentsRequest(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("with_sequences",)
+    WITH_SEQUENCES_FIELD_NUMBER: _ClassVar[int]
+    with_sequences: bool
+    def __init__(self, with_sequences: _Optional[bool] = ...) -> None: ...
 
 class InstrumentsResponse(_message.Message):
-    __slots__ = ("instruments", "index")
+    __slots__ = ("instruments", "index", "sequences")
     INSTRUMENTS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
+    SEQUENCES_FIELD_NUMBER: _ClassVar[int]
     instruments: _containers.RepeatedCompositeFieldContainer[Instrument]
     index: int
-    def __init__(self, instruments: _Optional[_Iterable[_Union[Instrument, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
+    sequences: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, instruments: _Optional[_Iterable[_Union[Instrument, _Mapping]]] = ..., index: _Optional[int] = ..., sequences: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class DepthRequest(_message.Message):
     __slots__ = ("symbol", "levels")

@@ -232,6 +232,7 @@ async def test_instruments(market, exchange_node):
             (2, "FINE", "0.0005", "0.010"),
         ]
         assert listed.index == exchange_node.engine.index
+        assert not listed.sequences
 
 
 def every_read(stub):

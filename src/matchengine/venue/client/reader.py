@@ -218,9 +218,10 @@ class ExchangeReader:
         request = pb.QuoteRequest(symbol=symbol, side=side, quantity=decimal_text("quantity", quantity))
         return await self._reads.read(lambda stub: stub.Quote(request, timeout=self._timeout_s))
 
-    async def instruments(self) -> pb.InstrumentsResponse:
-        """All instruments."""
-        return await self._reads.read(lambda stub: stub.Instruments(pb.InstrumentsRequest(), timeout=self._timeout_s))
+    async def instruments(self, *, with_sequences: bool = False) -> pb.InstrumentsResponse:
+        """All instruments.  Their ``sequences`` show in one read which books have changed since an earlier one."""
+        request = pb.InstrumentsRequest(with_sequences=with_sequences)
+        return await self._reads.read(lambda stub: stub.Instruments(request, timeout=self._timeout_s))
 
     async def instrument_status(self, symbol: str) -> pb.InstrumentStatusResponse:
         """Phase and rules of an instrument and, while orders are collected, what an auction would do now."""

@@ -200,7 +200,7 @@ class MarketDataService(MarketDataServicer):
         )
 
     @unary
-    async def Instruments(self, _request: pb.InstrumentsRequest) -> pb.InstrumentsResponse:
+    async def Instruments(self, request: pb.InstrumentsRequest) -> pb.InstrumentsResponse:
         """All instruments, in order of their numbers."""
         index = await self._node.read_index()
         engine = engine_of(self._node)
@@ -208,7 +208,8 @@ class MarketDataService(MarketDataServicer):
         async with self._turns.next() if len(engine.instruments) > _FEW_INSTRUMENTS else nullcontext():
             index = await self._node.wait_applied(index)
             listed = [wire_instrument(engine, instrument) for instrument in engine.instruments]
-        return pb.InstrumentsResponse(instruments=listed, index=index)
+        sequences = [engine.book_sequence(each.instrument) for each in listed] if request.with_sequences else []
+        return pb.InstrumentsResponse(instruments=listed, index=index, sequences=sequences)
 
     @unary
     async def InstrumentStatus(self, request: pb.InstrumentStatusRequest) -> pb.InstrumentStatusResponse:
