@@ -7,12 +7,15 @@ import gzip
 import io
 import lzma
 import sys
+import tracemalloc
 import zipfile
 
 import lz4.frame
 import pyarrow as pa
 import pytest
 
+from matchengine.export.kafka_properties import read_properties
+from matchengine.tools.venue_file.reading import read_venue
 from matchengine.util import user_files
 from matchengine.util.user_files import read_bytes, read_text, read_toml
 
@@ -87,3 +90,19 @@ def test_toml_in_the_home_directory(saved, tmp_path, monkeypatch):
         read_toml(saved(b"\nid = ?"))
     with pytest.raises(ValueError, match="~/other: cannot be read: No such file"):
         read_toml("~/other")
+
+
+@pytest.mark.parametrize(
+    ("read", "compress"),
+    [(read_text, zipped), (read_toml, gzip.compress), (read_properties, bytes), (read_venue, bytes)],
+)
+def test_a_large_file_of_settings_is_refused_before_it_is_in_memory(saved, read, compress):
+    path = saved(compress(b"#" * 3 * user_files.MAX_TEXT_BYTES))
+    tracemalloc.start()
+    try:
+        with pytest.raises(ValueError, match="file: has more than 8388608 bytes"):
+            read(path)
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak < 2.5 * user_files.MAX_TEXT_BYTES

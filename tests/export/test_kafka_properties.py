@@ -19,7 +19,7 @@ SECRET = "s3cret"
         ("BROKER", "security.protocol=ssl\nssl.ca.location=absent", 2, "ssl.ca.location"),
         ("BROKER", "acks=1", 2, "`acks` must be set to `all`"),
         ("BROKER", "stats_cb=1", 2, "stats_cb"),
-        ("BROKER --properties absent", "", 2, "--properties absent: No such file"),
+        ("BROKER --properties absent", "", 2, "--properties absent: cannot be read: No such file"),
         ("BROKER --prefix a/b", "", 2, "--prefix 'a/b' is not"),
         ("BROKER,", "", 2, "BROKERS: '' is not of the form host:port"),
         (f"me:{SECRET}@BROKER", "", 2, "belong in --properties"),

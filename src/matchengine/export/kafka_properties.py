@@ -10,6 +10,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from matchengine.util.user_files import read_text
+
 #: The operator's file may have others.
 DEFAULT_PROPERTIES: Final = {
     "client.id": "matchengine-export",
@@ -40,11 +42,9 @@ _SECRET_NAME: Final = re.compile(r"password|passphrase|secret|\.pem$|\.config$")
 def read_properties(file: Path) -> dict[str, str]:
     """The lines ``name=value`` of a file, in which a line with ``#`` in front is a comment; raises ValueError."""
     try:
-        lines = file.read_text(encoding="utf-8-sig").split("\n")
-    except OSError as error:
-        raise ValueError(f"--properties {file}: {error.strerror}") from None
-    except UnicodeError:
-        raise ValueError(f"--properties {file} is not text in UTF-8") from None
+        lines = read_text(file).split("\n")
+    except ValueError as error:
+        raise ValueError(f"--properties {error}") from None
     properties = {}
     for number, line in enumerate(map(str.strip, lines), 1):
         if not line or line.startswith("#"):

@@ -23,6 +23,8 @@ import lz4.frame
 
 #: Limit on a file in memory; a trading day of a busy stock has about 100 MiB.
 MAX_BYTES = 2 * 1024 * 1024 * 1024
+#: Limit on a file of settings or a key; a million characters fit in every encoding.
+MAX_TEXT_BYTES: Final = 8 * 1024 * 1024
 _PIECE_BYTES: Final = 1024 * 1024
 #: By the first bytes of a stream.  ``xz -9`` needs 65 MiB of memory, but a header may ask for 4 GiB.
 _DECOMPRESSORS: Final[dict[bytes, Callable[[], Any]]] = {
@@ -52,21 +54,21 @@ def read_toml(path: str | os.PathLike[str]) -> dict[str, Any]:
         raise ValueError(f"{path}: not TOML: {error}") from error
 
 
-def read_text(path: str | os.PathLike[str]) -> str:
+def read_text(path: str | os.PathLike[str], max_bytes: int = MAX_TEXT_BYTES) -> str:
     r"""The text of a file, whose lines end with ``\n``; see :func:`read_bytes` and :func:`decode_text`."""
-    data = read_bytes(path)
+    data = read_bytes(path, max_bytes)
     with _named(path):
-        return io.StringIO(decode_text(data), newline=None).read()
+        return decode_text(data).replace("\r\n", "\n").replace("\r", "\n")
 
 
-def read_bytes(path: str | os.PathLike[str]) -> bytes:
-    """The content of a file, unpacked from gzip, bzip2, xz, LZ4, Zstandard or zip.  ``~`` is the home directory."""
-    with _named(path):
-        with open(expand_home(path), "rb") as file:
-            content = _unpacked(_bounded(file))
-        if len(content) > MAX_BYTES:
-            raise ValueError(f"has more than {MAX_BYTES} bytes, the limit for a file")
-        return content
+def read_bytes(path: str | os.PathLike[str], max_bytes: int | None = None) -> bytes:
+    """The content of a file, unpacked from gzip, bzip2, xz, LZ4, Zstandard or zip.  ``~`` is the home directory.
+
+    Reading and unpacking stop soon after ``max_bytes``, by default ``MAX_BYTES``.
+    """
+    limit = max_bytes or MAX_BYTES
+    with _named(path), open(expand_home(path), "rb") as file:
+        return _unpacked(_bounded(file, limit), limit)
 
 
 def decode_text(data: bytes) -> str:
@@ -104,50 +106,57 @@ def _named(path: str | os.PathLike[str]) -> Iterator[None]:
         raise ValueError(f"{path}: {error}") from error
 
 
-def _bounded(file: IO[bytes]) -> bytes:
-    """The file, or slightly more than ``MAX_BYTES`` of it.  One large read would allocate its full size first."""
+def _check_size(content: bytearray, limit: int) -> None:
+    if len(content) > limit:
+        raise ValueError(f"has more than {limit} bytes, the limit for such a file")
+
+
+def _bounded(file: IO[bytes], limit: int) -> bytes:
+    """The content, read in pieces: one large read would allocate its full size first."""
     content = bytearray()
-    while len(content) <= MAX_BYTES and (piece := file.read(_PIECE_BYTES)):
+    while piece := file.read(_PIECE_BYTES):
         content += piece
+        _check_size(content, limit)
     return bytes(content)
 
 
-def _unpacked(data: bytes) -> bytes:
+def _unpacked(data: bytes, limit: int) -> bytes:
     if data.startswith(_ZIP):
-        return _from_zip(data)
+        return _from_zip(data, limit)
     if data.startswith(_ZSTD):
-        return _from_zstd(data)
+        return _from_zstd(data, limit)
     for magic, new_decompressor in _DECOMPRESSORS.items():
         if data.startswith(magic):
-            return _from_streams(data, new_decompressor)
+            return _from_streams(data, new_decompressor, limit)
     return data
 
 
-def _from_streams(packed: bytes, new_decompressor: Callable[[], Any]) -> bytes:
-    """All streams of a file, or slightly more than ``MAX_BYTES`` of them."""
+def _from_streams(packed: bytes, new_decompressor: Callable[[], Any], limit: int) -> bytes:
+    """All streams of a file."""
     content = bytearray()
-    while packed and len(content) <= MAX_BYTES:
+    while packed:
         decompressor = new_decompressor()
-        content += decompressor.decompress(packed, MAX_BYTES + 1 - len(content))
-        if not decompressor.eof and len(content) <= MAX_BYTES:
+        content += decompressor.decompress(packed, limit + 1 - len(content))
+        _check_size(content, limit)
+        if not decompressor.eof:
             raise EOFError("the compressed data is truncated")
         packed = (decompressor.unused_data or b"").lstrip(b"\0")
     return bytes(content)
 
 
-def _from_zip(packed: bytes) -> bytes:
+def _from_zip(packed: bytes, limit: int) -> bytes:
     with zipfile.ZipFile(io.BytesIO(packed)) as archive:
         # The Finder of macOS adds a directory of its own.
         names = [name for name in archive.namelist() if not name.endswith("/") and not name.startswith("__MACOSX/")]
         if len(names) != 1:
             raise ValueError(f"is a zip archive of {len(names)} files; unpack it, or save a workbook as CSV")
         with archive.open(names[0]) as file:
-            return _bounded(file)
+            return _bounded(file, limit)
 
 
-def _from_zstd(packed: bytes) -> bytes:
+def _from_zstd(packed: bytes, limit: int) -> bytes:
     try:
         import pyarrow as pa  # noqa: PLC0415 - an optional package; Python 3.11 has no Zstandard
     except ModuleNotFoundError:
         raise ValueError("is compressed with Zstandard; unpack it, or install the extra data") from None
-    return _bounded(pa.input_stream(pa.py_buffer(packed), compression="zstd"))
+    return _bounded(pa.input_stream(pa.py_buffer(packed), compression="zstd"), limit)
