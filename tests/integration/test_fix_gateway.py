@@ -134,10 +134,10 @@ def make_mistakes(alice):
     answers = sorted(text(message).partition(" has OrdType")[0] for message in alice.expect(7))
     assert answers == [
         "8 150=8 39=8 11=x 151=0 14=0 6=0 58=Account(1) '2' is not 1, the account of this session",
-        "8 150=8 39=8 11=x 151=0 14=0 6=0 58=PRICE_TOO_PRECISE",
+        "8 150=8 39=8 11=x 151=0 14=0 6=0 58=PRICE_TOO_PRECISE: price 99.955 is not a multiple of the tick",
         "8 150=8 39=8 11=x 151=0 14=0 6=0 58=a trailing stop",
-        "9 39=4 11=y 41=a-2 102=0 58=UNKNOWN_ORDER",
-        "9 39=8 11=y 41=x 102=1 58=UNKNOWN_ORDER",
+        "9 39=4 11=y 41=a-2 102=0 58=UNKNOWN_ORDER: account 1 has no open order 'a-2'",
+        "9 39=8 11=y 41=x 102=1 58=UNKNOWN_ORDER: account 1 has no open order x",
         "j 380=3",
         "r 531=0",
     ]

@@ -123,7 +123,7 @@ async def test_an_order_for_an_amount_is_restated_when_the_price_rises(desk):
             "F 1 goes-on 9 4 5",
             "D 1 goes-on 6 4 2",
             "F 2 goes-on 6 6 0",
-            "8 8 too-little 0 0 QUANTITY_ZERO",
+            "8 8 too-little 0 0 QUANTITY_ZERO: amount 99 is not above 0, or too small for one lot",
         ]
         await at.sell(1, 60)
         at.send("D", "ends", MARKET | {38: None, 152: 130})
@@ -174,7 +174,8 @@ async def test_an_order_if_touched_waits_for_a_better_price_which_can_be_replace
         await trade(40)
         at.send("G", "late", touched | {41: "z", 99: 39})
         at.send("G", "less", touched | {41: "z", 99: 40, 38: 8})
-        assert await at.hear(3, (150, 38, 58)) == ["D 9", "9: INVALID_STOP_PRICE", "5 8"]
+        heard = [each.partition(" is not valid")[0] for each in await at.hear(3, (150, 38, 58))]
+        assert heard == ["D 9", "9: INVALID_STOP_PRICE: stop 39", "5 8"]
 
 
 async def test_below_their_level_the_orders_are_rejected_with_the_remedy(gateway):

@@ -173,7 +173,10 @@ async def test_k_in_a_halt_an_order_can_only_be_reduced(desk):
         await at.exchange.set_rules("XYZ", phase=pb.PHASE_HALTED)
         at.send("G", "more", {41: "x", 38: 11})
         at.send("G", "less", {41: "x", 38: 4})
-        assert await at.hear(2, (*STATE, 58)) == ["9: 0 more x NOT_IN_THIS_PHASE", "5 0 less x 4 0 4"]
+        assert await at.hear(2, (*STATE, 58)) == [
+            "9: 0 more x NOT_IN_THIS_PHASE: XYZ does not accept this order in the phase that it is in",
+            "5 0 less x 4 0 4",
+        ]
 
 
 # --- which order is meant, and what is known of it ---------------------------------------------
@@ -194,7 +197,7 @@ async def test_a_request_about_another_order_is_rejected(desk):
             "9: 0 OrderID(37) 999 is not the order's 1",
             "9: 0 OrderID(37) 999 is not the order's 1",
             "0",
-            "9: 0 DUPLICATE_CL_ORD_ID",
+            "9: 0 DUPLICATE_CL_ORD_ID: ClOrdID(11) stays is that of an open order",
             "4",
         ]
 
@@ -318,6 +321,21 @@ async def test_what_is_not_offered_is_refused_by_its_name(desk):
         assert await at.reader.open_orders() == []
 
 
+async def test_a_rejection_by_the_exchange_has_its_name_and_then_value_and_rule(desk):
+    rejected = [
+        ("D", {44: "50.5"}, "8 99 PRICE_TOO_PRECISE: price 50.5 is not a multiple of the tick"),
+        ("D", {55: "XYY"}, "8 1 UNKNOWN_INSTRUMENT: symbol XYY is not listed"),
+        ("D", {111: 2, 59: 3}, "8 99 INVALID_DISPLAY_QUANTITY: display quantity 2 is not valid for quantity 10: "),
+        ("D", {40: "P", 18: "R", 211: -500}, "8 99 INVALID_PEG: the peg (offset -500) is not valid: "),
+        ("F", {41: "none"}, "9: 1 UNKNOWN_ORDER: account 1 has no open order none"),
+        ("q", {530: 1, 55: "XYY"}, "r: 1 UNKNOWN_INSTRUMENT: symbol XYY is not listed"),
+    ]
+    async with desk() as at:
+        for kind, fields, text in rejected:
+            at.send(kind, "x", fields)
+            assert (await at.hear(1, (150, 102, 103, 532, 58)))[0].startswith(text)
+
+
 # --- the settings of a session -----------------------------------------------------------------
 
 
@@ -345,7 +363,7 @@ async def test_a_drop_copy_hears_everything_and_changes_nothing(desk):
 async def test_orders_follow_a_change_of_the_tick_and_a_new_listing_at_once(desk):
     async with desk() as at:
         at.send("D", "x", {44: "50.5"})
-        assert await at.hear(1, (150, 11, 58)) == ["8 x PRICE_TOO_PRECISE"]
+        assert await at.hear(1, (150, 11, 58)) == ["8 x PRICE_TOO_PRECISE: price 50.5 is not a multiple of the tick"]
         await at.exchange.change_instrument("XYZ", "0.5")
         at.send("D", "y", {44: "50.5"})
         at.send("G", "z", {41: "y", 44: "51.5"})

@@ -125,7 +125,7 @@ async def test_terms_are_not_taken_for_those_of_another_order_with_the_same_name
         other.account, day = 1, {"time_in_force": pb.TIME_IN_FORCE_DAY}
         await other.new_order("ACME", BUY, "9", "90", cl_ord_id="taken", **day)
         await session.at.hear(1)
-        assert (await session.send("D", "taken", LIMIT))[58] == "DUPLICATE_CL_ORD_ID"
+        assert (await session.send("D", "taken", LIMIT))[58].startswith("DUPLICATE_CL_ORD_ID: id taken ")
         await session.send("D", "renamed", LIMIT)
         await session.replace("ended", "renamed", LIMIT)
         await session.send("F", "c", {41: "ended"})

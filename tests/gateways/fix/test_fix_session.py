@@ -394,3 +394,21 @@ def test_a_waiting_message_that_a_reset_skips_is_rejected(reset, answers):
     line.say("q", 4, *CANCEL_ALL)
     assert line.say(*reset, shown=[45]) == answers
     assert line.got == []
+
+
+def test_the_reason_of_a_logout_is_kept_for_the_log():
+    line = Line()
+    assert line.say("5", 2, (58, "MsgSeqNum too low" + "!" * 1000)) == ["5 2"]
+    assert line.connection.reason.startswith("logged out; the client says: MsgSeqNum too low")
+    assert len(line.connection.reason) < 400
+
+
+def test_the_first_rejections_by_the_client_are_logged(caplog):
+    line = Line()
+    line.say("j", 2, (45, 7), (372, "8"), (380, 3), (58, "not wanted"))
+    for number in range(3, 30):
+        line.say("3", number, (45, 1), (371, 851), (58, "Invalid tag number"))
+    assert caplog.messages == [
+        "CLIENT has rejected a message: 45=7 372=8 380=3 58=not wanted",
+        *["CLIENT has rejected a message: 45=1 371=851 58=Invalid tag number"] * 9,
+    ]

@@ -34,12 +34,15 @@ from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.order_tracker import client_id, is_open
+from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, known_text
 from matchengine.venue.typed_records import AnyReport
 
 #: How much later than it was sent a message may be processed, at most.
 _DELAY: Final = 10 * SECOND
 #: OrdType (40).
 _LIMIT: Final = "2"
+#: How the exchange would answer a request about an order that has ended.
+_NOT_OPEN: Final = pb.Report(reason=reports.UNKNOWN_ORDER)
 
 
 class MessageExecutor:
@@ -89,7 +92,7 @@ class MessageExecutor:
         # The report of the cancellation would have the ClOrdID of an order that stays open.
         is_named_anew = message.type == CANCEL and name != message.values[Tag.OrigClOrdID]
         if is_named_anew and self._namesakes(name) and not message.is_known:
-            return FixRequest(message, reason=reports.DUPLICATE)
+            return FixRequest(message, reason=f"{reports.DUPLICATE}: ClOrdID(11) {name} is that of an open order")
         return FixRequest(message, command)
 
     def _namesakes(self, name: str) -> list[FixTerms]:
@@ -113,7 +116,7 @@ class MessageExecutor:
         answer = await self._submit([each.command for each in sent if each.command]) if sent else []
         for report in answer:
             if report.exec_type in REJECTIONS:
-                sent[report.command].reason = reports.reason_in(report)
+                sent[report.command].reason = _reason(sent[report.command], report)
                 feed.pending.remove(sent[report.command])
         end, is_caught_up = None, True
         for request in requests:
@@ -131,7 +134,8 @@ class MessageExecutor:
             return reports.mass_canceled(message, 0, reason)
         name = message.get(Tag.ClOrdID if message.type == NEW_ORDER else Tag.OrigClOrdID)
         order = (feed.orders.find(name) or feed.just_ended(name)) if is_caught_up else None
-        must_read = message.type != NEW_ORDER or reason == reports.DUPLICATE
+        cause = reports.name_in(reason)
+        must_read = message.type != NEW_ORDER or cause == reports.DUPLICATE
         # The feed knows no earlier names and few ended orders.  A node would also report what later requests have done.
         if order is None and (not is_caught_up or (must_read and not feed.pending.naming(name))):
             try:
@@ -139,10 +143,10 @@ class MessageExecutor:
             except GapError as error:
                 # The client waits for an OrderCancelReject, which then does not give "unknown order" as its reason.
                 if message.type != NEW_ORDER:
-                    reason = f"{'the order is not open' if reason == reports.UNKNOWN_ORDER else reason}; {error}"
+                    reason = f"{'the order is not open' if cause == reports.UNKNOWN_ORDER else reason}; {error}"
         if message.type != NEW_ORDER:
             return reports.rejected_change(message, order, reason, feed.account)
-        is_namesake = order is not None and client_id(order) == name and (is_open(order) or reason == reports.DUPLICATE)
+        is_namesake = order is not None and client_id(order) == name and (is_open(order) or cause == reports.DUPLICATE)
         return reports.rejected_order(message, order if is_namesake else None, reason, feed.account)
 
     # --- messages that depend on how an order is now -------------------------------------------
@@ -204,7 +208,8 @@ class MessageExecutor:
         assert request.command is not None
         *_, last = await self._submit([request.command])
         await self._feed.catch_up([last])
-        self._feed.send(reports.mass_canceled(request.message, last.canceled_orders, last.reason))
+        reason = last.reason and _reason(request, last)
+        self._feed.send(reports.mass_canceled(request.message, last.canceled_orders, reason))
 
     async def _execute_alone(self, request: FixRequest) -> None:
         """Execute a request, unless the order that it is about has ended or has other terms."""
@@ -212,7 +217,7 @@ class MessageExecutor:
         # Another session may have given the name to a new order, of which the feed has yet to tell.
         is_late = request.message.type != NEW_ORDER and feed.just_ended(name) and await feed.catch_up()
         if is_late and (order := feed.just_ended(name)):
-            feed.send(reports.rejected_change(request.message, order, reports.UNKNOWN_ORDER, feed.account))
+            feed.send(reports.rejected_change(request.message, order, _reason(request, _NOT_OPEN), feed.account))
             return
         if not self._fits_known_order(request):
             request.reason = await self._fault_of_target(request)
@@ -225,7 +230,7 @@ class MessageExecutor:
         name = request.message.get(Tag.OrigClOrdID)
         order = await self._order(name, since=MAX_INT64)
         if not _is_open_as(order, name):
-            return reports.UNKNOWN_ORDER
+            return _reason(request, _NOT_OPEN)
         named, terms = request.terms, reported_terms(report_of(order))
         # A triggered stop and a fixed peg stand in the book as limit orders, and may be called that.
         if named.get(Tag.OrdType) == _LIMIT and not (order.stop_price or order.trail or order.peg):
@@ -318,6 +323,16 @@ class MessageExecutor:
             return heard or order
         # It has ended since it was read.
         return report_of(await self._order(read.order_id))
+
+
+def _reason(request: FixRequest, rejection: pb.Report) -> str:
+    """Text (58) for a rejection by the exchange: its name, which programs match, and after a colon value and rule.
+
+    The figures of the instrument's rules are left out, because the client's next orders would wait for their reads.
+    """
+    assert request.command is not None
+    text = known_text(rejection) or explain_rejection(request.command, rejection.reason, RejectionFacts())
+    return f"{rejection.reason}: {text}" if text else rejection.reason
 
 
 def _is_open_as(order: pb.OrderResponse, name: str) -> bool:

@@ -11,6 +11,7 @@ lets a message pass in silence: one that cannot be executed safely is answered w
 
 from __future__ import annotations
 
+import logging
 from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -23,6 +24,8 @@ from matchengine.gateways.fix.fix42 import FIX_42, TYPES_42, from_42, to_42
 from matchengine.gateways.fix.messages import MASS_CANCEL, REQUEST_IDS
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time, parse_time
+
+logger = logging.getLogger(__name__)
 
 HEARTBEAT: Final = "0"
 TEST_REQUEST: Final = "1"
@@ -66,6 +69,10 @@ _MOST_OUTPUT: Final = 16 * 2**20
 
 #: Characters of a text that a message repeats from one that is not valid.  Answers are kept, and could fill the memory.
 _MOST_REPEATED: Final = 64
+#: Characters of a client's reason in the log, and how many of its rejections are logged in one connection.
+_MOST_LOGGED, _MOST_LOGGED_REJECTIONS = 300, 10
+#: RefSeqNum, RefMsgType, RefTagID, SessionRejectReason, BusinessRejectReason and Text.
+_OF_REJECTIONS: Final = (45, 372, 371, 373, 380, 58)
 #: Where an answer goes through other firms: the fields of the request, and those of its answer.
 _ROUTES: Final = ((115, 128), (116, 129), (144, 145), (128, 115), (129, 116), (145, 144))
 
@@ -143,6 +150,8 @@ class FixSession:
         #: Messages that came too early; None for those that were answered at once.
         self._early: dict[int, Message | None] = {}
         self._asked = 0
+        #: How many messages the other side has rejected in this connection.
+        self._rejections = 0
 
     @property
     def unanswered(self) -> int:
@@ -180,7 +189,7 @@ class FixSession:
         self._heard = now
         self.began = parse_time(logon.get(Tag.SendingTime))
         self._tested = 0
-        self._left = self._asked = 0
+        self._left = self._asked = self._rejections = 0
         self._answer_logon(logon, now)
         return True
 
@@ -435,11 +444,15 @@ class FixSession:
             self._answer_resend_request(message, number, now)
         elif kind == SEQUENCE_RESET:
             self._reset_sequence(message, number, now)
+        elif kind == REJECT:
+            self._log_rejection(message)
         elif kind == LOGOUT:
             # If both sides have sent one at the same time, the other one may not have read the last messages.
             if not self._left:
                 self.send(LOGOUT, [], now)
                 self.reason = "logged out"
+            if text := message.get(58):
+                self.reason = f"{self.reason or 'logged out'}; the client says: {text[:_MOST_LOGGED]}"
             self.is_connected = False
         elif kind == LOGON and _is_reset(message):
             self._answer_logon(message, now)
@@ -455,7 +468,17 @@ class FixSession:
         # The other side may not know this type either: the two would answer each other for ever.
         if message.type != BUSINESS_REJECT:
             self.send(BUSINESS_REJECT, business_reject(message, 3, "Unsupported Message Type"), now, is_kept=True)
+        else:
+            self._log_rejection(message)
         return []
+
+    def _log_rejection(self, message: Message) -> None:
+        """Log why the other side has rejected a message, which it may report nowhere else."""
+        self._rejections += 1
+        if self._rejections <= _MOST_LOGGED_REJECTIONS:
+            why = " ".join(f"{tag}={value}" for tag in _OF_REJECTIONS if (value := message.get(tag)))
+            fields = {"client": self.peer_id, "reason": why[:_MOST_LOGGED]}
+            logger.warning("%(client)s has rejected a message: %(reason)s", fields)
 
     def _note_read(self, text: str) -> None:
         """The TestReqID of a Heartbeat may answer :meth:`ask_whether_read`."""

@@ -20,7 +20,6 @@ from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_tracker import client_id, is_open
-from matchengine.venue.client.rejections import known_text
 from matchengine.venue.typed_records import AnyReport
 
 Body: TypeAlias = list[tuple[int, str | int]]
@@ -154,9 +153,9 @@ def _now() -> str:
     return format_time(time.time_ns())
 
 
-def reason_in(rejection: pb.Report) -> str:
-    """Text (58) for a rejection by the exchange: the name of the reason, and behind a colon what else is known."""
-    return f"{rejection.reason}: {text}" if (text := known_text(rejection)) else rejection.reason
+def name_in(reason: str) -> str:
+    """The exchange's name of a reason, with which its Text (58) begins."""
+    return reason.partition(":")[0]
 
 
 def rejected_order(message: Message, namesake: AnyReport | None, reason: str, account: str) -> OutgoingMessage:
@@ -165,14 +164,14 @@ def rejected_order(message: Message, namesake: AnyReport | None, reason: str, ac
     OrdStatus and quantities belong to a ClOrdID, so they are those of a ``namesake`` (FIX, order state change F.1.b).
     """
     state = _as_sent(message) if namesake is None else _state(namesake)
-    why: Body = [(103, _ORDER_REASONS.get(reason.partition(":")[0], _OTHER)), (58, reason)]
+    why: Body = [(103, _ORDER_REASONS.get(name_in(reason), _OTHER)), (58, reason)]
     return _answer(ReportType.REJECTED, namesake, account, [(11, message.get(11)), *state, *why])
 
 
 def rejected_change(message: Message, order: AnyReport | None, reason: str, account: str) -> OutgoingMessage:
     """The OrderCancelReject for a cancel or replace request; ``order`` is the one that it meant, as it is now."""
-    code, name = _CANCEL_REASONS.get(reason, _OTHER), message.get(Tag.OrigClOrdID)
-    if reason == UNKNOWN_ORDER and order is not None:
+    code, name = _CANCEL_REASONS.get(name_in(reason), _OTHER), message.get(Tag.OrigClOrdID)
+    if name_in(reason) == UNKNOWN_ORDER and order is not None:
         code = _OTHER if is_open(order) else _TOO_LATE
         if is_open(order) and client_id(order) != name:
             reason = f"OrigClOrdID(41) {name} was replaced; the order is open as {client_id(order)}"
@@ -183,7 +182,7 @@ def rejected_change(message: Message, order: AnyReport | None, reason: str, acco
 
 def mass_canceled(message: Message, count: int | None, reason: str = "") -> OutgoingMessage:
     """The OrderMassCancelReport, without a count if that is not known; with a ``reason``, the request was rejected."""
-    rejection: Body = [(532, _MASS_CANCEL_REASONS.get(reason, 0)), (58, reason)]
+    rejection: Body = [(532, _MASS_CANCEL_REASONS.get(name_in(reason), 0)), (58, reason)]
     body: Body = [
         (37, new_id()),
         (11, message.get(11)),

@@ -63,7 +63,8 @@ _RULES: Final = {
         "quantity {quantity} times price {price} is outside the limits of {symbol} or account {account}{amounts}"
     ),
     "INVALID_DISPLAY_QUANTITY": (
-        f"display quantity {{display}} is not valid: an iceberg rests in the book, in at most {MAX_PARTS} parts"
+        "display quantity {display} is not valid for quantity {quantity}: an iceberg rests in the book, in at most "
+        f"{MAX_PARTS} parts"
     ),
     "INVALID_MIN_QUANTITY": (
         "minimum quantity {minimum} is not valid: it is at most the quantity {quantity}, and not for stop or post-only "
@@ -83,8 +84,8 @@ _RULES: Final = {
         "one, or the change raises the quantity of an order that has a partner"
     ),
     "INVALID_PEG": (
-        "the peg is not valid: it is for limit orders, an offset needs one, and a floating order has to rest, within "
-        f"{MAX_FLOATING_OFFSET} ticks and without other terms"
+        "the peg{peg} is not valid: it is for limit orders, an offset needs one, and a floating order has to rest, "
+        f"within {MAX_FLOATING_OFFSET} ticks and without other terms"
     ),
     "NO_PRICE_FOR_PEG": "the book of {symbol} lacks the price that the peg refers to",
     "INSTRUMENT_DELISTED": "{symbol} is delisted",
@@ -308,6 +309,7 @@ class _Rejected:
             "quantity": self._quantity or "of the order",
             "stop": " and ".join(filter(None, (self._stop_price, order.trail))),
             "display": order.display_quantity or "of the order",
+            "peg": _figures(offset=order.peg_offset, tick=status.instrument.tick_size),
             "minimum": order.min_quantity,
             "steps": rules.price_steps or f"at most {rules.price_digits or 'so many'} significant digits",
             "prices": _figures(low=rules.low_price, high=rules.high_price),
