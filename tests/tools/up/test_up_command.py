@@ -21,7 +21,9 @@ from tests.integration.conftest import until
 from command_line import run_here
 from fix_client import FixClient
 from matchengine.cluster.processes import PROGRAM
+from matchengine.errors import RefusedError
 from matchengine.sync import ExchangeReader
+from matchengine.tools.up.directory import settle_addresses
 from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
 from missing import require_packages
 
@@ -125,6 +127,17 @@ def test_a_port_that_is_taken_is_named_before_anything_starts(tmp_path):
     assert done.code == 1
     assert f"venue.web: cannot bind {address}: the port is in use" in done.err
     assert {path.suffix for path in (tmp_path / "venue-data").iterdir()} == {".lock"}
+
+
+def test_port_0_keeps_the_last_port_only_while_that_is_free(tmp_path):
+    file = read_venue(tmp_path / "venue.toml", 'venue = { nodes = 1, port = 0, web = "127.0.0.1:0" }')
+    (file.up.directory / "node1").mkdir(parents=True)
+    first = settle_addresses(file)
+    assert settle_addresses(file) == first
+    with listening_at(first.web):
+        assert settle_addresses(file).web != first.web
+    with listening_at(first.nodes[0]), pytest.raises(RefusedError, match="keep the ports of their first start"):
+        settle_addresses(file)
 
 
 @pytest.mark.parametrize("settings", ["nodes = 3, port = 0", "nodes = 1, port = 2"])

@@ -99,7 +99,10 @@ def settle_addresses(file: VenueFile, find_free: Callable[[int], list[str]] = fr
         # Also so that the file is never applied to another cluster that has these ports.
         reserve({field: address for field, address in fields.items() if address}).close()
     except OSError as error:
-        raise RefusedError(str(error)) from None
+        text = str(error)
+        if before.nodes and text.startswith("venue.port"):  # the members of a cluster are known by their addresses
+            text += f" in a new directory: the nodes in {settings.directory} keep the ports of their first start"
+        raise RefusedError(text) from None
     replace_file(path, msgspec.json.encode(chosen))
     return chosen
 
@@ -116,8 +119,15 @@ def _check_engine(settings: UpSettings) -> None:
 
 
 def _with_port(address: str, before: str, find_free: Callable[[int], list[str]]) -> str:
+    """Port 0 becomes the port of the last start if that is still free, because bots may have it in their settings."""
     host, _, port = address.rpartition(":")
-    return f"{host}:{(before or find_free(1)[0]).rpartition(':')[2]}" if port == "0" else address
+    if port != "0":
+        return address
+    if before:
+        same = f"{host}:{before.rpartition(':')[2]}"
+        with suppress(OSError), reserve({"": same}):
+            return same
+    return f"{host}:{find_free(1)[0].rpartition(':')[2]}"
 
 
 def key_table(keys: Mapping[str, ApiKey]) -> str:
