@@ -84,6 +84,11 @@ def test_open_orders_are_changed_and_looked_at_on_the_command_line(address):
 
     thin = run_here("quote", "ACME", "buy", 26, *here)
     assert (thin.code, thin.err) == (1, "matchengine: the book holds 25 of 26 ACME\n")
+    assert "phase" not in run_here("book", "ACME", *here).out
+    run_here("instrument", "set", "ACME", "--phase", "halted", *here)
+    assert "ACME is not in continuous trading: its phase is halted" in run_here("book", "ACME", *here).out
+    assert "its phase is halted" in run_here("quote", "ACME", "buy", 1, *here).err
+    run_here("instrument", "set", "ACME", "--phase", "continuous", *here)
     assert run_here("order", 1, *here).out == found
     for words in (("reduce", 1, 5), ("replace", 1, 5, "10.00")):
         gone = run_here(*words, *here)

@@ -9,6 +9,7 @@ import sys
 import pytest
 
 from matchengine.cli import loop
+from matchengine.cli.exits import announce
 
 
 def run(redirection, *arguments):
@@ -54,3 +55,13 @@ def test_a_node_that_cannot_read_its_standard_input_stops_with_the_reason(monkey
         assert stopped.get(timeout=10) == (os.getpid(), signal.SIGTERM)
     os.close(reading)
     assert "standard input: Bad file descriptor" in capsys.readouterr().err
+
+
+def test_news_for_a_closed_pipe_are_dropped_with_one_complaint(monkeypatch, capsys):
+    reading, writing = os.pipe()
+    os.close(reading)
+    with open(writing, "w") as closed, monkeypatch.context() as patch:
+        patch.setattr(sys, "stdout", closed)
+        announce("one")
+        announce("two")
+    assert capsys.readouterr().err == "matchengine: standard output: Broken pipe; continuing without it\n"

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 from cyclopts import Parameter
 
-from matchengine.cli.exits import Exit, complain, missing_package
+from matchengine.cli.exits import Exit, announce, complain, missing_package
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, ProbesAndMetrics, Tls
 from matchengine.exchange.grants import LAST_ACCOUNT
@@ -97,9 +97,9 @@ def _number(account: str) -> int:
 def _print(progress: ArchiveProgress, *, json: bool) -> None:
     what = f"{progress.feed} {progress.name}"
     if json:
-        print(json_line(progress), flush=True)
+        announce(json_line(progress))
     elif progress.file is not None:
-        print(f"{what}: {progress.rows:,} rows into {progress.file}", flush=True)
+        announce(f"{what}: {progress.rows:,} rows into {progress.file}")
     else:
         begin = f"after position {progress.sequence - progress.missing} and " if progress.missing else ""
         state = "has a gap" if progress.missing else "begins late"

@@ -7,7 +7,9 @@ from typing import Annotated, Literal
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
-from matchengine.cli.show import console, ladder, to_json
+from matchengine.cli.show import console, ladder, moment, phase_name, to_json
+from matchengine.errors import RefusedError
+from matchengine.util.printable import printable
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeReader
 
@@ -34,16 +36,30 @@ def book(
 
     """
 
-    async def read() -> pb.DepthResponse:
+    async def read() -> tuple[pb.DepthResponse, str]:
         async with ExchangeReader(addresses, tls=tls) as reader:
-            return await reader.depth(symbol, levels)
+            return await reader.depth(symbol, levels), "" if json else await unusual_phase(reader, symbol)
 
-    depth = run(read())
+    depth, phase = run(read())
     if json:
         print(to_json(depth))
     else:
         console().print(ladder(symbol, depth.asks, depth.bids))
+    if phase:
+        print(printable(phase))
     return Exit.OK
+
+
+async def unusual_phase(reader: ExchangeReader, symbol: str) -> str:
+    """A sentence about the instrument's phase, which explains an empty or crossed book; "" in continuous trading."""
+    try:
+        status = await reader.instrument_status(symbol)
+    except RefusedError:  # the nodes are older than phases, or the caller's own query names the cause
+        return ""
+    if status.rules.phase == pb.PHASE_CONTINUOUS:
+        return ""
+    until = f" until {moment(status.phase_ends).partition('.')[0]} UTC" if status.phase_ends else ""
+    return f"{symbol} is not in continuous trading: its phase is {phase_name(status.rules.phase)}{until}"
 
 
 # --- quote ---------------------------------------------------------------------------------
@@ -76,16 +92,19 @@ def quote(
 
     """
 
-    async def read() -> pb.QuoteResponse:
+    async def read() -> tuple[pb.QuoteResponse, str]:
         async with ExchangeReader(addresses, tls=tls) as reader:
-            return await reader.quote(symbol, BUY if side == "buy" else SELL, quantity)
+            quoted = await reader.quote(symbol, BUY if side == "buy" else SELL, quantity)
+            return quoted, await unusual_phase(reader, symbol)
 
-    found = run(read())
+    found, phase = run(read())
     if json:
         print(to_json(found))
     else:
         verb = "costs" if side == "buy" else "brings"
         print(f"{side} {found.filled_quantity} {symbol}: {verb} {found.amount}")
+    if phase:
+        complain(phase)
     if not found.sufficient:
         complain(f"the book holds {found.filled_quantity} of {quantity} {symbol}")
     return Exit.OK if found.sufficient else Exit.FAILED

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import secrets
 import shutil
 import sys
@@ -162,4 +163,5 @@ def _same_command(options: Options, engine: str, faults: str, *, json: bool) -> 
 
 
 def _print_progress(text: str) -> None:
-    print(text, file=sys.stderr, flush=True)
+    with contextlib.suppress(OSError):  # the run does not depend on a reader of its progress
+        print(text, file=sys.stderr, flush=True)

@@ -86,6 +86,15 @@ def complain(text: object) -> None:
         print(f"matchengine: {printable_lines(str(text))}", file=sys.stderr, flush=True)
 
 
+def announce(text: str) -> None:
+    """Print news of a command whose work is not its output.  If stdout fails, it says so once, and the work goes on."""
+    try:
+        print(text, flush=True)
+    except OSError as error:
+        _discard(sys.stdout)
+        complain(f"standard output: {error.strerror}; continuing without it")
+
+
 def missing_package(error: ImportError, extra: str) -> MatchEngineError:
     """The error for an optional package that is missing, with the command that installs its ``extra``."""
     requirements = (each.partition(";") for each in metadata.requires("matchengine") or ())

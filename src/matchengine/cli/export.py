@@ -15,7 +15,7 @@ from typing import Annotated, Final
 
 from cyclopts import App, Parameter
 
-from matchengine.cli.exits import Exit, complain, missing_package
+from matchengine.cli.exits import Exit, announce, complain, missing_package
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Flag, Json, ProbesAndMetrics, Tls, whole
 from matchengine.export.exporter import NO_IDENTITY, Exporter, ExportProgress, ExportSettings
@@ -176,7 +176,7 @@ class _ProgressLines:
     def show(self) -> None:
         if (progress := self._latest) is not None and progress != self._shown:
             self._shown, self._due_s = progress, time.monotonic() + _LINE_S
-            print(_json(progress) if self._json else _text(progress), flush=True)
+            announce(_json(progress) if self._json else _text(progress))
 
 
 def _json(progress: ExportProgress) -> str:

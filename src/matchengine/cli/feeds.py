@@ -13,6 +13,7 @@ from rich.console import Group
 from rich.live import Live
 from rich.table import Table
 
+from matchengine.cli.book import unusual_phase
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Account, Addresses, Flag, Json, Tls, whole
@@ -83,6 +84,8 @@ def watch(
 
     async def follow() -> None:
         async with ExchangeReader(addresses, tls=tls) as reader:
+            if not json and (phase := await unusual_phase(reader, symbol)):
+                complain(phase)
             with _shown(json=json) as show:
                 async for book in reader.follow_by_order(symbol) if by_order else reader.follow(symbol):
                     show(book, levels)

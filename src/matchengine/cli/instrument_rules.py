@@ -20,7 +20,7 @@ from matchengine.cli.instrument_assets import (
 )
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
-from matchengine.cli.show import clock, console, moment, to_json
+from matchengine.cli.show import clock, console, moment, phase_name, to_json
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import (
     RULE_RANGES,
@@ -189,15 +189,11 @@ def _show(status: pb.InstrumentStatusResponse, *, json: bool) -> None:
     console().print(table)
 
 
-def _phase_name(phase: int) -> str:
-    return pb.Phase.Name(phase).removeprefix("PHASE_").lower().replace("_", " ")
-
-
 def _rows(status: pb.InstrumentStatusResponse) -> list[tuple[str, str]]:
-    rows = [("phase", _phase_name(status.rules.phase))]
+    rows = [("phase", phase_name(status.rules.phase))]
     if status.gap:
         rows.append(("gap", "earlier phases may be missing"))
-    rows += [(f"began at {clock(each.exchange_time)}", _phase_name(each.phase)) for each in status.phase_changes]
+    rows += [(f"began at {clock(each.exchange_time)}", phase_name(each.phase)) for each in status.phase_changes]
     if status.phase_ends:
         rows.append(("ends at", moment(status.phase_ends).partition(".")[0]))
     if status.last_price:

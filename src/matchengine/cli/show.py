@@ -202,6 +202,11 @@ def moment(time_ns: int) -> str:
     return datetime.fromtimestamp(time_ns / 1e9, UTC).strftime("%Y-%m-%d %H:%M:%S.%f")
 
 
+def phase_name(phase: int) -> str:
+    """A phase of an instrument in words."""
+    return pb.Phase.Name(phase).removeprefix("PHASE_").lower().replace("_", " ")
+
+
 def clock(time_ns: int) -> str:
     """The time of day, UTC, of nanoseconds since the epoch or since midnight."""
     return datetime.fromtimestamp(time_ns / 1e9, UTC).strftime("%H:%M:%S")

@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from matchengine.cli.exits import Exit, complain, missing_package
+from matchengine.cli.exits import Exit, announce, complain, missing_package
 from matchengine.cli.kernel_build import require_fresh
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Json
@@ -72,13 +72,13 @@ def run_venue(file: VenueFile, welcome: Callable[[RunningVenue], str], *, as_jso
         if not is_open:  # programs take the first line of stdout for the welcome
             complain(event.text)
         else:
-            print(json_line(event) if as_json else printable(event.text), flush=True)
+            announce(json_line(event) if as_json else printable(event.text))
 
     async def serve() -> None:
         nonlocal is_open
         async with open_venue(file, tell) as venue:
             is_open = True
-            print(welcome(venue), flush=True)
+            announce(welcome(venue))
             await venue.wait()
 
     with contextlib.suppress(KeyboardInterrupt):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import sys
 import time
 from collections.abc import Iterable
@@ -182,7 +183,8 @@ class ClusterRun:
             await asyncio.sleep(_REPORT_S)
             self._cluster.check_running()
             done = self._acknowledged_messages()
-            print(f"replay: {done:,} of {self._workload.messages:,} messages", file=sys.stderr, flush=True)
+            with contextlib.suppress(OSError):  # the run does not depend on a reader of its progress
+                print(f"replay: {done:,} of {self._workload.messages:,} messages", file=sys.stderr, flush=True)
             if done != last:
                 last, since = done, time.monotonic()
             elif time.monotonic() - since > _NO_PROGRESS_S:
