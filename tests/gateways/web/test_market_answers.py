@@ -90,7 +90,10 @@ def test_streams_have_names(name, found):
     assert parse_stream(name) == found
 
 
-@pytest.mark.parametrize("name", ["", "acme", "@trade", "acme@kline_7m", "acme@trade@100ms", "acme@depth@5ms"])
+@pytest.mark.parametrize(
+    "name",
+    ["", "acme", "@trade", "!ticker@arr", "acme@ticker_2h", "acme@kline_7m", "acme@trade@100ms", "acme@depth@5ms"],
+)
 def test_other_names_are_refused(name):
     with pytest.raises(ApiError, match="there is no stream"):
         parse_stream(name)

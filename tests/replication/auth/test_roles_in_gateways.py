@@ -90,7 +90,7 @@ SIGNED = {
 PUBLIC = {
     **{name: {} for name in ("ping", "time", "exchangeInfo", "/sapi/v1/system/status")},
     **dict.fromkeys(("depth", "trades.recent", "trades.historical", "trades.aggregate", "avgPrice"), ACME),
-    **dict.fromkeys(("ticker.24hr", "ticker.price", "ticker.book"), ACME),
+    **dict.fromkeys(("ticker", "ticker.tradingDay", "ticker.24hr", "ticker.price", "ticker.book"), ACME),
     **dict.fromkeys(("klines", "uiKlines"), ACME | {"interval": "1m"}),
 }
 #: These take no key, so they know no account.

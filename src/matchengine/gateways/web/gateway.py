@@ -11,6 +11,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.gateways.web.account_feed import AccountFeed, AllReports
+from matchengine.gateways.web.all_markets_feed import AllMarketsFeed
 from matchengine.gateways.web.api_errors import not_listed
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.cluster_watch import ClusterWatch
@@ -82,6 +83,7 @@ class WebGateway:
         self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
         self.trades = SharedFeeds[str, TradeFeed](partial(TradeFeed, self.reader, self.history), _MOST_FEEDS)
         self.books = SharedFeeds[str, BookFeed](partial(BookFeed, self.reader), _MOST_FEEDS)
+        self.all_markets = SharedFeeds(self._feed_of_all_markets, 1)
         self.accounts = SharedFeeds(self._account_feed, _MAX_ACCOUNTS)
         self._all_reports = SharedFeeds(self._feed_of_all_accounts, 1)
         self.contest = Contest(self.reader, settings.ranking, settings.ranking_asset, settings.quote)
@@ -93,6 +95,9 @@ class WebGateway:
         self._polled_s: dict[str, float] = {}
         self._recent: list[pb.InstrumentStatusResponse] = []
         self._recent_s = -_RECENT_S
+
+    def _feed_of_all_markets(self, _key: None) -> AllMarketsFeed:
+        return AllMarketsFeed(self.reader, self.history, self.read_each)
 
     def _account_feed(self, owner: tuple[int, str]) -> AccountFeed:
         reader = self._accounts_reader.for_account(*owner)
@@ -120,7 +125,7 @@ class WebGateway:
 
     async def _leave_cluster(self, reason: str) -> None:
         await asyncio.gather(self.trades.close(reason), self.books.close(reason), self.accounts.close(reason))
-        await asyncio.gather(self._all_reports.close(reason), self.orders.close())
+        await asyncio.gather(self.all_markets.close(reason), self._all_reports.close(reason), self.orders.close())
 
     async def keep_to_cluster(self) -> None:
         """Keep to the cluster that answers first, and then to each that replaces it, until cancelled."""

@@ -189,19 +189,9 @@ def day_fields(symbol: str, day: Candle, last: pb.Trade, book: pb.DepthResponse,
     ]
 
 
-def day_row(fields: DayFields, *, is_short: bool) -> dict[str, Any]:
-    """A row of ``ticker/24hr``; the short one is that of the type ``MINI``."""
-    return {name: value for name, letter, value in fields if not is_short or letter in "sohlcvqOCFLn"}
-
-
-def day_event(fields: DayFields, now_ms: int) -> dict[str, Any]:
-    """The last 24 hours as an event of a stream."""
-    return {"e": "24hrTicker", "E": now_ms, **{letter: value for _, letter, value in fields}}
-
-
-def short_day_event(fields: DayFields, now_ms: int) -> dict[str, Any]:
-    """The same event without the fields that few clients need."""
-    return {"e": "24hrMiniTicker", "E": now_ms, **{letter: value for _, letter, value in fields if letter in "scohlvq"}}
+def ticker_row(fields: DayFields, letters: str) -> dict[str, Any]:
+    """A ticker in a response, with the fields that have these letters in events."""
+    return {name: value for name, letter, value in fields if letter in letters}
 
 
 def average(candle: Candle) -> str:

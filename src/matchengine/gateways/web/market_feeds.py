@@ -18,8 +18,9 @@ from typing import Any, Final
 
 from matchengine.errors import GapError
 from matchengine.gateways.web import market_answers as answers
-from matchengine.gateways.web.candles import DAY_MS, first_start, interval_start
+from matchengine.gateways.web.candles import interval_start
 from matchengine.gateways.web.market_history import LastTrade, MarketHistory
+from matchengine.gateways.web.market_tickers import TICKERS, average_event
 from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed, StreamEvents, Subscriber
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.live_books import LiveBook
@@ -34,13 +35,13 @@ _PAUSE_S: Final = 0.1
 CONFIRMED_S: Final = 1.0
 #: How long a request waits for a change of the book that is on its way, before it reads the cluster instead.
 _DUE_S: Final = 0.1
-_TICK_S: Final = 1.0
+#: Between two events of tickers, candles and average prices.
+TICK_S: Final = 1.0
 #: After an interruption, the candles that have ended in this time are still told.
 _MOST_LATE_MS: Final = 100_000
 _MOST_CANDLES: Final = 1000
 #: Begins the names of streams of candles.
 KLINE: Final = "kline_"
-_TICKERS: Final = frozenset(("ticker", "miniTicker"))
 #: Streams of the best levels, with the number of levels.
 _LEVELS: Final = {"depth5": 5, "depth10": 10, "depth20": 20}
 
@@ -50,11 +51,6 @@ def now_ms() -> int:
     return time.time_ns() // 1_000_000
 
 
-def start_of_day(time_ms: int) -> int:
-    """Where the 24 hours of a ticker begin: at a whole minute, so that all tickers of a minute share a query."""
-    return first_start("1m", time_ms - DAY_MS)
-
-
 def _after(last_id: int, trades: list[TradeRow]) -> list[TradeRow]:
     return trades[bisect_right(trades, last_id, key=attrgetter("trade_id")) :]
 
@@ -62,7 +58,7 @@ def _after(last_id: int, trades: list[TradeRow]) -> list[TradeRow]:
 class TradeFeed(SharedFeed):
     """The trades of a market from now on.
 
-    Streams: ``trade``, ``aggTrade``, ``lastTrades``, ``ticker``, ``miniTicker``, ``kline_…``.
+    Streams: ``trade``, ``aggTrade``, ``lastTrades``, ``avgPrice``, ``kline_…``, and those in ``TICKERS``.
     """
 
     def __init__(self, reader: ExchangeReader, history: MarketHistory, symbol: str) -> None:
@@ -139,24 +135,23 @@ class TradeFeed(SharedFeed):
 
     async def _tick(self) -> None:
         while True:
-            await asyncio.sleep(_TICK_S)
+            await asyncio.sleep(TICK_S)
             await self._tell_sums(now_ms())
 
     async def _tell_sums(self, now: int) -> None:
         """Tell the tickers, the candles of now, and once more those that have ended since the last time."""
         candle_streams = [stream for stream in self.streams if stream.startswith(KLINE)]
-        has_tickers = not _TICKERS.isdisjoint(self.streams)
-        if not (candle_streams or has_tickers):
+        tickers, has_average = [stream for stream in self.streams if stream in TICKERS], "avgPrice" in self.streams
+        if not (candle_streams or tickers or has_average):
             self._told_ms = now
             return
         # Not the followed book: candles are told as complete only once, and need all trades from before their end.
         book = await self._reader.depth(self.symbol, 1)
         last = await self._history.last_trade(self.symbol, book.sequence)
-        if has_tickers:
-            window = await self._history.window(last, start_of_day(now))
-            day = answers.day_fields(self.symbol, window, last.trade, book, now)
-            self.publish("ticker", answers.day_event, day, now)
-            self.publish("miniTicker", answers.short_day_event, day, now)
+        for stream in tickers:
+            self.publish_all(stream, [await TICKERS[stream].event(self._history, last, book, now)])
+        if has_average:
+            self.publish_all("avgPrice", [await average_event(self._history, last, now)])
         # All are read first, so that no complete candle is told again after a failure.
         events = {stream: await self._candle_events(stream, last, now) for stream in candle_streams}
         self._told_ms = now

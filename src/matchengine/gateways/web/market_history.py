@@ -125,11 +125,15 @@ class MarketHistory:
             return LastTrade(symbol, pb.Trade(price=price), error.complete_since if price else 0)
         return LastTrade(symbol, trades[0] if trades else pb.Trade())
 
-    async def window(self, last: LastTrade, since_ms: int) -> Candle:
-        """The trades from a whole second on, added up.  The window begins later if the journal does."""
+    async def window(self, last: LastTrade, since_ms: int, *, is_chosen: bool = False) -> Candle:
+        """The trades from a whole second on, added up.  The window begins later if the journal does.
+
+        ``is_chosen`` says that a client has chosen the window, so that it waits with the lists.
+        """
+        queries = self._lists if is_chosen else self._sums
 
         async def read(start_ms: int) -> Candle:
-            pieces = await self._sum(last, start_ms) if last.is_since(start_ms) else []
+            pieces = await self._sum(queries, last, start_ms) if last.is_since(start_ms) else []
             return joined(start_ms, pieces) if pieces else flat(start_ms, last.trade.price or "0")
 
         return await _where_kept(read, "1s", since_ms, None)
@@ -169,12 +173,12 @@ class MarketHistory:
         if since_ms < (end_ms := min(newest_ms, first_start(interval, until_ms + 1))):
             pieces += await self._lists.ask(self._read, last.symbol, since_ms, end_ms, length_ms, most)
         if newest_ms <= until_ms and len(pieces) < most:
-            pieces += await self._sum(last, newest_ms)
+            pieces += await self._sum(self._sums, last, newest_ms)
         return pieces
 
-    async def _sum(self, last: LastTrade, since_ms: int) -> list[Candle]:
+    async def _sum(self, queries: _SharedQueries, last: LastTrade, since_ms: int) -> list[Candle]:
         """The trades from a time on: those before the second of the last one, in pieces, and those in that second."""
-        last_ms, read = milliseconds(last.trade.exchange_time), partial(self._sums.ask, self._read_one, last.symbol)
+        last_ms, read = milliseconds(last.trade.exchange_time), partial(queries.ask, self._read_one, last.symbol)
         starts = sorted({since_ms, *(max(since_ms, last_ms - last_ms % length) for length in _PIECES_MS)})
         found = [piece for start_ms, end_ms in pairwise(starts) for piece in await read(start_ms, end_ms, 0)]
         return [*found, *await read(starts[-1], starts[-1] + SECOND_MS, last.trade.trade_id)]

@@ -13,11 +13,12 @@ import msgspec
 from matchengine.errors import MatchEngineError
 from matchengine.gateways.web import commissions, markets
 from matchengine.gateways.web import market_answers as answers
+from matchengine.gateways.web import market_tickers as tickers
 from matchengine.gateways.web.api_errors import ApiError, missing, unsupported, wrong
 from matchengine.gateways.web.call import Call
-from matchengine.gateways.web.candles import INTERVALS, start_of_latest
+from matchengine.gateways.web.candles import DAY_MS, INTERVALS, interval_start, start_of_latest
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.market_feeds import now_ms, start_of_day
+from matchengine.gateways.web.market_feeds import now_ms
 from matchengine.gateways.web.numbers import milliseconds
 from matchengine.gateways.web.order_session import TIMEOUT_S
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period, read_rows
@@ -25,8 +26,17 @@ from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 
 _MOST_LEVELS: Final = 1000
-_AVERAGE_MINUTES: Final = 5
 _UTC: Final = re.compile(r"[+-]?00?(:00)?")
+_TIME_ZONE: Final = re.compile(r"([+-]?)([0-9]{1,2})(?::([0-5][0-9]))?")
+_WINDOWS_MS: Final = {
+    f"{number}{unit}": number * INTERVALS[f"1{unit}"]
+    for unit, most in (("m", 59), ("h", 23), ("d", 7))
+    for number in range(1, most + 1)
+}
+#: Binance's limits for tickers of a chosen window: the weight of a market, that of a request, and its markets.
+WINDOW_WEIGHT: Final = 4
+_MAX_WINDOWS_WEIGHT: Final = 200
+_MAX_WINDOWS: Final = 100
 
 
 async def ping(_gateway: WebGateway, _call: Call) -> dict[str, Any]:
@@ -48,8 +58,8 @@ async def system_status(gateway: WebGateway, _call: Call) -> dict[str, Any]:
     return {"status": 0, "msg": "normal"}
 
 
-async def _chosen(gateway: WebGateway, call: Call) -> list[str]:
-    """The symbols that are asked for.  Each of several has a weight."""
+async def _chosen(gateway: WebGateway, call: Call, weigh: Callable[[list[str]], int] = len) -> list[str]:
+    """The symbols that are asked for.  Several add the weight that ``weigh`` gives them."""
     parameters = call.parameters
     _require_one_of(parameters, "symbol", "symbols")
     if parameters.has("symbol"):
@@ -58,7 +68,7 @@ async def _chosen(gateway: WebGateway, call: Call) -> list[str]:
         chosen = [await gateway.listed(name) for name in dict.fromkeys(_list(parameters, "symbols"))]
     else:
         chosen = await gateway.symbols()
-    gateway.limiter.charge(call.client, len(chosen))
+    gateway.limiter.charge(call.client, weigh(chosen))
     return await _with_status(gateway, parameters, chosen)
 
 
@@ -169,17 +179,21 @@ async def candles(gateway: WebGateway, call: Call) -> list[list[Any]]:
 async def average_price(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The mean price of the last minutes, or the last price before them if nothing was traded."""
     last = await gateway.last_trade(await gateway.listed(call.parameters.text("symbol")))
-    window = await gateway.history.window(last, start_of_latest("1m", now_ms(), _AVERAGE_MINUTES))
-    price = answers.average(window) if window.trades else window.close
-    return {"mins": _AVERAGE_MINUTES, "price": price, "closeTime": now_ms()}
+    price, traded_ms = await tickers.average_price(gateway.history, last, now_ms())
+    return {"mins": tickers.AVERAGE_MINUTES, "price": price, "closeTime": traded_ms}
 
 
 # --- tickers -------------------------------------------------------------------------------
 
 
-async def _tickers(gateway: WebGateway, call: Call, read: Callable[[str], Awaitable[dict[str, Any]]]) -> Any:
+async def _tickers(
+    gateway: WebGateway,
+    call: Call,
+    read: Callable[[str], Awaitable[dict[str, Any]]],
+    weigh: Callable[[list[str]], int] = len,
+) -> Any:
     """The row of the market that ``symbol`` names, or else a list of rows."""
-    rows = await gateway.read_each(await _chosen(gateway, call), read)
+    rows = await gateway.read_each(await _chosen(gateway, call, weigh), read)
     return rows[0] if call.parameters.has("symbol") else rows
 
 
@@ -188,12 +202,67 @@ async def day(gateway: WebGateway, call: Call) -> Any:
 
     async def read(symbol: str) -> dict[str, Any]:
         book, last = await asyncio.gather(gateway.depth(symbol), gateway.last_trade(symbol))
-        window = await gateway.history.window(last, start_of_day(now_ms()))
-        return answers.day_row(answers.day_fields(symbol, window, last.trade, book, now_ms()), is_short=is_short)
+        window = await gateway.history.window(last, tickers.start_of_day(now_ms()))
+        return answers.ticker_row(answers.day_fields(symbol, window, last.trade, book, now_ms()), letters)
 
-    error = ApiError(-1139, "Invalid ticker type.")
-    is_short = call.parameters.has("type") and call.parameters.choice("type", {"FULL": False, "MINI": True}, error)
+    letters = _letters(call.parameters, tickers.OF_DAY)
     return await _tickers(gateway, call, read)
+
+
+def _letters(parameters: Parameters, full: str) -> str:
+    """The fields of the ``type`` of ticker that is asked for."""
+    types = {"FULL": full, "MINI": tickers.OF_MINI}
+    return parameters.choice("type", types, ApiError(-1139, "Invalid ticker type.")) if parameters.has("type") else full
+
+
+async def rolling_window(gateway: WebGateway, call: Call) -> Any:
+    """The last minutes, hours or days of one market, or of several."""
+    size, now = call.parameters.optional("windowSize") or "1d", now_ms()
+    if size not in _WINDOWS_MS:
+        raise _not_valid("windowSize", size, "is not from 1m to 59m, from 1h to 23h, or from 1d to 7d")
+    return await _windows(gateway, call, tickers.start_of_window(_WINDOWS_MS[size], now), now)
+
+
+async def trading_day(gateway: WebGateway, call: Call) -> Any:
+    """The present day of a time zone, in one market or in several."""
+    offset_ms = _offset_ms(call.parameters.optional("timeZone") or "0")
+    start_ms = interval_start("1d", now_ms() + offset_ms) - offset_ms
+    return await _windows(gateway, call, start_ms, start_ms + DAY_MS - 1)
+
+
+def _offset_ms(zone: str) -> int:
+    # A plus sign that is not escaped arrives as a space.
+    if found := _TIME_ZONE.fullmatch(zone.lstrip(" ")):
+        sign, hours, minutes = found.groups("0")
+        offset = int(f"{sign}{60 * int(hours) + int(minutes)}")
+        if -12 * 60 <= offset <= 14 * 60:
+            return offset * INTERVALS["1m"]
+    raise _not_valid("timeZone", zone, "is not an offset from -12:00 to 14:00, such as 8 or 05:45")
+
+
+def _not_valid(name: str, text: str, rule: str) -> ApiError:
+    return ApiError(-1130, f"Data sent for parameter '{name}' is not valid.", detail=wrong(name, text, rule))
+
+
+async def _windows(gateway: WebGateway, call: Call, start_ms: int, close_ms: int) -> Any:
+    """The tickers of the trades from ``start_ms`` on."""
+
+    async def read(symbol: str) -> dict[str, Any]:
+        last = await gateway.last_trade(symbol)
+        window = await gateway.history.window(last, start_ms, is_chosen=True)
+        return answers.ticker_row(answers.day_fields(symbol, window, last.trade, pb.DepthResponse(), close_ms), letters)
+
+    def weigh(symbols: list[str]) -> int:
+        if len(symbols) > _MAX_WINDOWS:
+            detail = f"symbols has {len(symbols)} markets, and the maximum is {_MAX_WINDOWS}"
+            raise ApiError(-1101, "Too many values sent for parameter 'symbols'.", detail=detail)
+        # The request itself has been charged as one market.
+        return min(WINDOW_WEIGHT * max(len(symbols), 1), _MAX_WINDOWS_WEIGHT) - WINDOW_WEIGHT
+
+    if not (call.parameters.has("symbol") or call.parameters.has("symbols")):
+        raise missing("symbol", "either symbol or symbols is needed")
+    letters = _letters(call.parameters, tickers.OF_WINDOW)
+    return await _tickers(gateway, call, read, weigh)
 
 
 async def last_price(gateway: WebGateway, call: Call) -> Any:

@@ -17,7 +17,7 @@ from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import KLINE, now_ms
 from matchengine.gateways.web.outcome import api_error_of
 from matchengine.gateways.web.shared_feed import SharedFeed, StreamEvents, Subscriber
-from matchengine.gateways.web.stream_names import parse_stream
+from matchengine.gateways.web.stream_names import StreamName, parse_stream
 
 #: Streams of one connection.
 _MOST_STREAMS: Final = 200
@@ -113,18 +113,23 @@ class MarketStreams(WebConnection):
         if len(self._subscriptions) >= _MOST_STREAMS:
             raise ApiError(2, f"Invalid request: a connection has at most {_MOST_STREAMS} streams")
         wanted = parse_stream(name)
-        symbol = await self._gateway.symbol_of_stream(wanted.symbol)
-        if wanted.stream.startswith(KLINE):
-            # The client has to hear of it if the present candle is not kept whole.
-            history, interval, now = self._gateway.history, wanted.stream.removeprefix(KLINE), now_ms()
-            await history.candles(await history.last_trade(symbol), interval, interval_start(interval, now), now, 1)
-        feed: SharedFeed = self._gateway.books.get(symbol) if wanted.is_of_book else self._gateway.trades.get(symbol)
+        feed = await self._feed_of(wanted)
         await feed.catch_up()
         opening = f'{{"stream":{msgspec.json.encode(name).decode()},"data":' if self._is_combined else ""
         # Each is an object of its own: acme@depth and acme@depth@100ms are one stream, and may end one by one.
         subscriber = partial(self._push_events, opening)
         feed.subscribe(wanted.stream, subscriber)
         self._subscriptions[name] = _Subscription(feed, wanted.stream, subscriber)
+
+    async def _feed_of(self, wanted: StreamName) -> SharedFeed:
+        if not wanted.symbol:
+            return self._gateway.all_markets.get(None)
+        symbol = await self._gateway.symbol_of_stream(wanted.symbol)
+        if wanted.stream.startswith(KLINE):
+            # The client has to hear of it if the present candle is not kept whole.
+            history, interval, now = self._gateway.history, wanted.stream.removeprefix(KLINE), now_ms()
+            await history.candles(await history.last_trade(symbol), interval, interval_start(interval, now), now, 1)
+        return self._gateway.books.get(symbol) if wanted.is_of_book else self._gateway.trades.get(symbol)
 
     def _push_events(self, opening: str, events: StreamEvents) -> None:
         if events.gap:

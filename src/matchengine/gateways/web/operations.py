@@ -71,6 +71,8 @@ OPERATIONS: Final = (
     ApiOperation("GET", "uiKlines", "uiKlines", market.candles, weight=_LIST),
     ApiOperation("GET", "avgPrice", "avgPrice", market.average_price),
     ApiOperation("GET", "ticker/24hr", "ticker.24hr", market.day),
+    ApiOperation("GET", "ticker", "ticker", market.rolling_window, weight=market.WINDOW_WEIGHT),
+    ApiOperation("GET", "ticker/tradingDay", "ticker.tradingDay", market.trading_day, weight=market.WINDOW_WEIGHT),
     ApiOperation("GET", "ticker/price", "ticker.price", market.last_price),
     ApiOperation("GET", "ticker/bookTicker", "ticker.book", market.best_prices),
     ApiOperation("GET", "/sapi/v1/system/status", "", market.system_status),

@@ -7,10 +7,14 @@ from typing import Final, NamedTuple
 
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.candles import INTERVALS
+from matchengine.gateways.web.market_tickers import TICKERS
 
 
 class StreamName(NamedTuple):
-    """The symbol as the client has it, often in lower case, and the name that the feed has for the stream."""
+    """The symbol as the client has it, often in lower case, and the name that the feed has for the stream.
+
+    A stream of all markets has no symbol.
+    """
 
     symbol: str
     stream: str
@@ -19,8 +23,12 @@ class StreamName(NamedTuple):
 
 #: Without the interval between events, which a client may choose for books only.
 _OF_BOOKS: Final = ("depth", "depth5", "depth10", "depth20", "bookTicker")
-_OF_TRADES: Final = ("trade", "aggTrade", "lastTrades", "ticker", "miniTicker", *(f"kline_{it}" for it in INTERVALS))
+_OF_TRADES: Final = ("trade", "aggTrade", "lastTrades", "avgPrice", *TICKERS, *(f"kline_{it}" for it in INTERVALS))
 _PACES: Final = ("", "100ms", "1000ms")
+#: Binance has retired ``!ticker@arr``.  python-binance appends a pace.
+_OF_ALL_MARKETS: Final = {
+    f"!{stream}@arr{pace}": stream for stream in TICKERS if stream != "ticker" for pace in ("", "@1000ms", "@3000ms")
+}
 
 
 def names_in(address: str) -> list[str]:
@@ -30,6 +38,8 @@ def names_in(address: str) -> list[str]:
 
 def parse_stream(name: str) -> StreamName:
     """The stream with this name; ApiError if there is none."""
+    if name in _OF_ALL_MARKETS:
+        return StreamName("", _OF_ALL_MARKETS[name], is_of_book=False)
     # From the end, because a symbol may have an "@" as well.
     rest, _, pace = name.rpartition("@")
     if pace not in _PACES:

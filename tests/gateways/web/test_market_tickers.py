@@ -1,0 +1,183 @@
+"""Rolling tickers, average prices and the streams of all markets: their values and their cost."""
+
+import asyncio
+import json
+from collections import Counter
+from decimal import Decimal
+from pathlib import Path
+
+import pytest
+from kept_trades import START_MS, KeptTrades
+from running_gateway import acme_trader, trade
+from test_market_feeds import followed
+from websockets.asyncio.client import connect
+
+from matchengine.gateways.web import all_markets_feed, market_feeds, market_methods
+from matchengine.gateways.web.all_markets_feed import AllMarketsFeed
+from matchengine.gateways.web.gateway import Settings, WebGateway
+from matchengine.gateways.web.keys import KeyFile
+from matchengine.gateways.web.market_feeds import TradeFeed
+from matchengine.gateways.web.market_history import MarketHistory
+from matchengine.gateways.web.operations import OPERATIONS, public_call
+from matchengine.gateways.web.outcome import outcome_of
+from matchengine.v1 import exchange_pb2 as pb
+
+MINUTE, HOUR = 60_000, 3_600_000
+
+
+class Markets:
+    """Nodes with the markets M0, M1 and so on, and a gateway before them whose clock is ``now_ms``."""
+
+    pages = staticmethod(KeptTrades.pages)
+
+    def __init__(self, monkeypatch, count):
+        self.of = {f"M{number}": KeptTrades() for number in range(count)}
+        self.now_ms, self.reads, self.gives_sequences, self.delisted = START_MS, Counter(), True, set()
+        for module in (all_markets_feed, market_feeds, market_methods):
+            monkeypatch.setattr(module, "now_ms", lambda: self.now_ms)
+        self.gateway = WebGateway(Settings(["a:1"], KeyFile(Path("keys"))))
+        self.gateway.reader, self.gateway.history = self, MarketHistory(self)
+        self.feed = AllMarketsFeed(self, self.gateway.history, self.gateway.read_each)
+
+    async def instruments(self, *, with_sequences=False):
+        self.reads["instruments"] += 1
+        return pb.InstrumentsResponse(
+            instruments=[pb.Instrument(symbol=symbol, delisted=symbol in self.delisted) for symbol in self.of],
+            sequences=[len(each.trades) for each in self.of.values() if with_sequences and self.gives_sequences],
+        )
+
+    def __getattr__(self, method):
+        def read(symbol, *arguments, **options):
+            self.reads[symbol] += 1
+            return getattr(self.of[symbol], method)(symbol, *arguments, **options)
+
+        return read
+
+    async def ask(self, path, **values):
+        (operation,) = (each for each in OPERATIONS if each.path == path)
+        return (await outcome_of(operation.answer(self.gateway, public_call("client", values))))[1]
+
+
+def prices(events):
+    return [{ticker["s"]: Decimal(ticker["c"]) for ticker in event} for event in events]
+
+
+@pytest.fixture
+def markets(monkeypatch):
+    """M0 has traded at 10, 20, 30 and 40: two days, five hours, an hour and a minute before half past 8."""
+    markets = Markets(monkeypatch, 3)
+    markets.now_ms += 30 * MINUTE
+    for age_ms, price in ((48 * HOUR, "10"), (5 * HOUR, "20"), (HOUR, "30"), (MINUTE, "40")):
+        markets.of["M0"].trade(markets.now_ms - age_ms, price)
+    markets.now_ms += 59_999
+    return markets
+
+
+@pytest.mark.parametrize(
+    ("size", "minutes", "first"), [("1m", 1, 40), ("59m", 59, 40), ("1h", 60, 30), ("7d", 10_080, 10)]
+)
+async def test_a_rolling_window_begins_at_the_minute_before_its_length(markets, size, minutes, first):
+    row = await markets.ask("ticker", symbol="M0", windowSize=size)
+    assert (row["openTime"], row["closeTime"]) == (START_MS + (30 - minutes) * MINUTE, markets.now_ms)
+    assert [Decimal(row[name]) for name in ("openPrice", "lastPrice", "priceChange")] == [first, 40, 40 - first]
+
+
+async def test_tickers_of_windows_have_the_fields_of_their_type(markets):
+    whole, (short,) = (
+        await markets.ask("ticker", symbol="M0"),
+        await markets.ask("ticker", symbols='["M0"]', type="MINI"),
+    )
+    assert whole.keys() - short.keys() == {"priceChange", "priceChangePercent", "weightedAvgPrice"}
+    assert (len(short), short["count"]) == (12, 3)
+
+
+@pytest.mark.parametrize(
+    ("zone", "minutes", "count"), [("0", -480, 3), ("-7:15", -45, 2), (" 14", -1320, 3), ("-8", 0, 1)]
+)
+async def test_a_trading_day_begins_at_midnight_in_its_time_zone(markets, zone, minutes, count):
+    row, start_ms = await markets.ask("ticker/tradingDay", symbol="M0", timeZone=zone), START_MS + minutes * MINUTE
+    assert (row["openTime"], row["closeTime"], row["count"]) == (start_ms, start_ms + 24 * HOUR - 1, count)
+
+
+@pytest.mark.parametrize(
+    ("path", "values", "code"),
+    [
+        ("ticker", {}, -1102),
+        ("ticker", {"symbol": "M0", "type": "SHORT"}, -1139),
+        *(("ticker", {"symbol": "M0", "windowSize": size}, -1130) for size in ("0m", "60m", "24h", "8d", "1d2h")),
+        *(("ticker/tradingDay", {"symbol": "M0", "timeZone": zone}, -1130) for zone in ("15", "-12:01", "1:60", "CET")),
+    ],
+)
+async def test_other_windows_are_refused(markets, path, values, code):
+    assert (await markets.ask(path, **values))["code"] == code
+
+
+@pytest.mark.parametrize(("count", "weight"), [(1, 4), (3, 12), (100, 200), (101, 4)])
+async def test_windows_have_the_weights_of_binance_and_at_most_100_markets(monkeypatch, count, weight):
+    markets = Markets(monkeypatch, count)
+    # Weight is counted for each minute of the machine's clock.
+    monkeypatch.setattr(markets.gateway.limiter._weights, "_clock", lambda: 0)
+    rows = await markets.ask("ticker", symbols=json.dumps([*markets.of]))
+    assert markets.gateway.limiter.used_weight("client") == weight
+    assert rows["code"] == -1101 if count > 100 else len(rows) == count
+
+
+async def test_streams_of_windows_and_of_the_average_price_agree_with_requests(markets):
+    feed = TradeFeed(markets, markets.gateway.history, "M0")
+    windows, averages = [followed(feed, f"ticker_{size}") for size in ("1h", "4h", "1d")], followed(feed, "avgPrice")
+    traded_ms = markets.now_ms - 1
+    markets.of["M0"].trade(traded_ms, "50", "15")
+    await feed._tell_sums(markets.now_ms)
+    assert [(event["e"], event["n"]) for (event,) in windows] == [("1hTicker", 3), ("4hTicker", 3), ("1dTicker", 4)]
+    assert {*windows[0][0]} == {*"eEspPohlcwvqOCFLn"}
+    average = {"e": "avgPrice", "E": markets.now_ms, "s": "M0", "i": "5m", "w": "47.50000000", "T": traded_ms}
+    assert averages == [average]
+    assert await markets.ask("avgPrice", symbol="M0") == {"mins": 5, "price": average["w"], "closeTime": traded_ms}
+
+
+@pytest.mark.parametrize("gives_sequences", [True, False])
+async def test_a_stream_of_all_markets_has_those_that_have_changed(markets, gives_sequences):
+    markets.gives_sequences, events = gives_sequences, followed(markets.feed, "miniTicker")
+    for symbol, price in (("", ""), ("M1", "7"), ("", ""), ("M0", "41")):
+        if symbol:
+            markets.of[symbol].trade(markets.now_ms, price)
+        await markets.feed.flush()
+    assert prices(events) == [{"M0": 40}, {"M1": 7}, {"M0": 41}]
+    assert {*events[0][0]} == {*"eEscohlvq"}
+    assert prices(followed(markets.feed, "miniTicker")) == [{"M0": 41, "M1": 7}]
+    markets.delisted.add("M1")
+    await markets.feed.flush()
+    assert prices(followed(markets.feed, "miniTicker")) == [{"M0": 41}]
+
+
+async def test_a_ticker_changes_when_a_trade_leaves_its_window(markets):
+    events = followed(markets.feed, "ticker_1h")
+    for _ in range(3):
+        await markets.feed.flush()
+        markets.now_ms += MINUTE
+    assert [ticker["n"] for (ticker,) in events] == [2, 1]
+
+
+async def test_markets_that_have_not_changed_cost_no_read(monkeypatch):
+    markets = Markets(monkeypatch, 300)
+    for market in markets.of.values():
+        market.trade(START_MS)
+    events = followed(markets.feed, "miniTicker")
+    await markets.feed.flush()
+    markets.reads.clear()
+    markets.gateway.history.forget()
+    markets.of["M7"].trade(START_MS, "101")
+    await markets.feed.flush()
+    assert [len(event) for event in events] == [300, 1]
+    assert ({*markets.reads}, markets.reads["instruments"]) == ({"instruments", "M7"}, 1)
+
+
+async def test_a_venue_serves_the_streams_of_all_markets(monkeypatch):
+    monkeypatch.setattr(all_markets_feed, "TICK_S", 0.01)
+    async with acme_trader() as trader:
+        async with connect(f"ws://{trader.address}/stream?streams=!miniTicker@arr@1000ms/!ticker_4h@arr") as socket:
+            for price in (100, 101):
+                await trade(trader.node, price)
+                messages = [json.loads(await asyncio.wait_for(socket.recv(), 60)) for _ in range(2)]
+                assert prices(each["data"] for each in messages) == [{"ACME": price}] * 2
+        assert {each["stream"] for each in messages} == {"!miniTicker@arr@1000ms", "!ticker_4h@arr"}
