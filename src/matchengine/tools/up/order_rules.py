@@ -13,7 +13,7 @@ from matchengine.venue.client.arguments import decimal_text
 from matchengine.venue.client.feed_batches import instrument_of
 
 #: A quantity above the maximum of an order is divided into at most so many orders.
-_MAX_PARTS: Final = 1000
+MAX_PARTS: Final = 1000
 
 
 class OrderRules:
@@ -70,11 +70,11 @@ class OrderRules:
 
     def check_size(self, field: str, lots: int, price: int) -> None:
         """Raise ValueError unless orders at this price can have so many lots together."""
-        least, most = self.min_lots(price), _MAX_PARTS * self.max_lots(price)
+        least, most = self.min_lots(price), MAX_PARTS * self.max_lots(price)
         if not least <= lots <= most:
             rule = f"less than {self.quantity_text(least)}, the smallest order that the instrument allows"
             if lots > most:
-                rule = f"more than {self.quantity_text(most)}, which is {_MAX_PARTS} of the instrument's largest orders"
+                rule = f"more than {self.quantity_text(most)}, which is {MAX_PARTS} of the instrument's largest orders"
             raise ValueError(f"{field}: {self.quantity_text(lots)} is {rule} at {self.price_text(price)}")
 
     def _parse(self, field: str, text: str, parse: Callable[[Instrument, str], tuple[int, Reason]], step: str) -> int:

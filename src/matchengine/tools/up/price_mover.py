@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import aclosing
 from decimal import Decimal
+from itertools import zip_longest
 from typing import Final
 
 from matchengine.errors import RefusedError
@@ -70,31 +71,39 @@ class PriceMover:
         return rules.price_text(sum(best) // len(best)) if best else ""
 
     async def move(
-        self, path: Sequence[str], quantity: str = "", within: tuple[str, str] = ("", ""), *, is_gap: bool = False
+        self,
+        path: Sequence[str],
+        quantities: Sequence[str] = (),
+        within: tuple[str, str] = ("", ""),
+        *,
+        is_gap: bool = False,
     ) -> None:
-        """Trade at each price of ``path`` in turn, and leave the standard book around the last one.
+        """Trade at each price of ``path`` in turn, and leave the standard book around the last price.
 
-        ``quantity`` is traded at each of them, or the smallest order if that is more.  The book stays ``within`` a
-        lowest and a highest price.  In a gap nothing is offered on the way, so stops are filled at its end.
+        Each trade has its one of the ``quantities``, or else that of the smallest order.  The book stays ``within`` a
+        lowest and a highest price.  A gap leads to the first price: nothing is offered on the way, so stops are filled
+        at its end.
         """
         batch = await self._new_batch()
         rules = batch.rules
-        prices = [rules.parse_price("price", text) for text in path]
-        lots = rules.parse_quantity("quantity", quantity) if quantity else 0
-        attempts = 0
+        steps = [
+            (rules.parse_price("price", price), rules.parse_quantity("quantity", quantity) if quantity else 0)
+            for price, quantity in zip_longest(path, quantities)
+        ]
+        done = attempts = 0
         while True:
             # A trailing stop follows the price, so stops are read again at each turn of the path.
-            leg = prices[:1] if batch.stop_prices else prices
-            for price in leg:
-                batch.approach(price, is_gap=is_gap)
+            leg = steps[done : done + 1] if batch.stop_prices else steps[done:]
+            for at, (price, lots) in enumerate(leg, done):
+                batch.approach(price, is_gap=is_gap and not at)
                 batch.trade_at(price, lots)
             batch.quote(*map(rules.ticks, within))
             trades = [report for report in await self._send(batch) if report.last_px]
-            if trades and rules.ticks(trades[-1].last_px) == leg[-1]:
-                prices, attempts = prices[len(leg) :], 0
+            if not leg or (trades and rules.ticks(trades[-1].last_px) == leg[-1][0]):
+                done, attempts = done + len(leg), 0
             elif (attempts := attempts + 1) == _ATTEMPTS:
-                raise RefusedError(f"price: other orders keep {self._symbol} from {rules.price_text(leg[-1])}")
-            if not prices:
+                raise RefusedError(f"price: other orders keep {self._symbol} from {rules.price_text(leg[-1][0])}")
+            if done == len(steps):
                 return
             batch = await self._new_batch()
 
