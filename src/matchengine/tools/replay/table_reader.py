@@ -15,6 +15,7 @@ import re
 import warnings
 from collections.abc import Callable, Collection, Iterator, Mapping
 from decimal import Decimal
+from functools import cached_property
 from itertools import islice
 from operator import getitem, itemgetter
 from pathlib import Path
@@ -82,7 +83,7 @@ class TableReader:
         for _ in range(_MAX_TITLE_ROWS):
             with contextlib.suppress(csv.Error):  # quotes do not fit a wrong separator
                 cells = [cell.strip() for cell in next(rows, ())]
-                numbers = sum(bool(_NUMBER.fullmatch(cell)) for cell in cells)
+                numbers = sum(bool(_NUMBER.fullmatch(cell.replace(",", "."))) for cell in cells)
                 if any(cells):
                     fitting = len(wanted.intersection(map(column_key, cells))) if required else numbers
                     yield fitting, separator, rows.line_num, cells
@@ -159,13 +160,22 @@ class TableReader:
                 unknown[place] = name or f"number {place + 1}"
         return [*wanted.values()], unknown
 
+    @cached_property
+    def _decimal_marks(self) -> set[str]:
+        """The marks of those numbers in the file that have only one reading, such as 12,5."""
+        edge = re.escape(self._separator) + r'\r\n"'
+        number = r"-?(\d+[{0}](\d\d?|\d{{4,}})|(0|\d{{4,}})[{0}]\d{{3}})"
+        return {
+            mark for mark in ".," if re.search(f"[{edge}] *{number.format(mark)} *([{edge}]|$)".encode(), self._utf8)
+        }
+
     def decimal(self, text: str) -> str:
         """The parser for a number, which may have an exponent; gives a decimal string without one."""
         # Spreadsheets write semicolons where the comma is the decimal mark, and the point may group thousands.
-        if self._separator == ";":
-            if _GROUPED.fullmatch(text):
-                whole, rest = text[:-4], text[-3:]
-                raise ValueError(f"is ambiguous between semicolons; write {whole}{rest} or {whole}.{rest}0")
+        if self._separator == ";" or (self._separator == "\t" and "," in self._decimal_marks):
+            if _GROUPED.fullmatch(text) and self._decimal_marks != {text[-4]}:
+                whole, rest, between = text[:-4], text[-3:], "semicolons" if self._separator == ";" else "tabs"
+                raise ValueError(f"is ambiguous between {between}; write {whole}{rest} or {whole}.{rest}0")
             text = text.replace(",", ".")
         if not _NUMBER.fullmatch(text):
             raise ValueError("is not a number such as 1234.5, without a unit or a separator of thousands")
