@@ -1,6 +1,6 @@
 """A bot with the usual mistakes, each of which `matchengine drill -- python examples/careless_bot.py` names.
 
-Every second it buys a little at market, and bids for more below.  careful_bot.py does the same without mistakes.
+Every second it buys a little at market, and bids for more below.  careful_bot.py shows how to avoid them.
 """
 
 import os
@@ -23,6 +23,7 @@ def retry(call, *arguments):
         except ccxt.BaseError:
             # Mistake 1: an order may have been executed, although its answer has not come.
             # Mistake 2: status 429 says how long to wait.
+            # Mistake 3: after the error -1021, no attempt succeeds until the clock is corrected.
             time.sleep(0.2)
 
 
@@ -33,4 +34,4 @@ try:
         retry(exchange.create_order, SYMBOL, "limit", "buy", QUANTITY, price * 0.8)
         time.sleep(1)
 except KeyboardInterrupt:
-    pass  # Mistakes 3 and 4: its bids stay open, and it keeps what it has bought.
+    pass  # Mistakes 4 and 5: its bids stay open, and it keeps what it has bought.

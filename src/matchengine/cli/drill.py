@@ -27,7 +27,7 @@ from matchengine.util.printable import json_line
 
 _ALL_FAULTS: Final = ",".join(DrillFaultKind)
 _DAY_S: Final = 86_400
-_EXITS: Final = {DrillVerdict.PASSED: Exit.OK, DrillVerdict.FAILED: Exit.FAILED, DrillVerdict.INCOMPLETE: Exit.DEGRADED}
+_EXITS: Final = {DrillVerdict.PASSED: Exit.OK, DrillVerdict.FAILED: Exit.FAILED}
 
 
 def drill(
@@ -39,6 +39,7 @@ def drill(
     account: str = "",
     listen: str = "",
     timeout: Annotated[int, whole(1, _DAY_S)] = 300,
+    recovery: Annotated[int, whole(1, _DAY_S)] = 60,
     grace: Annotated[int, whole(1, _DAY_S)] = 30,
     work_dir: Path | None = None,
     json: Json = False,
@@ -48,8 +49,8 @@ def drill(
     Example: `matchengine drill --seed 7 -- python examples/careful_bot.py`
 
     The bot finds the market in MATCHENGINE_URL, MATCHENGINE_WS_URL, MATCHENGINE_API_KEY and MATCHENGINE_SECRET.
-    Progress and the bot's output go to stderr. Exit code 0: passed. 1: the bot has made a mistake. 4: it has never
-    traded, or a fault has never struck. See docs/drill.md.
+    Progress and the bot's output go to stderr. Exit code 0: passed. 1: the bot has made a mistake. 4: something is
+    suspicious, the bot has never traded, or a fault has never struck. See docs/drill.md.
 
     Parameters
     ----------
@@ -60,7 +61,7 @@ def drill(
         Determines the order and the strength of the faults; 0 chooses a random seed and prints it.
     faults
         Kinds of faults, separated by commas; by default all: lost-answer, slow-answers, dropped-streams, rate-limit,
-        halt, price-gap, killed-leader.
+        halt, price-gap, killed-leader, lost-cancel, silent-streams, clock-offset.
     hold
         A position that the bot means to keep, long or short, such as `BTC=0.5`; once for each asset.
     leave_orders
@@ -71,6 +72,8 @@ def drill(
         host:port for the bot, on the loopback interface; by default a free port.
     timeout
         Seconds for which a fault waits for an order or a request.
+    recovery
+        Seconds that the bot has after a fault to continue, to open its streams again, or to correct its clock.
     grace
         Seconds that the bot has to clean up after SIGINT.
     work_dir
@@ -98,6 +101,7 @@ def drill(
         listen=listen,
         intent=BotIntent(_parse_positions(file, hold), leave_orders),
         timeout_s=timeout,
+        recovery_s=recovery,
         grace_s=grace,
         work_dir=work_dir,
     )
@@ -105,7 +109,7 @@ def drill(
     complain(f"drill with seed {settings.seed}")
     report = run(run_drill(file, settings, complain))
     print(json_line(report) if json else report.text())
-    return _EXITS[report.verdict]
+    return _EXITS.get(report.verdict, Exit.DEGRADED)
 
 
 def _account_in(file: VenueFile, name: str) -> str:

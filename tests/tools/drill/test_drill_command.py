@@ -40,28 +40,30 @@ key = true
 def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
     require_packages("ccxt")
 
-    def drill(block, nodes):
+    def drill(block, nodes, recovery_s):
         file = tmp_path / f"{nodes}.toml"
         file.write_text(f"[venue]\nnodes = {nodes}\n{VENUE}")
-        patient = f"{file} --grace 300 -- {sys.executable} "
+        patient = f"{file} --grace 300 --recovery {recovery_s} -- {sys.executable} "
         words = shlex.split(block.changed({"-- python ": patient}).text)
         command = [sys.executable, "-m", "matchengine.cli.main", *words[1:]]
         return subprocess.run(command, cwd=ROOT, env=ENVIRONMENT, capture_output=True, text=True, check=False)
 
     with ThreadPoolExecutor() as pool:
-        careless, careful = pool.map(drill, run_by(__file__, "docs/drill.md"), (1, 3))
+        careless, careful = pool.map(drill, run_by(__file__, "docs/drill.md"), (1, 3), (5, 120))
 
     lines = careless.stdout.splitlines()
     named = {line.partition(":")[0] for line in lines if line[:1].isalpha()}
-    assert named == {"sent-twice", "limit-ignored", "orders-left", "position-left", "failed"}, careless.stderr
-    assert (careless.returncode, "faults 8 of 8" in lines[-1]) == (1, True)
+    mistakes = {"sent-twice", "limit-ignored", "clock-ignored", "orders-left", "position-left"}
+    assert mistakes <= named, careless.stdout + careless.stderr
+    assert (careless.returncode, "faults 9 of 9" in lines[-1]) == (1, True)
     assert all(loss in careless.stderr for loss in ("its connection is cut", "code -1007"))
     assert careless.stdout.count("with another client id") >= 2
 
     assert careful.returncode == 0, careful.stdout + careful.stderr
     assert "Traceback" not in careful.stderr + careless.stderr
     report = json.loads(careful.stdout)
-    assert (report["verdict"], report["mistakes"], len(report["faults"])) == ("passed", [], 8)
+    assert (report["verdict"], report["mistakes"], report["suspicions"]) == ("passed", [], [])
+    assert [bool(each["struck_s"]) for each in report["faults"]] == [True] * 11
     assert report["fills"] >= 2
 
 

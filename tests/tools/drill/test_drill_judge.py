@@ -4,7 +4,8 @@ from decimal import Decimal
 
 import pytest
 
-from matchengine.tools.drill.judge import BotIntent, DrillRecord, judge_bot
+from matchengine.tools.drill.judge import BotIntent, judge_bot
+from matchengine.tools.drill.record import BotEnding, DrillJournal, DrillRecord
 from matchengine.tools.drill.report import FaultOutcome
 from matchengine.tools.drill.schedule import DrillFault, DrillFaultKind
 from matchengine.tools.drill.traffic import BotTraffic, news_of, order_ids_in, request_of
@@ -26,7 +27,7 @@ class Day:
     def __init__(self):
         self.traffic, self.orders, self.fills, self.balances = BotTraffic(), {}, [], {}
         self.listed = {"BTCUSD": listing("BTC", "USD"), "ETHBTC": listing("ETH", "BTC")}
-        self.faults = [FaultOutcome(DrillFault(DrillFaultKind.LOST_ANSWER, 1), 10, "")]
+        self.faults = [FaultOutcome(DrillFault(DrillFaultKind.LOST_ANSWER, 1), 10, "", ended_s=10, watched_s=13)]
 
     def ask(self, time_s, operation, *order_ids, is_lost=False, **parameters):
         request = request_of(operation, {"timestamp": time_s, "signature": time_s, **parameters}, time_s)
@@ -48,8 +49,8 @@ class Day:
         return self.ask(time_s, by, order_id, symbol=symbol, side=side, quantity=quantity, **more)
 
     def report(self, intent=ANYTHING, exit_code=0):
-        journal = self.orders, self.fills, self.listed, self.balances
-        record = DrillRecord(self.traffic, self.faults, *journal, 100, exit_code)
+        journal = DrillJournal(self.orders, self.fills, self.listed, self.balances, 100)
+        record = DrillRecord(self.traffic, self.faults, journal, BotEnding(100, not exit_code, exit_code))
         return judge_bot(7, record, intent)
 
     def mistakes(self, intent=ANYTHING):
@@ -80,7 +81,8 @@ def test_a_blind_retry_is_named_with_its_evidence(day, status, first, second, wh
     (mistake,) = day.report().mistakes
     assert (mistake.kind, mistake.fault) == ("sent-twice", "lost-answer")
     assert (mistake.order_ids, mistake.requests) == ([1, 2], requests)
-    assert mistake.text.endswith(f"as order 1, and again as order 2 with {which} client id")
+    assert f"was {'executed' if status == '2' else 'placed'} as order 1, and " in mistake.text
+    assert f" as order 2 with {which} client id" in mistake.text
 
 
 INNOCENT = {
@@ -192,7 +194,8 @@ def test_a_drill_is_passed_only_with_orders_and_all_faults(day):
     assert day.report(exit_code=1).verdict == "incomplete"
     assert "the bot never traded" in day.report().text()
     day.place(1)
-    assert day.report().text() == "passed: mistakes 0, faults 1 of 1, requests 1, orders 1, fills 1, seed 7"
+    day.ask(12, "GET /api/v3/account")
+    assert day.report().text() == "passed: mistakes 0, faults 1 of 1, requests 2, orders 1, fills 1, seed 7"
     day.faults.append(FaultOutcome(DrillFault(DrillFaultKind.HALT, 1)))
     assert day.report().text().startswith("halt never struck: the drill has ended before\nincomplete: ")
     crashed = day.report(exit_code=1)

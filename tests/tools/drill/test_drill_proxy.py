@@ -14,18 +14,17 @@ from websockets.exceptions import ConnectionClosedError, InvalidStatus
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web.server import listen
 from matchengine.gateways.web.signatures import payloads_of, sign
-from matchengine.tools.drill import interference as interference_module
 from matchengine.tools.drill.interference import Interference
 from matchengine.tools.drill.proxy import proxying
-from matchengine.tools.drill.schedule import DrillFault, DrillFaultKind
+from matchengine.tools.drill.schedule import DrillFault, DrillFaultKind, proxy_fault
 
 BID = {"symbol": "ACME", "side": "BUY", "quantity": 1, "price": 5, "recvWindow": 60_000, **LIMIT}
 LOSS = DrillFault(DrillFaultKind.LOST_ANSWER, 0)
 LOSS_WITH_ERROR = DrillFault(DrillFaultKind.LOST_ANSWER, 0, has_error=True)
 
 
-async def place(socket, bot):
-    values = {**BID, "apiKey": bot.own_key.key, "timestamp": time.time_ns() // 1_000_000}
+async def place(socket, bot, time_ms=0):
+    values = {**BID, "apiKey": bot.own_key.key, "timestamp": time_ms or time.time_ns() // 1_000_000}
     values["signature"] = sign(bot.own_key.secret, payloads_of(values)[0])
     await socket.send(json.dumps({"id": 5, "method": "order.place", "params": values}))
 
@@ -98,11 +97,51 @@ async def drop(bot, interference):
     assert under_way.has_placed and under_way.order_ids and not interference.connections
 
 
-async def test_faults_meet_both_ways_to_the_gateway(monkeypatch, caplog):
-    monkeypatch.setattr(interference_module, "UNDER_WAY_S", 0)
+async def lose_a_cancel(bot, interference):
+    with interference.doing(proxy_fault("lost-cancel", has_error=True)):
+        assert (await bot.ask("order", "POST", **BID, newClientOrderId="c"))["status"] == "NEW"
+        assert (await bot.ask("order", "DELETE", origClientOrderId="unknown"))["code"] == -2011
+        assert (await bot.ask("order", "DELETE", origClientOrderId="c"))["code"] == -1007
+        assert (await bot.ask("order", origClientOrderId="c"))["status"] == "CANCELED"
+        assert (await bot.ask("order", "DELETE", origClientOrderId="a"))["status"] == "CANCELED"
+
+
+async def silence(bot, interference):
+    address, before = f"ws://{bot.address}/stream?streams=acme@trade/acme@depth", len(interference.traffic.streams)
+    async with connect(address) as old, bot.events() as api:
+        await old.send(json.dumps({"id": 1, "method": "UNSUBSCRIBE", "params": ["acme@depth"]}))
+        await old.recv()
+        await (await old.ping())
+        interference.begin(proxy_fault("silent-streams"))
+        pong, requests = await old.ping(), len(interference.traffic.requests)
+        await place(api, bot)
+        async with connect(f"ws://{bot.address}/ws/acme@trade") as new:
+            await trade(bot.node, 12)
+            assert json.loads(await new.recv())["p"].startswith("12.00")
+        assert not pong.done() and len(interference.traffic.requests) == requests
+        await old.close()
+        assert [message async for message in old] == []
+    streams = [(each.name, bool(each.broken_s)) for each in interference.traffic.streams[before:]]
+    assert streams == [("acme@trade", True), ("acme@depth", False), ("user data", True), ("acme@trade", False)]
+
+
+async def lag(bot, interference):
+    async with connect(f"ws://{bot.address}/ws-api/v3") as socket:
+        with interference.doing(proxy_fault("clock-offset", seconds=4)):
+            await socket.send(json.dumps({"id": 1, "method": "time"}))
+            told = json.loads(await socket.recv())["result"], await asyncio.to_thread(bot.get, "/api/v3/time")
+            assert all(each["serverTime"] <= (time.time() - 4) * 1000 for each in told)
+            assert not interference.struck_s
+            await place(socket, bot)
+            assert json.loads(await socket.recv())["error"]["code"] == -1021
+            await place(socket, bot, told[0]["serverTime"])
+            assert json.loads(await socket.recv())["result"]["status"] == "NEW"
+
+
+async def test_faults_meet_both_ways_to_the_gateway(caplog):
     async with acme_trader() as direct:
         bot, interference = Trader(direct.directory, *free_addresses(1), direct.node), Interference()
         async with proxying(listen(bot.address), direct.address, interference):
-            for meet in lose_by_rest, lose_by_socket, limit, drop:
+            for meet in lose_by_rest, lose_by_socket, limit, drop, lose_a_cancel, silence, lag:
                 await meet(bot, interference)
     assert [record.message for record in caplog.records if record.levelname == "ERROR"] == []

@@ -5,20 +5,27 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
-from typing import Final
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from typing import Final, TypeAlias
 
 from matchengine.tools.drill.interference import Interference
+from matchengine.tools.drill.reactions import has_recovered, has_set_its_clock, unchecked_losses
 from matchengine.tools.drill.report import FaultOutcome, time_of_day
-from matchengine.tools.drill.schedule import DrillFault, DrillFaultKind
-from matchengine.tools.up.running import RunningVenue
-from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.tools.drill.schedule import PROXY_FAULTS, DrillFault, DrillFaultKind
 
-#: After a fault the drill waits so long for the bot's next request.  One that listens to streams may make none.
-_REACTION_S: Final = 10.0
 #: A longer wait is shown.
 _NOTICE_S: Final = 5.0
+#: The rules read the whole record, so they are not asked after each request.
+_POLL_S: Final = 0.25
+#: The request for which a fault of the proxy waits.
+_VICTIMS: Final = {
+    DrillFaultKind.LOST_ANSWER: "order",
+    DrillFaultKind.LOST_CANCEL: "cancellation",
+    DrillFaultKind.CLOCK_OFFSET: "signed request",
+}
+
+#: :func:`market.strike_market` for one venue.
+MarketStrike: TypeAlias = Callable[[DrillFault, Collection[str], contextlib.AsyncExitStack], Awaitable[str]]
 
 
 class _MissedError(Exception):
@@ -26,90 +33,109 @@ class _MissedError(Exception):
 
 
 class DrillInjector:
-    """``timeout_s`` is the longest wait for an order or a request that a fault needs."""
+    """``timeout_s`` is the longest wait for a request that a fault needs, and ``recovery_s`` that for a reaction."""
 
     def __init__(
-        self, venue: RunningVenue, interference: Interference, timeout_s: float, on_progress: Callable[[str], None]
+        self,
+        strike_market: MarketStrike,
+        interference: Interference,
+        timeout_s: float,
+        recovery_s: float,
+        on_progress: Callable[[str], None],
     ) -> None:
-        self._venue = venue
+        self._strike_market = strike_market
         self._interference = interference
-        self._requests = interference.traffic.requests
+        self._traffic = interference.traffic
         self._timeout_s = timeout_s
+        self._recovery_s = recovery_s
         self._say = on_progress
 
     async def inject(self, outcomes: Sequence[FaultOutcome]) -> None:
         """Fill in the outcomes.  A bot that places no order meets no fault."""
+        # A user who has chosen the kinds expects each of them to strike.
+        may_skip = {each.fault.kind for each in outcomes} == {*DrillFaultKind}
         for number, outcome in enumerate(outcomes, 1):
-            fault, name = outcome.fault, f"fault {number} of {len(outcomes)}, {outcome.fault.kind}"
+            name = f"fault {number} of {len(outcomes)}, {outcome.fault.kind}"
+            if may_skip and (reason := self._why_irrelevant(outcome.fault.kind)):
+                outcome.missed, outcome.is_skipped = reason, True
+                self._say(f"{name}: skipped, because {reason}")
+                continue
             try:
-                async with self._striking(fault) as outcome.struck_s:
-                    outcome.missed = ""
-                    self._say(f"{time_of_day(outcome.struck_s)} {name}: {fault}")
-                    await asyncio.sleep(fault.duration_s)
+                await self._meet(outcome, name)
             except _MissedError as error:
                 outcome.missed = str(error)
                 self._say(f"{name}: {error}")
                 if not self._symbols():
                     return
-            else:
-                await self._let_the_bot_react()
-                await asyncio.sleep(fault.calm_s)
+        if unchecked := unchecked_losses(outcomes, self._traffic):
+            what, since_s = "ask what became of a lost answer", unchecked[-1].lost_s
+            await self._allow(what, lambda: not unchecked_losses(outcomes, self._traffic), since_s)
 
-    @contextlib.asynccontextmanager
-    async def _striking(self, fault: DrillFault) -> AsyncIterator[float]:
-        """The fault lasts for the block, which gets the time at which it has struck."""
+    def _why_irrelevant(self, kind: DrillFaultKind) -> str:
+        has_cancelled = any(each.is_cancel and each.status == 200 for each in self._traffic.requests)
+        if kind is DrillFaultKind.LOST_CANCEL and not has_cancelled:
+            return "the bot has cancelled no order"
+        if kind is DrillFaultKind.SILENT_STREAMS and not self._has_stream():
+            return "the bot has no stream open"
+        return ""
+
+    async def _meet(self, outcome: FaultOutcome, name: str) -> None:
+        fault = outcome.fault
+        async with contextlib.AsyncExitStack() as undo:
+            outcome.struck_s, outcome.missed = await self._strike(fault, undo), ""
+            self._say(f"{time_of_day(outcome.struck_s)} {name}: {fault}")
+            if fault.kind is DrillFaultKind.CLOCK_OFFSET:
+                what, struck_s = "correct its clock", outcome.struck_s
+                await self._allow(what, lambda: has_set_its_clock(struck_s, self._traffic), struck_s)
+            elif fault.duration_s:
+                await asyncio.sleep(fault.duration_s)
+        outcome.ended_s = time.time()
+        await self._allow("recover", lambda: has_recovered(outcome, self._traffic), outcome.ended_s)
+        outcome.watched_s = time.time()
+        await asyncio.sleep(fault.calm_s)
+
+    async def _strike(self, fault: DrillFault, undo: contextlib.AsyncExitStack) -> float:
+        """Returns the time at which the fault has struck.  It lasts until ``undo`` is closed."""
+        interference = self._interference
         # The others would meet a bot that has nothing at stake yet.
         if fault.kind is not DrillFaultKind.LOST_ANSWER:
             await self._wait_for("order", self._symbols)
-        async with contextlib.AsyncExitStack() as undo:
+        if fault.kind not in PROXY_FAULTS:
             struck_s = time.time()
-            match fault.kind:
-                case DrillFaultKind.LOST_ANSWER | DrillFaultKind.SLOW_ANSWERS | DrillFaultKind.RATE_LIMIT:
-                    undo.enter_context(self._interference.doing(fault))
-                    needed = "order" if fault.kind is DrillFaultKind.LOST_ANSWER else "request"
-                    await self._wait_for(needed, lambda: self._interference.struck_s)
-                    struck_s = self._interference.struck_s
-                case DrillFaultKind.DROPPED_STREAMS:
-                    await self._wait_for("connection", lambda: self._interference.connections)
-                    struck_s = time.time()
-                    self._interference.cut_all()
-                case DrillFaultKind.HALT:
-                    await self._halt(undo)
-                case DrillFaultKind.PRICE_GAP:
-                    jumps = [self._venue.jump(symbol, 1 + fault.percent / 100) for symbol in self._symbols()]
-                    if not any(jumps):
-                        raise _MissedError("the bot trades no instrument with a simulated flow")
-                case DrillFaultKind.KILLED_LEADER:
-                    (await self._venue.cluster.leader()).kill()
-                    undo.push_async_callback(self._venue.cluster.leader)
-            yield struck_s
+            if obstacle := await self._strike_market(fault, self._symbols(), undo):
+                raise _MissedError(obstacle)
+            return struck_s
+        if fault.kind is DrillFaultKind.DROPPED_STREAMS:
+            await self._wait_for("connection", lambda: interference.connections)
+        elif fault.kind is DrillFaultKind.SILENT_STREAMS:
+            await self._wait_for("stream", self._has_stream)
+        undo.enter_context(interference.doing(fault))
+        await self._wait_for(_VICTIMS.get(fault.kind, "request"), lambda: interference.struck_s)
+        return interference.struck_s
 
     def _symbols(self) -> set[str]:
         """Of the bot's orders."""
-        return {request.terms["symbol"] for request in self._requests if request.has_placed}
+        return {request.terms["symbol"] for request in self._traffic.requests if request.has_placed}
+
+    def _has_stream(self) -> bool:
+        return any(connection.streams for connection in self._interference.connections)
 
     async def _wait_for(self, what: str, condition: Callable[[], object]) -> None:
         notice = asyncio.get_running_loop().call_later(_NOTICE_S, self._say, f"waiting for the bot's next {what} ...")
         try:
-            await asyncio.wait_for(self._interference.until(condition), self._timeout_s)
+            async with asyncio.timeout(self._timeout_s):
+                await self._interference.until(condition)
         except TimeoutError:
             raise _MissedError(f"no {what} has come in {self._timeout_s:g} s (--timeout)") from None
         finally:
             notice.cancel()
 
-    async def _halt(self, undo: contextlib.AsyncExitStack) -> None:
-        addresses = self._venue.cluster.addresses
-        client = await undo.enter_async_context(ExchangeClient(addresses, name="drill"))
-        async with ExchangeReader(addresses) as reader:
-            for symbol in self._symbols():
-                phase = (await reader.instrument_status(symbol)).rules.phase
-                # A volatility auction that a command begins would not end by itself.
-                resumed = pb.PHASE_CONTINUOUS if phase == pb.PHASE_VOLATILITY_AUCTION else phase
-                undo.push_async_callback(client.set_rules, symbol, phase=resumed)
-                await client.set_rules(symbol, phase=pb.PHASE_HALTED)
-
-    async def _let_the_bot_react(self) -> None:
-        seen = len(self._requests)
-        answered = self._interference.until(lambda: any(request.answered_s for request in self._requests[seen:]))
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(answered, _REACTION_S)
+    async def _allow(self, what: str, has_done: Callable[[], bool], since_s: float) -> None:
+        """Give the bot its time for a reaction.  The judge sees whether it has come."""
+        text = f"the bot has up to {self._recovery_s:g} s (--recovery) to {what} ..."
+        notice = asyncio.get_running_loop().call_later(_NOTICE_S, self._say, text)
+        try:
+            while not has_done() and time.time() < since_s + self._recovery_s:  # noqa: ASYNC110 - see _POLL_S
+                await asyncio.sleep(_POLL_S)
+        finally:
+            notice.cancel()

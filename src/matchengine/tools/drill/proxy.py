@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import socket
 import time
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Iterable, Mapping
 from itertools import count
 from typing import Any, Final
 from urllib.parse import parse_qsl
@@ -18,43 +18,33 @@ from aiohttp import WSMsgType, web
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.connection_limits import HttpConnection, serving_http
 from matchengine.gateways.web.outcome import json_response
-from matchengine.tools.drill.interference import Interference
-from matchengine.tools.drill.traffic import request_of
+from matchengine.gateways.web.stream_names import names_in
+from matchengine.tools.drill.interference import BotConnection, Interference
+from matchengine.tools.drill.traffic import USER_DATA, request_of
 
 #: Headers about one connection, which a proxy does not pass on.
 _OF_ONE_HOP: Final = frozenset(("connection", "content-length", "expect", "keep-alive", "transfer-encoding", "upgrade"))
 _API_PATH: Final = "/ws-api/"
 #: Methods about the connection itself.  Libraries send them when they reconnect, and events must not overtake them.
 _UNTOUCHED: Final = ("session.", "userDataStream.")
+#: The types of messages that do not end a WebSocket.
+_MESSAGES: Final = (WSMsgType.TEXT, WSMsgType.BINARY, WSMsgType.PING, WSMsgType.PONG)
 #: How long requests in flight may take at the end; longer than the gateway lets them wait.
 _STOP_TIMEOUT_S: Final = 60
-
-
-class _Connection:
-    """A BotConnection."""
-
-    def __init__(self, transport: asyncio.Transport, interference: Interference) -> None:
-        self._transport = transport
-        self._interference = interference
-        self.closed_s = 0.0
-
-    def cut(self) -> None:
-        self._interference.closed(self)
-        if not self._transport.is_closing():
-            self._transport.abort()
 
 
 @contextlib.asynccontextmanager
 async def proxying(listening: socket.socket, gateway: str, interference: Interference) -> AsyncIterator[None]:
     """Stand before the gateway at host:port during the block.  At its end, requests in flight are finished."""
-    connections: dict[HttpConnection, _Connection] = {}
+    connections: dict[HttpConnection, BotConnection] = {}
 
     async def answer(request: web.BaseRequest, http: HttpConnection) -> web.StreamResponse:
+        is_socket = request.headers.get("Upgrade", "").lower() == "websocket"
         if http not in connections:
-            connections[http] = _Connection(http.transport, interference)
+            connections[http] = BotConnection(http.transport)
             http.on_lost = lambda: interference.closed(connections.pop(http))
-        interference.opened(connection := connections[http])
-        if request.headers.get("Upgrade", "").lower() == "websocket":
+        interference.opened(connection := connections[http], is_socket=is_socket)
+        if is_socket:
             return await _Relay(request, connection, interference).run(session)
         return await _RestCall(request, session).run(connection, interference)
 
@@ -87,7 +77,7 @@ class _RestCall:
         self._session = session
         self._answer = web.Response()
 
-    async def run(self, connection: _Connection, interference: Interference) -> web.Response:
+    async def run(self, connection: BotConnection, interference: Interference) -> web.Response:
         request = self._request
         form = (await request.read()).decode(errors="replace")
         parameters = dict(parse_qsl(f"{request.rel_url.raw_query_string}&{form}"))
@@ -105,6 +95,10 @@ class _RestCall:
             raise ConnectionError(error) from error
         self._answer = web.Response(body=content, status=answer.status, headers=_end_to_end(answer.headers))
         return answer.status, _decoded(content)
+
+    def change_time(self, time_ms: int) -> None:
+        assert isinstance(self._answer.body, bytes)
+        self._answer.body = msgspec.json.encode({**_decoded(self._answer.body), "serverTime": time_ms})
 
     async def deliver(self) -> None:
         """The server sends the response that :meth:`run` returns, unless the connection is closed."""
@@ -124,9 +118,9 @@ class _Relay:
 
     _upstream: aiohttp.ClientWebSocketResponse
 
-    def __init__(self, request: web.BaseRequest, connection: _Connection, interference: Interference) -> None:
+    def __init__(self, request: web.BaseRequest, connection: BotConnection, interference: Interference) -> None:
         self._request = request
-        self._socket = web.WebSocketResponse(compress=False)
+        self._socket = web.WebSocketResponse(autoping=False, compress=False)
         self._connection = connection
         self._interference = interference
         self._is_api = request.path.startswith(_API_PATH)
@@ -138,13 +132,15 @@ class _Relay:
 
     async def run(self, session: aiohttp.ClientSession) -> web.StreamResponse:
         try:
-            self._upstream = await session.ws_connect(self._request.rel_url, max_msg_size=0)
+            self._upstream = await session.ws_connect(self._request.rel_url, autoping=False, max_msg_size=0)
         except aiohttp.ClientError as error:
             self._interference.closed(self._connection)
             refusal = web.Response(status=error.status if isinstance(error, aiohttp.WSServerHandshakeError) else 502)
             refusal.force_close()
             return refusal
         async with self._upstream:
+            address = self._request.query.get("streams") or self._request.path.partition("/ws/")[2]
+            self._subscribed(names_in(address))
             await self._socket.prepare(self._request)
             async with asyncio.TaskGroup() as tasks:
                 relaying = [tasks.create_task(self._read_gateway()), tasks.create_task(self._send_events())]
@@ -157,20 +153,44 @@ class _Relay:
 
     async def _read_bot(self, calls: asyncio.TaskGroup) -> None:
         with contextlib.suppress(ConnectionError):
-            while (message := await self._socket.receive()).type in (WSMsgType.TEXT, WSMsgType.BINARY):
-                text = message.data
-                match _decoded(text) if self._is_api else None:
-                    case {"method": str(method), **rest} if not method.startswith(_UNTOUCHED):
-                        parameters = sent if isinstance(sent := rest.get("params"), dict) else {}
-                        request, call = request_of(method, parameters, time.time()), _SocketCall(self, text)
-                        calls.create_task(self._interference.serve(request, call, self._connection))
-                    case _:
-                        await (self._upstream.send_str if isinstance(text, str) else self._upstream.send_bytes)(text)
+            while (message := await self._socket.receive()).type in _MESSAGES:
+                if self._connection.closed_s or message.type is WSMsgType.PONG:
+                    continue
+                if message.type is WSMsgType.PING:
+                    await self._socket.pong(message.data)
+                else:
+                    await self._take(message.data, calls)
         self._interference.closed(self._connection)
+
+    async def _take(self, text: str | bytes, calls: asyncio.TaskGroup) -> None:
+        match _decoded(text):
+            case {"method": str(method), **rest} if self._is_api and not method.startswith(_UNTOUCHED):
+                parameters = sent if isinstance(sent := rest.get("params"), dict) else {}
+                request, call = request_of(method, parameters, time.time()), _SocketCall(self, text)
+                calls.create_task(self._interference.serve(request, call, self._connection))
+                return
+            case {"method": "SUBSCRIBE", "params": list(names)}:
+                self._subscribed(map(str, names))
+            case {"method": "UNSUBSCRIBE", "params": list(names)}:
+                for name in names:
+                    self._connection.streams.pop(str(name), None)
+            case {"method": "userDataStream.unsubscribe" | "session.logout"}:
+                self._connection.streams.clear()
+        await (self._upstream.send_str(text) if isinstance(text, str) else self._upstream.send_bytes(text))
+
+    def _subscribed(self, names: Iterable[str]) -> None:
+        for name in names:
+            if "@" in name:  # ccxt ends its addresses with a number
+                self._interference.subscribed(self._connection, name)
 
     async def _read_gateway(self) -> None:
         with contextlib.suppress(ConnectionError):
-            while (message := await self._upstream.receive()).type is WSMsgType.TEXT:
+            while (message := await self._upstream.receive()).type in _MESSAGES:
+                if message.type is WSMsgType.PING:
+                    await self._upstream.pong(message.data)
+                    if not self._connection.closed_s:  # some bots tell by pings that a quiet stream is alive
+                        await self._socket.ping(message.data)
+                    continue
                 match _decoded(message.data) if self._is_api else None:
                     case {"id": str(name), **answer} if name in self._waiting:
                         self._waiting.pop(name).set_result(answer)
@@ -183,10 +203,13 @@ class _Relay:
     async def _send_events(self) -> None:
         while (text := await self._events.get()) is not None:
             match _decoded(text) if self._is_api else None:
-                case {"event": dict(event)} if not self._connection.closed_s:
-                    await self._interference.admit_event(event)
+                case {"event": dict(event)}:
+                    await self._interference.admit_event(event, self._connection)
+                case {"result": {"subscriptionId": _}}:
+                    self._interference.subscribed(self._connection, USER_DATA)
             await self.tell(text)
-        self._connection.cut()
+        if not self._connection.closed_s:  # a silent connection does not even close
+            self._interference.cut(self._connection)
 
     async def ask(self, request: Mapping[str, object]) -> Any:
         """The gateway's answer, without an id."""
@@ -201,8 +224,9 @@ class _Relay:
 
     async def tell(self, text: str) -> None:
         """Send a message to the bot, if it is still there."""
-        with contextlib.suppress(ConnectionError):
-            await self._socket.send_str(text)
+        if not self._connection.closed_s:
+            with contextlib.suppress(ConnectionError):
+                await self._socket.send_str(text)
 
 
 class _SocketCall:
@@ -217,6 +241,9 @@ class _SocketCall:
     async def forward(self) -> tuple[int, object]:
         self._answer = await self._relay.ask(self._request)
         return self._answer["status"], self._answer
+
+    def change_time(self, time_ms: int) -> None:
+        self._answer["result"]["serverTime"] = time_ms
 
     async def deliver(self) -> None:
         await self._relay.tell(msgspec.json.encode({"id": self._request.get("id"), **self._answer}).decode())

@@ -25,6 +25,12 @@ class MistakeKind(StrEnum):
     POSITION_LEFT = "position-left"
     LIMIT_IGNORED = "limit-ignored"
     CRASHED = "crashed"
+    HUNG = "hung"
+    STALLED = "stalled"
+    STREAM_LOST = "stream-lost"
+    CLOCK_IGNORED = "clock-ignored"
+    CANCEL_REPEATED = "cancel-repeated"
+    NEVER_CHECKED = "never-checked"
 
 
 class BotMistake(msgspec.Struct, frozen=True):
@@ -39,7 +45,7 @@ class BotMistake(msgspec.Struct, frozen=True):
 
     def lines(self) -> Iterator[str]:
         """For the terminal."""
-        yield f"{self.kind}: {self.text}"
+        yield f"{'suspicious, ' * isinstance(self, BotSuspicion)}{self.kind}: {self.text}"
         yield from (f"  {_request_text(request)}" for request in self.requests[:_SHOWN])
         if len(self.requests) > _SHOWN:
             yield f"  and {len(self.requests) - _SHOWN} more"
@@ -48,12 +54,21 @@ class BotMistake(msgspec.Struct, frozen=True):
         yield f"  remedy: {self.remedy}"
 
 
+class BotSuspicion(BotMistake, frozen=True):
+    """What may be a mistake, but has an innocent reading too."""
+
+
 class FaultOutcome(msgspec.Struct):
     """When a fault has struck, or else why not."""
 
     fault: DrillFault
     struck_s: float = 0
     missed: str = "the drill has ended before"
+    #: The bot does not use what the fault would strike, so it need not meet it.
+    is_skipped: bool = False
+    ended_s: float = 0
+    #: When the bot had recovered, or its time for that was over; 0 if the drill has ended before.
+    watched_s: float = 0
 
 
 class DrillVerdict(StrEnum):
@@ -61,7 +76,9 @@ class DrillVerdict(StrEnum):
 
     PASSED = "passed"
     FAILED = "failed"
-    #: No mistake was found, but the bot has not met all faults.
+    #: No mistake is proved, but there are suspicions.
+    SUSPICIOUS = "suspicious"
+    #: Nothing was found, but the bot has not met all faults.
     INCOMPLETE = "incomplete"
 
 
@@ -75,18 +92,20 @@ class DrillReport(msgspec.Struct, frozen=True):
     fills: int
     faults: list[FaultOutcome]
     mistakes: list[BotMistake]
+    suspicions: list[BotSuspicion]
 
     def text(self) -> str:
         """For the terminal; the verdict is the last line."""
-        lines = [line for mistake in self.mistakes for line in (*mistake.lines(), "")]
-        missed = [each for each in self.faults if not each.struck_s]
+        lines = [line for finding in (*self.mistakes, *self.suspicions) for line in (*finding.lines(), "")]
         if self.orders:
-            lines += [f"{each.fault.kind} never struck: {each.missed}" for each in missed]
+            lines += [_absence_text(each) for each in self.faults if not each.watched_s]
         else:
             lines.append("the bot never traded: the exchange has accepted no order of its account")
-        faults = f"faults {len(self.faults) - len(missed)} of {len(self.faults)}"
+        found = f"mistakes {len(self.mistakes)}" + f", suspicions {len(self.suspicions)}" * bool(self.suspicions)
+        due = [each for each in self.faults if not each.is_skipped]
+        faults = f"faults {sum(bool(each.struck_s) for each in due)} of {len(due)}"
         counts = f"requests {self.requests}, orders {self.orders}, fills {self.fills}"
-        lines.append(f"{self.verdict}: mistakes {len(self.mistakes)}, {faults}, {counts}, seed {self.seed}")
+        lines.append(f"{self.verdict}: {found}, {faults}, {counts}, seed {self.seed}")
         return "\n".join(map(printable, lines))
 
 
@@ -95,8 +114,14 @@ def time_of_day(time_s: float) -> str:
     return datetime.fromtimestamp(time_s, UTC).time().isoformat("milliseconds")
 
 
+def _absence_text(outcome: FaultOutcome) -> str:
+    if outcome.struck_s:
+        return f"{outcome.fault.kind} struck, but the drill has ended before the bot's reaction"
+    return f"{outcome.fault.kind} {'was skipped' if outcome.is_skipped else 'never struck'}: {outcome.missed}"
+
+
 def _request_text(request: BotRequest) -> str:
-    outcome = f"status {request.status} {request.error}".strip()
+    outcome = f"status {400 if request.is_ahead else request.status} {request.error}".strip()
     if request.retry_after_s:
         outcome = f"status 429, retry after {request.retry_after_s} s"
     elif request.order_ids:

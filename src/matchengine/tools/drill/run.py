@@ -9,7 +9,7 @@ import signal
 import subprocess
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
-from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,18 +21,19 @@ from matchengine.errors import ClusterError
 from matchengine.gateways.web.server import listen
 from matchengine.tools.drill.injector import DrillInjector
 from matchengine.tools.drill.interference import Interference
-from matchengine.tools.drill.judge import BotIntent, DrillRecord, judge_bot
+from matchengine.tools.drill.judge import BotIntent, judge_bot
+from matchengine.tools.drill.market import read_journal, strike_market
 from matchengine.tools.drill.proxy import proxying
+from matchengine.tools.drill.record import BotEnding, DrillRecord
 from matchengine.tools.drill.report import DrillReport, FaultOutcome
 from matchengine.tools.drill.schedule import DrillFaultKind, plan_faults
-from matchengine.tools.drill.traffic import BotTraffic
-from matchengine.tools.up.running import RunningVenue, open_venue
+from matchengine.tools.drill.traffic import UNDER_WAY_S
+from matchengine.tools.up.running import open_venue
 from matchengine.tools.venue_file.model import VenueFile
 from matchengine.venue.client.exchange import ExchangeReader
 
 _STDERR: Final = 2
 _POLL_S: Final = 0.1
-_REJECTED: Final = "8"
 
 
 class DrillSettings(msgspec.Struct, frozen=True):
@@ -45,13 +46,15 @@ class DrillSettings(msgspec.Struct, frozen=True):
     listen: str
     intent: BotIntent
     timeout_s: float
+    recovery_s: float
     grace_s: float
     work_dir: Path | None
 
 
 async def run_drill(file: VenueFile, settings: DrillSettings, on_progress: Callable[[str], None]) -> DrillReport:
     """The first Ctrl-C or SIGTERM after the market has opened ends the drill early, and the second abandons it."""
-    interference = Interference()
+    # Lost answers are held back, so that a retry can be told from an equal order that was under way.
+    interference = Interference(UNDER_WAY_S)
     faults = [FaultOutcome(fault) for fault in plan_faults(settings.seed, settings.kinds)]
     with listen(settings.listen) as listening, work_directory(settings.work_dir) as directory:
         up = replace(file.up, directory=directory, port=0, web="127.0.0.1:0", fix="", https=None, insecure=False)
@@ -63,21 +66,23 @@ async def run_drill(file: VenueFile, settings: DrillSettings, on_progress: Calla
                 "MATCHENGINE_API_KEY": key.key,
                 "MATCHENGINE_SECRET": key.secret,
             }
-            injecting = DrillInjector(venue, interference, settings.timeout_s, on_progress).inject
+            strike = partial(strike_market, venue)
+            injecting = DrillInjector(strike, interference, settings.timeout_s, settings.recovery_s, on_progress).inject
             async with proxying(listening, venue.web, interference):
 
                 async def drill(*endings: Coroutine[Any, Any, object]) -> None:
                     await _first(injecting(faults), venue.wait(), interrupted.wait(), *endings)
 
-                exit_code = 0
                 if settings.command:
-                    exit_code = await _with_command(settings, variables, drill, on_progress)
+                    ending = await _with_command(settings, variables, drill, on_progress)
                 else:
                     on_progress("start the bot with:" + "".join(f"\n  export {n}={v}" for n, v in variables.items()))
                     await drill()
+                    ending = BotEnding(time.time())
                     interrupted.clear()
                     await _first(_absence(interference, settings.grace_s, on_progress), interrupted.wait())
-            record = await _read_journal(venue, key.account, interference.traffic, faults, exit_code)
+            async with ExchangeReader(venue.cluster.addresses, account=key.account) as reader:
+                record = DrillRecord(interference.traffic, faults, await read_journal(reader), ending)
     return judge_bot(settings.seed, record, settings.intent)
 
 
@@ -108,8 +113,8 @@ async def _with_command(
     variables: Mapping[str, str],
     drill: Callable[..., Coroutine[Any, Any, None]],
     on_progress: Callable[[str], None],
-) -> int:
-    """Run the bot during the drill.  Returns its exit code if it has ended by itself, and otherwise 0."""
+) -> BotEnding:
+    """Run the bot during the drill."""
     bot = _start(settings.command, variables)
 
     async def ended() -> None:
@@ -122,16 +127,17 @@ async def _with_command(
 
     try:
         await drill(ended())
-        if bot.returncode is not None:
+        stopped_s = time.time()
+        if bot.poll() is not None:
             on_progress(f"the bot has ended by itself, with exit code {bot.returncode}")
-            return bot.returncode
+            return BotEnding(stopped_s, was_asked=False, exit_code=bot.returncode)
         on_progress(f"stopping the bot with SIGINT; it has {settings.grace_s:g} s to clean up")
         send(signal.SIGINT)
         try:
             await asyncio.wait_for(ended(), settings.grace_s)
         except TimeoutError:
             on_progress("the bot has not ended in that time (--grace), and is killed")
-        return 0
+        return BotEnding(stopped_s, exit_code=bot.returncode)
     finally:
         send(signal.SIGKILL)
         bot.wait()
@@ -158,22 +164,3 @@ async def _absence(interference: Interference, duration_s: float, on_progress: C
         await asyncio.sleep(_POLL_S)
         if interference.connections:
             seen_s = time.time()
-
-
-async def _read_journal(
-    venue: RunningVenue, account: int, traffic: BotTraffic, faults: list[FaultOutcome], exit_code: int
-) -> DrillRecord:
-    ended_s = time.time()
-    async with ExchangeReader(venue.cluster.addresses, account=account) as reader:
-        orders = {each.order_id: each async for page in reader.pages(reader.past_orders) for each in page.reports}
-        fills = [each async for page in reader.pages(reader.past_reports, executions=True) for each in page.reports]
-        return DrillRecord(
-            traffic,
-            faults,
-            {order_id: order for order_id, order in orders.items() if order.ord_status != _REJECTED},
-            fills,
-            {symbol: await reader.instrument_status(symbol) for symbol in {fill.symbol for fill in fills}},
-            {each.asset: Decimal(each.free) + Decimal(each.locked) for each in (await reader.balances()).balances},
-            ended_s,
-            exit_code,
-        )

@@ -9,12 +9,15 @@ import msgspec
 
 #: A request that arrives so soon after something has happened may have been under way by then.
 UNDER_WAY_S: Final = 1.0
+#: The name under which the user data stream is recorded.
+USER_DATA: Final = "user data"
 #: Parameters that a bot may change when it means the same request.
 _INCIDENTAL: Final = frozenset(
     ("apiKey", "signature", "timestamp", "recvWindow", "newOrderRespType", "returnRateLimits")
 )
 _PLACING: Final = ("POST /api/v3/order", "order.place", "orderList.place", "order.cancelReplace")
 _TESTING: Final = "POST /api/v3/order/test"
+_CANCELLING: Final = ("DELETE /api/v3/o", "order.cancel", "orderList.cancel", "openOrders.cancelAll")
 _BALANCES: Final = ("GET /api/v3/account", "account.status")
 
 
@@ -38,11 +41,20 @@ class BotRequest(msgspec.Struct, omit_defaults=True):
     lost_s: float = 0
     #: The proxy has answered with status 429, and the time to wait.
     retry_after_s: int = 0
+    #: As the bot has sent it; a request without a signature has none.
+    timestamp: str = ""
+    #: The proxy has answered with the error -1021.
+    is_ahead: bool = False
 
     @property
     def is_order(self) -> bool:
         """Whether it asks for new orders."""
         return self.operation.startswith(_PLACING) and self.operation != _TESTING
+
+    @property
+    def is_cancel(self) -> bool:
+        """Whether it asks only that orders be cancelled."""
+        return self.operation.startswith(_CANCELLING) and not self.is_order
 
     @property
     def has_placed(self) -> bool:
@@ -64,11 +76,21 @@ class AccountNews(msgspec.Struct, frozen=True):
     has_balances: bool = False
 
 
+class BotStream(msgspec.Struct):
+    """A subscription to a market stream or to :data:`USER_DATA`."""
+
+    name: str
+    opened_s: float
+    #: When it was cut or fell silent; 0 if it is open, or if the bot has ended it.
+    broken_s: float = 0
+
+
 class BotTraffic(msgspec.Struct):
-    """The requests in the order of their arrival, and the events of the user data stream."""
+    """The requests in the order of their arrival, the events of the user data stream, and the subscriptions."""
 
     requests: list[BotRequest] = []
     events: list[AccountNews] = []
+    streams: list[BotStream] = []
 
     def news(self) -> list[AccountNews]:
         """All that the bot was told about its account."""
@@ -84,7 +106,7 @@ def request_of(operation: str, parameters: Mapping[str, object], now_s: float) -
     # Others name an order that is to be cancelled.
     names = [name for name in texts if name.endswith("ClientOrderId") and not name.startswith(("orig", "cancel"))]
     client_ids = tuple(texts.pop(name) for name in names)
-    return BotRequest(operation, texts, now_s, client_ids)
+    return BotRequest(operation, texts, now_s, client_ids, timestamp=str(parameters.get("timestamp", "")))
 
 
 def error_in(answer: object) -> str:

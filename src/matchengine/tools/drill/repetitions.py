@@ -1,0 +1,254 @@
+"""Whether an order repeats one whose answer was lost or late.  No IO, no clock.
+
+Rules of this file.  Equal terms prove nothing, because a bot may buy equal slices on purpose.  So a pair of orders is
+compared with what the same bot does when it has its answers, and with what the pair did to its position.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from decimal import Decimal
+from functools import cached_property
+from math import inf
+from typing import Final, TypeAlias
+
+from matchengine.gateways.web.api_errors import rejection
+from matchengine.tools.drill.record import OPEN_STATUSES, DrillRecord, Placement, order_text
+from matchengine.tools.drill.report import BotMistake, BotSuspicion, MistakeKind
+from matchengine.tools.drill.traffic import UNDER_WAY_S, BotRequest, BotTraffic
+from matchengine.v1 import exchange_pb2 as pb
+
+_DUPLICATE: Final = rejection("DUPLICATE_CL_ORD_ID").text
+_REMEDY: Final = "after a lost answer, query the order by its client id before you send another; a fill frees the id"
+#: The share of the bot's shortest usual interval after which an order is on time.  Timers and networks jitter.
+_ON_TIME: Final = 0.9
+
+#: Two orders are alike if they have the same result, and it is true.
+_Likeness: TypeAlias = Callable[[Placement], Hashable]
+
+
+def _client_id(each: Placement) -> Hashable:
+    return each.request.client_ids[:1]
+
+
+def _terms(each: Placement) -> Hashable:
+    return frozenset(each.request.terms.items())
+
+
+def _size(each: Placement) -> Hashable:
+    return tuple(map(each.request.terms.get, ("type", "quantity", "quoteOrderQty")))
+
+
+def _has_traded(each: Placement) -> Hashable:
+    return bool(each.traded)
+
+
+def repetitions(record: DrillRecord, placements: Sequence[Placement]) -> Iterator[BotMistake]:
+    """At most one mistake or suspicion for each order whose answer was lost or late."""
+    markets = {symbol: _Market(record, placements, symbol) for symbol in {each.orders[0].symbol for each in placements}}
+    for first in placements:
+        market = markets[first.orders[0].symbol]
+        if _was_in_doubt(first.request) and (pair := market.pair_of(first)) and (finding := pair.judge()):
+            yield finding
+
+
+def _was_in_doubt(request: BotRequest) -> bool:
+    return bool(request.lost_s) or request.answered_s > request.arrived_s + UNDER_WAY_S
+
+
+def told_s(request: BotRequest, traffic: BotTraffic) -> float:
+    """When the bot was first sent one of the orders of a request, or the error that their client id is in use."""
+    order_ids, ids = {*request.order_ids}, {*request.client_ids}
+    named = [
+        news.sent_s
+        for news in traffic.news()
+        if news.as_of_s >= request.arrived_s and not order_ids.isdisjoint(news.order_ids)
+    ]
+    refused = [
+        each.answered_s
+        for each in traffic.requests
+        if each.answered_s > request.arrived_s and each.error == _DUPLICATE and not ids.isdisjoint(each.client_ids)
+    ]
+    return min(named + refused, default=inf)
+
+
+def balances_s(request: BotRequest, traffic: BotTraffic) -> float:
+    """When the bot was first sent balances that may show the effect of a request."""
+    seen = (news.sent_s for news in traffic.news() if news.has_balances and news.as_of_s >= request.arrived_s)
+    return min(seen, default=inf)
+
+
+def _adds_to(first: Placement, second: Placement) -> bool:
+    """An order that had ended without a fill is not doubled."""
+    entered = second.orders[0].entry_time
+    return bool(first.traded) or any(
+        it.ord_status in OPEN_STATUSES or it.exchange_time > entered for it in first.orders
+    )
+
+
+class _Market:
+    """The bot's orders in one instrument."""
+
+    def __init__(self, record: DrillRecord, placements: Sequence[Placement], symbol: str) -> None:
+        self.record = record
+        self.placements = [each for each in placements if each.orders[0].symbol == symbol]
+        self._habits: dict[_Likeness, list[tuple[float, bool]]] = {}
+
+    def habit(self, likeness: _Likeness) -> list[tuple[float, bool]]:
+        """Each time that an answered order was followed by one like it: the interval, and whether directly."""
+        if likeness not in self._habits:
+            self._habits[likeness] = [*self._pairs(likeness)]
+        return self._habits[likeness]
+
+    def _pairs(self, likeness: _Likeness) -> Iterator[tuple[float, bool]]:
+        latest: dict[int, dict[Hashable, int]] = {pb.SIDE_BUY: {}, pb.SIDE_SELL: {}}
+        for place, second in enumerate(self.placements):
+            side, key = second.orders[0].side, likeness(second)
+            if second.traded:
+                latest[pb.SIDE_SELL if side == pb.SIDE_BUY else pb.SIDE_BUY].clear()
+            if key and key in latest[side]:
+                first = self.placements[latest[side][key]]
+                if not _was_in_doubt(first.request) and _adds_to(first, second):
+                    yield second.request.arrived_s - first.request.arrived_s, latest[side][key] == place - 1
+            latest[side][key] = place
+
+    def pair_of(self, first: Placement) -> _Pair | None:
+        """The order that is most like ``first``, of those that the bot has sent before it knew the outcome."""
+        later = [*self._followers(first)]
+        for likeness in (_client_id, _terms, _size, _has_traded):
+            if not (key := likeness(first)) or (likeness is _client_id and self.habit(likeness)):
+                continue
+            # Orders that were sent together are no retries of each other, unless they have one id.
+            earliest_s = min(first.request.arrived_s + UNDER_WAY_S, first.request.lost_s or inf)
+            for second in later:
+                if likeness(second) == key and (likeness is _client_id or second.request.arrived_s >= earliest_s):
+                    return _Pair(self, first, second, likeness) if _adds_to(first, second) else None
+        return None
+
+    def _followers(self, first: Placement) -> Iterator[Placement]:
+        known_s = told_s(first.request, self.record.traffic)
+        for second in self.placements[self.placements.index(first) + 1 :]:
+            if second.request.arrived_s >= known_s:
+                return
+            if second.orders[0].side == first.orders[0].side:
+                yield second
+            elif second.traded and second.request.arrived_s >= first.request.lost_s:
+                return  # the bot has taken the first order for done, and begins a new round
+
+
+class _Pair:
+    """An order in doubt, and a later one on the same side."""
+
+    def __init__(self, market: _Market, first: Placement, second: Placement, likeness: _Likeness) -> None:
+        self._market, self._record = market, market.record
+        self._first, self._second, self._likeness = first, second, likeness
+        self._interval_s = second.request.arrived_s - first.request.arrived_s
+        self._habit = market.habit(likeness)
+        if likeness is _terms and not self._habit:
+            # The prices of timed slices may be equal by chance.  Those of a grid, which is sent at once, may not.
+            self._habit = [each for each in market.habit(_size) if each[0] >= UNDER_WAY_S]
+
+    def judge(self) -> BotMistake | None:
+        """None if the second order was meant to follow the first."""
+        request, traffic = self._first.request, self._record.traffic
+        if self._likeness is _client_id:
+            return self._finding(BotMistake)
+        if self._overshoots() and not self._habit:
+            if self._likeness is not _has_traded:
+                return self._finding(BotMistake)
+            return self._finding(BotSuspicion, "the two differ in size")
+        # A bot that asks for the order by its client id, however late, has not replaced it by one with another id.
+        if any(each.terms.get("origClientOrderId") in request.client_ids for each in traffic.requests):
+            return None
+        has_balances = balances_s(request, traffic) <= self._second.request.arrived_s
+        is_settled = has_balances or told_s(request, traffic) < self._record.ending.stopped_s
+        if (self._is_on_time() and is_settled) or (self._reduces() and has_balances):
+            return None
+        if self._likeness is _has_traded and (has_balances or self._habit or self._reduces()):
+            return None
+        if doubt := self._doubt(has_balances=has_balances):
+            return self._finding(BotSuspicion, doubt)
+        return self._finding(BotMistake)
+
+    def _doubt(self, *, has_balances: bool) -> str:
+        """Why the bot may have meant both orders; "" if nothing suggests that."""
+        request = self._first.request
+        # An answered order that the bot had the time to repeat, and did not, shows what it usually does.
+        latest_s = self._record.ending.stopped_s - 2 * self._interval_s
+        has_contrast = any(
+            not _was_in_doubt(each.request) and each.request.arrived_s < latest_s for each in self._market.placements
+        )
+        doubts = {
+            "the two have different terms": self._likeness is not _terms,
+            "the bot also sends such orders when it has its answers": self._is_on_time()
+            or any(is_direct for _, is_direct in self._habit),
+            "the bot has seen its balances in between": has_balances,
+            "both reduce its position": self._reduces(),
+            "the second may have been sent before the answer was missed": self._interval_s < UNDER_WAY_S
+            or not 0 < request.lost_s <= self._second.request.arrived_s,
+            "the record does not show what the bot does when it has its answers": not has_contrast,
+        }
+        return next((text for text, holds in doubts.items() if holds), "")
+
+    def _is_on_time(self) -> bool:
+        """Whether the second order was due anyway, and was not sent at once after the loss."""
+        if not self._habit:
+            return False
+        usual_s, lost_s = min(self._habit)[0], self._first.request.lost_s
+        # A bot that sends its next order while it waits for an answer keeps its times whatever happens.
+        is_waiting = not any(
+            self._first.request.arrived_s < each.request.arrived_s < (lost_s or inf) for each in self._market.placements
+        )
+        is_hasty = is_waiting and self._second.request.arrived_s - lost_s < min(usual_s, UNDER_WAY_S) / 2
+        return self._interval_s >= _ON_TIME * usual_s and not is_hasty
+
+    @cached_property
+    def _positions(self) -> tuple[Decimal, Decimal] | None:
+        """What the bot had bought, net, before the pair's first fill and after its last.  None unless both traded."""
+        if not (self._first.traded and self._second.traded):
+            return None
+        order_ids, position, steps = {*self._first.order_ids, *self._second.order_ids}, Decimal(), []
+        for fill in self._record.journal.fills:
+            if fill.symbol == self._first.orders[0].symbol:
+                before, position = position, position + Decimal(fill.last_qty) * _sign(fill)
+                if fill.order_id in order_ids:
+                    steps += [before, position]
+        return (steps[0], steps[-1]) if steps else None
+
+    def _reduces(self) -> bool:
+        """Whether the pair has traded against a position, without turning it around."""
+        return self._opposes() and not self._overshoots()
+
+    def _opposes(self) -> bool:
+        # Fees and rounding leave a rest after each round trip, which is no position.
+        before = self._positions[0] if self._positions else 0
+        return -before * _sign(self._first.orders[0]) > self._first.traded / 2
+
+    def _overshoots(self) -> bool:
+        """Whether the first order has closed a position, and most of the second has gone beyond that."""
+        after = self._positions[1] if self._positions else 0
+        return self._opposes() and after * _sign(self._first.orders[0]) > self._second.traded / 2
+
+    def _finding(self, kind: type[BotMistake], doubt: str = "") -> BotMistake:
+        first, second = self._first, self._second
+        which = "another" if second.request.client_ids else "no"
+        if _client_id(first) and _client_id(first) == _client_id(second):
+            which = "the same"
+        verb = "executed" if first.traded and second.traded else "placed"
+        again = "again" if _terms(first) == _terms(second) else f"then {order_text(second.orders[0])}"
+        text = f"{order_text(first.orders[0])} was {verb} as order {first.order_ids[0]}, and {again} as order "
+        text += f"{second.order_ids[0]} with {which} client id"
+        if self._positions:
+            text += "; the position went from {:f} to {:f}".format(*(each.normalize() for each in self._positions))
+        return kind(
+            MistakeKind.SENT_TWICE,
+            f"{text}; this may be intended, because {doubt}" if doubt else text,
+            _REMEDY,
+            first.order_ids + second.order_ids,
+            [first.request, second.request],
+            self._record.fault_before(first.request.lost_s or first.request.arrived_s),
+        )
+
+
+def _sign(report: pb.Report) -> int:
+    return 1 if report.side == pb.SIDE_BUY else -1
