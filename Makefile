@@ -126,7 +126,7 @@ test-ci test-nightly: $(COMPILED)
 
 nightly: $(COMPILED) ## Run fresh seeds, long chaos, more old versions and trading programs; needs root
 	tests/install.sh system
-	tests/install.sh clients go java nginx nautilus hummingbot
+	tests/install.sh clients go java nginx nautilus hummingbot node-binance xchange
 	$(MAKE) -j1 --keep-going sim test-nightly hostile fuzz chaos
 
 sim: $(COMPILED)

@@ -7,7 +7,7 @@ usage() {
     cat <<'END'
 usage: tests/install.sh NAME...        for example: tests/install.sh clients freqtrade
 
-  system         Debian's compiler, Go, Java, Maven, PostgreSQL, Chromium and network tools, if missing; needs root
+  system         Debian's compiler, Go, Java, Maven, npm, PostgreSQL, Chromium and network tools; needs root
   clients        ccxt, python-binance, Playwright and the packages of the notebook, into .venv
   go, java       the Go programs and the Java libraries (QuickFIX/J, Kafka) that tests start
   nginx, prometheus, etcd
@@ -16,6 +16,8 @@ usage: tests/install.sh NAME...        for example: tests/install.sh clients fre
                  Helm with a control plane, and Docker Compose, from conda-forge; needs micromamba
   freqtrade, nautilus, hummingbot
                  a trading program in an environment of its own; the last two need Python 3.12 (set PYTHON312)
+  node-binance, xchange
+                 Binance clients for JavaScript and for Java
   exchange-core  the Java engine for make bench
 
 All but the first two go into build/. Several names are installed side by side, so install system first.
@@ -34,7 +36,7 @@ apt_get() {
 install_system() {
     local pair packages=()
     for pair in gcc:gcc g++:g++ git:git make:make curl:curl ip:iproute2 nft:nftables systemd-analyze:systemd go:golang-go \
-        java:default-jdk-headless mvn:maven chromium:chromium; do
+        java:default-jdk-headless mvn:maven npm:npm chromium:chromium; do
         command -v "${pair%:*}" >/dev/null || packages+=("${pair#*:}")
     done
     # The services of the operator's path cannot use a Python that is installed in a home directory.
@@ -101,6 +103,11 @@ install() {
         compose) from_conda_forge compose docker-compose ;;
         freqtrade) install_bot freqtrade .venv/bin/python ;;
         nautilus | hummingbot) install_bot "$1" "${PYTHON312:-python3.12}" ;;
+        node-binance)
+            npm install --silent --ignore-scripts --no-package-lock --no-audit --no-fund --prefix build/node-binance \
+                binance@3.6.5
+            ;;
+        xchange) .venv/bin/python tests/java_libraries.py tests/bots/xchange ;;
         exchange-core)
             mvn -q -B -f benchmarks/exchange_core org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies \
                 -DoutputDirectory="$PWD/build/exchange-core"

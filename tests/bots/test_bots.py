@@ -1,4 +1,7 @@
-"""Trading programs, configured as their pages say, trade through faults and book the right profit."""
+"""Trading programs, configured as their pages say, trade through faults and book the right profit.
+
+Binance's clients for other languages start and trade at the example's market.
+"""
 
 import os
 import subprocess
@@ -7,6 +10,8 @@ from pathlib import Path
 
 import pytest
 from tests.docs.page_blocks import ROOT, run_by
+
+from java_libraries import command_of
 
 pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
 
@@ -27,7 +32,11 @@ def trade_through_faults(name, directory, command):
         "PYTHONPATH": os.pathsep.join(map(str, (directory, HERE))),
         "HOME": str(directory),
     }
-    scenario = [*SANDBOX, sys.executable, HERE / "round_trips.py", command]
+    run_in_sandbox(directory, variables, "round_trips.py", command)
+
+
+def run_in_sandbox(directory, variables, script, *arguments):
+    scenario = [*SANDBOX, sys.executable, HERE / script, *arguments]
     try:
         # What the scenario prints is in the report, and says how far it came.
         subprocess.run(scenario, cwd=directory, env=variables, timeout=TIMEOUT_S, check=True)
@@ -57,3 +66,18 @@ def test_hummingbot(tmp_path):
     (configuration,) = run_by(__file__, "docs/hummingbot.md")
     (tmp_path / "configured.py").write_text(configuration.text)
     trade_through_faults("hummingbot", tmp_path, "python -m hummingbot_bot")
+
+
+@pytest.mark.nightly
+def test_binance_for_javascript(tmp_path):
+    modules = ROOT / "build" / "node-binance" / "node_modules"
+    if not modules.exists():
+        pytest.skip("the npm package binance is not installed: tests/install.sh node-binance installs it")
+    variables = {"PATH": os.environ["PATH"], "NODE_PATH": str(modules)}
+    run_in_sandbox(tmp_path, variables, "at_the_example.py", "node", HERE / "node_binance.cjs")
+
+
+@pytest.mark.nightly
+def test_xchange_for_java(tmp_path):
+    command = command_of(HERE / "xchange" / "Session.java")
+    run_in_sandbox(tmp_path, {"PATH": os.environ["PATH"]}, "at_the_example.py", *command)

@@ -1,0 +1,15 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<!-- Names the libraries of Session.java, which Maven copies into build/xchange; see tests/java_libraries.py. -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>matchengine</groupId>
+  <artifactId>xchange-client</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency>
+      <groupId>org.knowm.xchange</groupId>
+      <artifactId>xchange-stream-binance</artifactId>
+      <version>5.2.4</version>
+    </dependency>
+  </dependencies>
+</project>
