@@ -9,7 +9,7 @@ from typing import Final
 
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
+from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Json, Tls, WebKeys
 from matchengine.cli.past import Csv, From, To, paging, require_one_format, row_printer
 from matchengine.cli.rows import TableRows
 from matchengine.errors import GapError
@@ -30,12 +30,13 @@ def ranking(
     *,
     asset: str = "",
     quote: str = "USD",
+    keys: WebKeys = DEFAULT_WEB_KEYS,
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
     json: Json = False,
     csv: Csv = False,
 ) -> int:
-    """Rank accounts by the profit of their trades at the last prices, after fees.
+    """Rank accounts by the profit of their trades at recent prices, after fees.
 
     Example: `matchengine ranking 1-30 --csv`
 
@@ -49,6 +50,8 @@ def ranking(
         The asset of the profits. The default is the quote asset of the first instrument.
     quote
         The quote asset of instruments without assets whose symbols do not name one, such as `ACME`.
+    keys
+        The gateway's key file. The names from a roster or from the page are beside it.
 
     """
     require_one_format(json=json, csv=csv)
@@ -56,7 +59,7 @@ def ranking(
 
     async def read() -> Ranking:
         async with ExchangeReader(addresses, tls=tls) as reader:
-            return await Contest(reader, ranked, asset, quote).ranking()
+            return await Contest(reader, ranked, asset, quote, keys).ranking()
 
     found = run(read())
     if json:

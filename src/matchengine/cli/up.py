@@ -19,9 +19,12 @@ from matchengine.cli.kernel_build import require_fresh
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Json
 from matchengine.cluster.local import ClusterEngine
+from matchengine.replication.config import is_loopback
 from matchengine.tools.up.events import VenueEvent
+from matchengine.tools.up.key_tables import OPERATORS_TABLE, TRADERS_TABLE
+from matchengine.tools.up.network import web_urls
 from matchengine.tools.up.running import RunningVenue, open_venue
-from matchengine.tools.venue_file.model import VenueFile
+from matchengine.tools.venue_file.model import UpSettings, VenueFile
 from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
 from matchengine.util.printable import json_line, printable
 
@@ -101,17 +104,28 @@ def _ready(venue: RunningVenue) -> str:
     return json_line(ready)
 
 
+def _login_note(settings: UpSettings) -> str:
+    if settings.https == UpSettings.own_certificate(settings.directory):
+        return 'browsers warn about the certificate, which is this venue\'s own: choose "Advanced", and proceed'
+    if settings.https or is_loopback(settings.web):
+        return ""
+    return "the page cannot log in from other machines until the venue file has https = true"
+
+
 def _welcome(venue: RunningVenue) -> str:
     file, nodes = venue.file, venue.cluster.addresses
-    url = f"{'https' if file.up.https else 'http'}://{venue.web}/"
+    url, *other_urls = web_urls(file.up, venue.web)
     clients = [*file.sessions]
     rows = {
         "page, Binance API": url,
+        "in other networks": ", ".join(other_urls),
+        "logging in": _login_note(file.up),
         "ranking": file.up.ranking and f"{url}ranking.csv, and on the page",
         "FIX": venue.fix and f"{venue.fix}, to MATCHENGINE from {clients[0]}{' and others' * (len(clients) > 1)}",
         "nodes": ",".join(nodes),
         "data and logs": str(venue.directory),
-        "all keys": venue.keys and str(venue.key_table),
+        "traders' keys": any(key.trader for key in file.keys) and str(venue.directory / TRADERS_TABLE),
+        "operators' keys": any(key.operator for key in file.keys) and str(venue.directory / OPERATORS_TABLE),
     }
     lines = ["The venue is open until Ctrl-C.", *(f"  {name:18} {text}" for name, text in rows.items() if text)]
     for name, key in venue.keys.items():

@@ -15,6 +15,7 @@ from matchengine.cli.options import DEFAULT_WEB_KEYS, Addresses, Flag, Json, Tls
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.tools.up.directory import running_nodes
+from matchengine.tools.up.key_tables import write_key_tables
 from matchengine.tools.venue_file import plan as planning
 from matchengine.tools.venue_file.model import VenueFile
 from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
@@ -97,6 +98,8 @@ def apply(
     if is_applied := may_apply and code == Exit.OK:
         before = set(planning.keys_of(venue, keys))
         run(planning.apply(plan))
+        if keys == venue.up.keys:
+            write_key_tables(venue)
         made = [key for key in planning.keys_of(venue, keys) if key not in before and key not in venue.keys]
     if json:
         changes = [{"subject": each.subject, "change": each.text} for each in plan.changes]

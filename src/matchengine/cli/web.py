@@ -61,7 +61,7 @@ def web(
     https
         Directory with `tls.crt` and `tls.key` for encrypted connections of clients.
     insecure
-        Listen beyond the loopback interface without `--https`.
+        Listen beyond the loopback interface without `--https`. The page then logs in only through an HTTPS proxy.
     max_client_weight
         Request weight of one account or address per second, counted by the minute; 0 for no limit. An order weighs 1.
     max_requests
@@ -87,7 +87,7 @@ def web(
         raise ValueError("--ranking-asset: give --ranking as well")
     ranked = ranked_accounts("--ranking", ranking) if ranking else []
     if not (https or insecure or is_loopback(address)):
-        complain(f"{address} can be reached from other machines: give --https DIR, or --insecure")
+        complain(f"{address} can be reached from other machines: give --https DIR, or --insecure behind an HTTPS proxy")
         return Exit.USAGE
     certificate = certificate_in(https) if https else None
     log_to_stderr(log_level, log)

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import csv
+import io
 import json
 import re
+from collections.abc import Iterable
 from typing import Final
 
 import msgspec
 
 #: What a spreadsheet leaves as it is: a short whole number, or a text that begins with a letter.  It would execute
 #: =1+1, -x and @x, and change 007, 1e5 and numbers of twelve digits.
-_PLAIN: Final = re.compile(r"[1-9][0-9]{0,10}|[A-Za-z].*", re.DOTALL)
+_PLAIN: Final = re.compile(r"[1-9][0-9]{0,10}|[^\W\d_].*", re.DOTALL)
 #: Of those texts, it takes these for truth values and dates.
 _VALUE: Final = re.compile(
     r"true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/.,]?\d.*", re.IGNORECASE
@@ -36,6 +39,13 @@ def spreadsheet_text(text: str) -> str:
     A text that begins with an apostrophe gets one, too, so a program can always remove the first.
     """
     return text if _PLAIN.fullmatch(text) and not _VALUE.fullmatch(text) else f"'{text}"
+
+
+def spreadsheet_csv(rows: Iterable[Iterable[object]]) -> str:
+    """CSV (RFC 4180).  Unless it is ASCII it begins with a byte order mark, without which Excel misreads UTF-8."""
+    csv.writer(buffer := io.StringIO(), lineterminator="\n").writerows(rows)
+    text = buffer.getvalue()
+    return text if text.isascii() else f"\ufeff{text}"
 
 
 def json_line(value: object) -> str:

@@ -176,7 +176,11 @@ async def subscribing(directory, feed):
     values["signature"] = sign(key.secret, payloads_of(values)[0])
     settings = SimpleNamespace(keys=KeyFile(directory / "keys"))
     gateway = SimpleNamespace(
-        settings=settings, feed_of=lambda _call: feed, backlog=Backlog(), limiter=RequestLimiter(WebLimits())
+        on_revoked=set(),
+        settings=settings,
+        feed_of=lambda _call: feed,
+        backlog=Backlog(),
+        limiter=RequestLimiter(WebLimits()),
     )
     client = RequestConnection("127.0.0.1", gateway)
     request = json.dumps({"method": "userDataStream.subscribe.signature", "params": values})

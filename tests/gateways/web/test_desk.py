@@ -1,11 +1,12 @@
 """Operators, their actions in the journal, positions and the ranking, by the routes and on the command line."""
 
+import asyncio
 import json
 import urllib.request
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from running_gateway import KEYS, WebCaller, shorten_journal
+from running_gateway import KEYS, Trader, WebCaller, shorten_journal
 
 from command_line import run_here
 from matchengine import BUY, SELL
@@ -101,7 +102,8 @@ def test_each_action_takes_effect_once_and_the_journal_has_who_did_it(desk):
     assert desk.order(1, "ACME", BUY, "1", "1").reason == "ACCOUNT_BLOCKED"
     first = desk.read("accounts", limit=1)
     balances = [{"asset": "USD", "free": "5000.00", "locked": "0.00"}]
-    assert first["accounts"] == [{"account": 1, "name": "alice", "blocked": True, "keys": 1, "balances": balances}]
+    keys = {"keys": 1, "apiKeys": [alice.key]}
+    assert first["accounts"] == [{"account": 1, "name": "alice", "blocked": True, **keys, "balances": balances}]
     rest = desk.read("accounts", fromAccount=first["nextAccount"])
     assert ([each["account"] for each in rest["accounts"]], rest["nextAccount"], rest["nextDeposit"]) == ([2], None, 2)
     desk.do("block", account=1, blocked="false")
@@ -141,7 +143,9 @@ def test_a_mistake_is_named_and_leaves_nothing_behind(desk):
         ("deposit", {"account": 1, "asset": "USD", "amount": "1", "number": 1, "to": 2}, "'to' is unknown"),
         ("phase", {"symbol": "ACME", "phase": "paused"}, "phase 'paused' is not one of continuous, pre-open"),
         ("key", {"account": 1, "requestId": "r" * 16}, "account 1 has no name yet"),
-        ("key", {"account": 1, "requestId": "r" * 16, "name": "<b>"}, "name: '<b>' cannot stand"),
+        ("key", {"account": 1, "requestId": "r" * 16, "name": "a\u202eb"}, "invisible character U+202E"),
+        ("name", {"account": 1, "name": " "}, "does not have 1 to 100 characters"),
+        ("revoke", {"apiKey": desk.teacher.key}, "no trader has the API key"),
         ("bust", {"tradeId": 7}, "there has been no trade 7"),
     ):
         refused = desk.do(path, **values)
@@ -154,6 +158,51 @@ def test_a_mistake_is_named_and_leaves_nothing_behind(desk):
     assert "ORDERS_ARE_OPEN" in desk.do("instrument", **other, **FEES)["msg"]
     (fees,) = desk.signed("GET", "/sapi/v1/asset/tradeFee", desk.key(1), symbol="OTHER")
     assert (fees["makerCommission"], fees["takerCommission"]) == ("0", "0")
+
+
+def test_the_trades_of_an_account_are_found_page_by_page_with_names(desk):
+    desk.client.add_instrument("X", "1", "1")
+    desk.client.grant("bob", [(2, 2)])
+    desk.do("name", account=1, name="Zoë  Müller")
+    # All trades of one order have the same time.
+    for seller in range(2, 9):
+        desk.order(seller, "X", SELL, "1", "10")
+    desk.order(1, "X", BUY, "7", "10")
+    desk.trade("X", "1", "11", seller=8, buyer=9)
+
+    def pages(**values):
+        found = [desk.read("trades", symbol="X", limit=2, **values)]
+        while found[-1]:
+            found.append(desk.read("trades", symbol="X", limit=2, before=found[-1][0]["id"], **values))
+        return [[each["id"] for each in page] for page in found[:-1]]
+
+    assert pages() == [[7, 8], [5, 6], [3, 4], [1, 2]]
+    assert pages(account=1) == [[6, 7], [4, 5], [2, 3], [1]]
+    (trade,) = desk.read("trades", symbol="X", account=2)
+    assert trade.items() >= {"buyer": 1, "buyerName": "Zoë Müller", "seller": 2, "sellerName": "bob"}.items()
+
+
+def test_a_real_name_is_shown_and_stays_text_in_the_ranking(desk):
+    made = desk.do("key", account=1, name="李明", requestId="r" * 16)
+    assert desk.signed("GET", "/whoami", ApiKey(made["apiKey"], made["secret"]))["name"] == made["name"] == "李明"
+    assert "account 1 has the name 李明 already" in desk.do("name", account=2, name="李明")["msg"]
+    desk.do("name", account=2, name='=1+1, "x"')
+    with urllib.request.urlopen(f"{desk.base}/ranking.csv") as response:
+        table = response.read().decode()
+    assert table.startswith('''\ufeffrank,account,name,profit,asset\n1,1,李明,0,USD\n1,2,"'=1+1, ""x""",0,USD\n''')
+    assert desk.command("ranking", "1-5", "--csv", "--keys", desk.directory / KEYS).out == table
+
+
+async def test_a_revoked_key_loses_its_connections_and_another_keeps_them(desk):
+    revoked, other = (Trader(desk.directory, desk.address, desk.node) for _ in range(2))
+    async with asyncio.timeout(60), revoked.events() as ended, other.events() as kept:
+        assert desk.do("revoke", apiKey=revoked.own_key.key)["text"].endswith("of account 7")
+        assert "eventStreamTerminated" in await ended.recv()
+        await ended.wait_closed()
+        await kept.send('{"method": "session.status"}')
+        assert (ended.close_code, json.loads(await kept.recv())["result"]["userDataStream"]) == (1008, True)
+    assert desk.signed("GET", "/whoami", revoked.own_key)["code"] == -2015
+    assert desk.do("revoke", apiKey=revoked.own_key.key)["text"].startswith("done before")
 
 
 def test_actions_are_found_by_time_and_in_bounded_searches(desk, monkeypatch):
@@ -207,28 +256,28 @@ def test_profit_is_that_of_trades_after_fees_whatever_else_has_moved(desk):
     desk.client.transfer(3, 4, "ACME", "7")
     desk.client.deposit(5, "USD", "1000000")
 
-    # 1: -1000 - 2.00 + 420 - 0.42 + 6 * 105.   2: -420 - 0.84 + 4 * 105.   3: 1000 - 1.00 - 10 * 105.
+    # Most has traded at 100.   1: -1000 - 2.00 + 420 - 0.42 + 6 * 100.   2: -420 - 0.84 + 4 * 100.   3: -1.00.
     table = """\
 rank,account,name,profit,asset
-1,1,alice,47.58,USD
+1,1,alice,17.58,USD
 2,4,class,0.00,USD
 2,5,,0.00,USD
-4,2,'MAR26,-0.84,USD
-5,3,'007,-51.00,USD
+4,3,'007,-1.00,USD
+5,2,'MAR26,-20.84,USD
 """
     with urllib.request.urlopen(f"{desk.base}/ranking.csv") as response:
         assert (response.headers.get_content_type(), response.read().decode()) == ("text/csv", table)
     assert desk.command("ranking", "1-3,4,5", "--csv").out == table
     assert desk.command("ranking", "1-5", "--json").last["rows"] == desk.get("/ranking")["rows"]
     head, best = desk.command("ranking", "1").out.splitlines()
-    assert (head, best) == ("rank  account  name   profit in USD", "   1        1  alice          47.58")
+    assert (head, best) == ("rank  account  name   profit in USD", "   1        1  alice          17.58")
     position = {"quantity": "6", "avgBuyPrice": "100.0000", "avgSellPrice": "105.0000", "fees": "2.42"}
     assert desk.signed("GET", "/positions", desk.key(1)) == [
         {"symbol": "ACME", **position, "lastPrice": "105.00", "profit": "47.58", "asset": "USD"}
     ]
 
 
-def test_other_quote_assets_count_at_their_last_prices_and_fees_in_the_base_asset_too(desk):
+def test_other_quote_assets_count_at_their_marks_and_fees_in_the_base_asset_too(desk):
     client = desk.client
     for asset, decimals in ("USD", 2), ("BTC", 8), ("ETH", 8):
         client.add_asset(asset, decimals)
@@ -248,11 +297,11 @@ def test_other_quote_assets_count_at_their_last_prices_and_fees_in_the_base_asse
 
     desk.trade("BTCUSD", "1", "25000", seller=5, buyer=4)
     desk.trade("BTCUSD", "1", "20000", seller=5, buyer=4)
-    # In BTC, 1: -0.5 + 9.9 * 0.06.   2: 0.56 - 11 * 0.06.   3: -0.06 + 0.99 * 0.06, without the fees that it collects.
-    in_dollars = {5: "5000.00", 1: "1880.00", 3: "-12.00", 2: "-2000.00", 4: "-5000.00"}
+    # In BTC, 1: -0.5 + 9.9 * 0.05.   2: 0.56 - 11 * 0.05.   3: -0.06 + 0.99 * 0.05, without the fees that it collects.
+    in_dollars = {5: "5000.00", 2: "200.00", 1: "-100.00", 3: "-210.00", 4: "-5000.00"}
     assert [*profits(desk.get("/ranking")).items()] == [*in_dollars.items()]
     in_coins = profits(desk.command("ranking", "1,4", "--asset", "BTC", "--json").last)
-    assert in_coins == {1: "0.09400000", 4: "-0.25000000"}
+    assert in_coins == {1: "-0.00500000", 4: "-0.25000000"}
     assert "no market is priced in 'EUR'; choose one of BTC, USD" in desk.command("ranking", "1", "--asset", "EUR").err
 
     # The gateway adds the movements that have come since it has last read them.

@@ -104,7 +104,8 @@ def test_new_and_revoked_keys_survive_a_loss_of_power(tmp_path, monkeypatch):
     above, directory = tmp_path.stat().st_ino, path.parent.stat().st_ino
     assert synced == [(above, 0), (path.stat().st_ino, 0), (directory, 1)]
     remove_key(path, key.key)
-    assert synced[3:] == [(path.stat().st_ino, 1), (directory, 0)], "the content before the rename, the name after it"
+    assert synced[3:5] == [(path.with_suffix(".revoked").stat().st_ino, 1), (directory, 1)]
+    assert synced[5:] == [(path.stat().st_ino, 1), (directory, 0)], "the content before the rename, the name after it"
 
 
 @pytest.mark.parametrize("call", ["os.stat", "os.fstat"])

@@ -17,6 +17,7 @@ from missing import require_packages
 
 #: Markup, and the separator in the names of streams.
 SYMBOL = "<i>A@B"
+NAME = "<i>Zoë 李明"
 #: Whether a plot has a point in a colour that the page has now.  Points that are partly transparent have it roughly.
 HAS_COLOUR = """([plot, name]) => {
   const canvas = document.querySelector(`#${plot} .uplot canvas`);
@@ -111,12 +112,18 @@ async def buy_on_a_phone(trader):
     assert await trader.evaluate("scrollY") + button["y"] + button["height"] < PHONE["height"]
     await place(trader, "0.00012", "60000.005")
     await has(trader, "#order-form", "Not placed: price 60000.005 is not a multiple of the tick 0.01.")
+    await place(trader, ",00012", "60,000")
+    await has(trader, "#order-form output", "Not placed: price 60,000 can mean 60000 or 60; type the one")
     await trader.locator("#asks tr", has_text="60,000.01").click()
+    await has(trader, "#understood", "0.00012 BTC at 60000.01")
+    await click(trader, "100 %")
+    await has(trader, "#understood", "0.01665 BTC")
+    await trader.locator("#order-form [name=quantity]").fill("0,00012")
     await has(trader, "#value", "7.2000012 USDT")
     await trader.click("#send")
     await has(trader, "#order-form", "filled 0.00012 of 0.00012 at 60,000.01.")
     await has(trader, "#balances tr", "USDT992.79279879")
-    await has(trader, "#positions tr", f"{SYMBOL}0.0001260,000.01–60,000.01-0.00720 USDT")  # noqa: RUF001
+    await has(trader, "#positions tr", f"{SYMBOL}0.0001260,000.01–60,000.01-0.0072 USDT")  # noqa: RUF001
     await trader.get_by_role("radio", name="Fills").check()
     await has(trader, "#fills tr", "60,000.010.000120.00720001 USDT")
     assert await flaws_at_both_widths(trader) == []
@@ -161,19 +168,24 @@ async def halt_and_block(operator, trader):
 
 async def see_the_ranking(page):
     await page.get_by_role("link", name="Ranking").click()
-    await has(page, "#ranking li:first-child", "1alice+0.113")
-    await has(page, "#ranking li:last-child", "Account 8-0.")
+    await has(page, "#ranking li", "alice-0.0072")
+    await has(page, "#ranking li:first-child", "1Account 60.00")
+    await has(page, "#about", f"{SYMBOL} at 60,000.01")
     assert await flaws_at_both_widths(page) == []
     async with page.expect_download() as download:
         await page.get_by_role("link", name="Download CSV").click()
-    assert ",alice,0.11" in await asyncio.to_thread(Path(await (await download.value).path()).read_text)
+    assert ",alice,-0.0072" in await asyncio.to_thread(Path(await (await download.value).path()).read_text)
     await page.get_by_role("link", name="Market").click()
 
 
 async def bust(operator, trader):
     await operator.get_by_label("Market of the trades").select_option(SYMBOL)
-    await operator.locator("#all-trades tr", has_text="60,000.010.0001278").get_by_role("button").click()
-    await has(operator, "dialog[open]", "account 7 bought 0.00012 at 60000.01 from account 8")
+    await send(operator, "Rename account 7", "Rename", name=NAME)
+    await click(operator, "Trades account 7")
+    await operator.locator("#all-trades tr", has_text=f"60,000.010.00012{NAME} (7)8").get_by_role("button").click()
+    assert await operator.locator("#all-trades tbody tr").count() == 1
+    assert await flaws_at_both_widths(operator) == []
+    await has(operator, "dialog[open]", f"{NAME} (7) bought 0.00012 at 60000.01 from account 8")
     await click(operator.locator("dialog[open]"), "Bust")
     await has(operator, "#all-trades tr", "busted")
     await has(trader, "#fills tr", "Buy, busted")

@@ -9,6 +9,7 @@ from matchengine.gateways.web import profit
 from matchengine.gateways.web.profit import Contest
 from matchengine.replication.client.channel_pool import ClusterIdentity
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1 import journal_pb2
 from matchengine.venue.client.reader import ExchangeReader
 
 BOUGHT = {"quantity": "2", "bought": "2", "sold": "0", "cash": "-20"}
@@ -46,11 +47,16 @@ class Nodes:
     async def past_movements(self, **_query):
         raise GapError("no longer kept")
 
+    async def past_trades(self, symbol, **_query):
+        if "trades" not in self.markets[symbol]:
+            raise GapError("no longer kept")
+        return journal_pb2.TradePage(trades=self.markets[symbol]["trades"])
+
     async def grants(self):
         return pb.GrantsResponse()
 
 
-async def test_a_market_that_cannot_be_marked_is_named_and_counts_for_nobody():
+async def test_a_market_that_cannot_be_marked_is_named_and_counts_for_nobody(tmp_path):
     nodes = Nodes(
         A={"last": "11"},
         B={"last": "15", "is_delisted": True, "was_delisted": True},
@@ -58,7 +64,7 @@ async def test_a_market_that_cannot_be_marked_is_named_and_counts_for_nobody():
         D={"last": "99", "was_delisted": True},
         E={"last": "99", "fee_mode": pb.FEE_MODE_RECEIVED},
     )
-    ranking = await Contest(nodes, [1], "", "USD").ranking()
+    ranking = await Contest(nodes, [1], "", "USD", tmp_path / "keys").ranking()
     assert [row.profit for row in ranking.rows] == ["12"]
     assert ranking.left_out == [
         "C: it has no last price",
@@ -67,15 +73,32 @@ async def test_a_market_that_cannot_be_marked_is_named_and_counts_for_nobody():
     ]
 
 
+@pytest.mark.parametrize(
+    ("trades", "mark"),
+    [
+        ([("11", "5", False), ("5000", "1", False)], "11"),
+        ([("9", "3", False), ("11", "5", False), ("1", "1", False)], "11"),
+        ([("11", "5", False), ("12", "6", False)], "12"),
+        ([("11", "5", False), ("5000", "900", True)], "11"),
+    ],
+)
+async def test_positions_count_at_the_median_of_the_volume_that_is_not_busted(tmp_path, trades, mark):
+    rows = [{"price": price, "quantity": quantity, "busted": busted} for price, quantity, busted in trades]
+    ranking = await Contest(Nodes(A={"last": trades[-1][0], "trades": rows}), [1], "", "USD", tmp_path / "k").ranking()
+    assert (ranking.marks, ranking.rows[0].profit) == ({"A": mark}, str(2 * int(mark) - 20))
+
+
 @pytest.mark.parametrize("failure", [None, NoLeaderError("none")])
 @pytest.mark.parametrize(("shared_s", "readings"), [(3600, 1), (0, 20)])
-async def test_viewers_share_a_ranking_for_a_time_and_also_a_failure(monkeypatch, failure, shared_s, readings):
+async def test_viewers_share_a_ranking_for_a_time_and_also_a_failure(
+    tmp_path, monkeypatch, failure, shared_s, readings
+):
     monkeypatch.setattr(profit, "_SHARED_S", shared_s)
     monkeypatch.setattr(profit, "_SHARED_TIMES", 0)
     nodes = Nodes(A={"last": "11"})
     nodes.failure = failure
 
-    contest = Contest(nodes, [1], "", "USD")
+    contest = Contest(nodes, [1], "", "USD", tmp_path / "keys")
     assert [
         each if failure else each.rows[0].profit
         for each in (await asyncio.gather(*(contest.shared_ranking() for _ in range(20)), return_exceptions=True))

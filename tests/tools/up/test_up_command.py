@@ -82,9 +82,11 @@ def test_the_bot_of_the_readme_buys_and_the_venue_outlasts_every_kill(tmp_path):
             until(lambda pid=pid: has_ended(pid), "the children of the killed process end")
         assert again | {"pids": None} == first | {"pids": None}
         assert bitcoins_of_alice(again) == Decimal("1.00999")
-        table = tmp_path / "crypto-data" / "keys.csv"
-        assert table.stat().st_mode & 0o077 == 0
-        rows = [(row["name"], row["account"], row["secret"]) for row in csv.DictReader(table.read_text().splitlines())]
+        rows = []
+        for name in ("keys.csv", "operator-keys.csv"):
+            table = tmp_path / "crypto-data" / name
+            assert table.stat().st_mode & 0o077 == 0
+            rows += [(row["name"], row["account"], row["secret"]) for row in csv.DictReader(table.read_text().split())]
         assert rows == [(key["name"], str(key["account"] or ""), key["secret"]) for key in again["keys"]]
 
         # While the gateway is down, another program takes its port.

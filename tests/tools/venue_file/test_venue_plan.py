@@ -11,7 +11,7 @@ from tests.venue.server.conftest import backend_in_memory, exchange_node, make_n
 import memory_backend
 from matchengine import SELL, Entry, Levels, RefusedError
 from matchengine.exchange import funding
-from matchengine.gateways.web.keys import read_keys
+from matchengine.gateways.web.keys import read_keys, remove_key
 from matchengine.service import exchange_services
 from matchengine.tools.venue_file import plan as planning
 from matchengine.tools.venue_file.funds import source_of
@@ -272,3 +272,13 @@ async def test_a_given_key_is_added_and_replaced(exchange):
         for secret, change in ("old", "add the key"), ("new", "replace the key"):
             assert await at.apply(f'[operators.a]\nkey = {{ api_key = "k", secret = "{secret}" }}') == [change]
         assert [(key.key, key.secret, key.operator) for key in read_keys(at.keys)] == [("k", "new", "a")]
+
+
+async def test_a_revoked_key_does_not_come_back_although_the_file_names_it(exchange):
+    text = ACME + account(more='key = { api_key = "k", secret = "s" }')
+    async with exchange() as at:
+        await at.apply(text)
+        remove_key(at.keys, "k")
+        assert (await at.apply(text), read_keys(at.keys)) == ([], [])
+        assert "its key was revoked" in (await at.plan(text)).notes[0]
+        assert await at.apply(text.replace('"k"', '"another"')) == ["add the key"]

@@ -78,7 +78,10 @@ MISTAKES = [
     (ALICE + 'fix.self_trade = "no"', "9: accounts.alice.fix.self_trade: 'no' is not one of allowed, "),
     (ALICE + 'fix.start_time = "08:00"', "9: accounts.alice.fix: end_time is missing; start_time needs it"),
     ('[venue]\nweb = "8080"', "8: venue.web: '8080' is not of the form host:port"),
-    ('[venue]\nweb = "0.0.0.0:80"', '8: venue.web: "0.0.0.0:80" can be reached from other machines'),
+    (
+        '[venue]\nweb = "0.0.0.0:80"',
+        '8: venue.web: "0.0.0.0:80" can be reached from other machines, without encryption; add https = true',
+    ),
     ('[venue]\nranking = "9-1"', "8: venue.ranking: '9-1' is not 1 to 1000 accounts, written as 1-30"),
     ('[venue]\nranking = "1-2000"', "8: venue.ranking: '1-2000' is not 1 to 1000 accounts"),
     ('[venue]\nranking_asset = "USD"', '8: venue.ranking_asset: "USD" is that of a ranking; add one'),

@@ -38,6 +38,8 @@ _SILENCE_S: Final = 40
 _REQUESTS: Final = msgspec.json.Decoder(dict[str, Any], float_hook=str)
 #: Codes of a closing frame: the gateway stops; the client finds no cluster, or has missed events.
 RESTART, TRY_LATER = 1012, 1013
+#: The client's key is no longer valid.
+POLICY_VIOLATION: Final = 1008
 #: The first byte of a frame that is a whole message.
 _TEXT, _PONG = 0x81, 0x8A
 #: What a closing frame has room for.

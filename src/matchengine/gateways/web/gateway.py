@@ -86,8 +86,12 @@ class WebGateway:
         self.all_markets = SharedFeeds(self._feed_of_all_markets, 1)
         self.accounts = SharedFeeds(self._account_feed, _MAX_ACCOUNTS)
         self._all_reports = SharedFeeds(self._feed_of_all_accounts, 1)
-        self.contest = Contest(self.reader, settings.ranking, settings.ranking_asset, settings.quote)
+        self.contest = Contest(
+            self.reader, settings.ranking, settings.ranking_asset, settings.quote, settings.keys.path
+        )
         self.backlog = Backlog()
+        #: Each is called when an operator has revoked a key.
+        self.on_revoked: set[Callable[[], None]] = set()
         self.limiter = RequestLimiter(settings.limits)
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
         self._symbols: list[str] = []

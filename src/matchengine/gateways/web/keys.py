@@ -33,6 +33,7 @@ logger = logging.getLogger(__name__)
 _VERSION: Final = 3
 #: What a header of HTTP can carry.
 _KEY: Final = re.compile(r"[!-~]{1,256}")
+_REVOKED: Final = "revoked"
 
 
 class _Head(msgspec.Struct):
@@ -184,25 +185,47 @@ def check_key(key: ApiKey) -> None:
 
 
 def remove_key(path: Path, name: str) -> ApiKey:
-    """Take a key out of the file, and return it; RefusedError if it is not there."""
+    """Revoke a key, and return it; RefusedError if it is not there."""
     with _editing(path) as keys:
         if name not in keys:
             # Not all of it: it may be a secret, given by mistake.
             raise RefusedError(f"{path.resolve()}: the API key that begins with {name[:8]!r} is not in this file")
+        # First: a venue file that names the key would bring back one that is only missing.
+        replace_file(beside(path, _REVOKED), "".join(f"{each}\n" for each in (*revoked_keys(path), name)).encode())
         return keys.pop(name)
+
+
+def revoked_keys(path: Path) -> list[str]:
+    """The API keys that were removed from the key file at ``path``."""
+    try:
+        return beside(path, _REVOKED).read_text().split()
+    except FileNotFoundError:
+        return []
+
+
+def beside(path: Path, suffix: str) -> Path:
+    """A file that belongs to the key file at ``path``.  Older programs would drop what they do not know from that."""
+    return Path(f"{path.resolve()}.{suffix}")
+
+
+@contextmanager
+def locking(path: Path) -> Iterator[None]:
+    """Be the only writer of the key file at ``path``, and of the files beside it."""
+    handle = os.open(path.resolve().parent, os.O_RDONLY)
+    try:
+        # Each writer writes all that it has read, and would leave out the change of another one.
+        fcntl.flock(handle, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(handle)
 
 
 @contextmanager
 def _editing(path: Path) -> Iterator[dict[str, ApiKey]]:
     """The keys of a file by their names, which are written again if the block has changed them."""
     path = path.resolve()  # not to replace a link
-    handle = os.open(path.parent, os.O_RDONLY)
-    try:
-        # Each writer writes all that it has read, and would leave out the key of another one.
-        fcntl.flock(handle, fcntl.LOCK_EX)
+    with locking(path):
         before = {each.key: each for each in read_keys(path)}
         yield (keys := dict(before))
         if keys != before:
             replace_file(path, msgspec.json.format(msgspec.json.encode([*map(_Record.of, keys.values())])) + b"\n")
-    finally:
-        os.close(handle)

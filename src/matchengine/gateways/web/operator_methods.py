@@ -1,7 +1,8 @@
 """The methods for operators; see docs/page.md.
 
 Rules of this file.  An action has a session of its own, whose name is the operator's, and the journal keeps that name
-with the command.  Every action can be repeated: it sets a state, or its parameters name it.  Nothing is sent before all
+with the command; names and revocations change only the gateway's files.
+Every action can be repeated: it sets a state, or its parameters name it.  Nothing is sent before all
 parameters are read.
 """
 
@@ -9,9 +10,9 @@ from __future__ import annotations
 
 import hashlib
 import secrets
-from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import aclosing, asynccontextmanager
+from collections import defaultdict
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import aclosing, asynccontextmanager, contextmanager
 from decimal import Decimal
 from typing import Any, Final, get_args
 
@@ -19,16 +20,19 @@ from matchengine.errors import ForbiddenError, FundingError, RefusedError, Unkno
 from matchengine.gateways.web.api_errors import NOT_PERMITTED, TIMEOUT, ApiError, missing, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.keys import put_key, read_keys
+from matchengine.gateways.web.keys import put_key, read_keys, remove_key, revoked_keys
+from matchengine.gateways.web.names import name_of, parse_name, put_name, read_names, trader_of
 from matchengine.gateways.web.numbers import milliseconds
 from matchengine.gateways.web.operations import ApiOperation
 from matchengine.gateways.web.order_session import TIMEOUT_S
-from matchengine.gateways.web.profit import name_of
 from matchengine.gateways.web.signatures import ApiKey
+from matchengine.replication.auth.identity import is_client_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.actions import FOR_KEY, latest_actions
 from matchengine.venue.client.arguments import PhaseName, phase_of
 from matchengine.venue.client.exchange import ExchangeClient
+from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
+from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.client.rejections import explain_listing
 
 #: Of the deposits of all operators.
@@ -39,16 +43,22 @@ _MOST_ROWS: Final = 500
 _SHORTEST_ID: Final = 16
 #: Enough to tell keys apart, in the journal.
 _SHOWN_OF_KEY: Final = 8
+_PARTIES: Final = {pb.SIDE_BUY: "buyer", pb.SIDE_SELL: "seller"}
 _PHASES: Final = {name: phase_of(name) for name in get_args(PhaseName)}
 
 
-@asynccontextmanager
-async def _session(gateway: WebGateway, call: Call, purpose: str = "") -> AsyncIterator[ExchangeClient]:
+async def _admit(gateway: WebGateway, call: Call) -> str:
+    """Check what every action needs before it changes anything; returns the operator, as the journal names it."""
     assert call.key is not None
     call.parameters.require_all_read()
     # Only administrators may read this.  The refusal of a command would not tell that the certificate is at fault.
     await gateway.reader_of(call).grants(call.key.operator)
-    settings, name = gateway.settings, call.key.owner + purpose
+    return call.key.owner
+
+
+@asynccontextmanager
+async def _session(gateway: WebGateway, call: Call, purpose: str = "") -> AsyncIterator[ExchangeClient]:
+    settings, name = gateway.settings, await _admit(gateway, call) + purpose
     async with ExchangeClient(
         settings.addresses, tls=settings.tls, name=name, timeout_s=TIMEOUT_S, cluster=gateway.reader.cluster
     ) as client:
@@ -66,8 +76,11 @@ async def accounts(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """A page of the accounts that have a balance, a key, or a grant for themselves; and what a deposit needs."""
     first, limit = _account(call, "fromAccount", 0), call.parameters.limit(100, _MOST_ROWS)
     reader = gateway.reader_of(call)
-    traders = (await reader.grants()).traders
-    keys = Counter(key.account for key in read_keys(gateway.settings.keys.path) if not key.operator)
+    traders, names = (await reader.grants()).traders, read_names(gateway.settings.keys.path)
+    keys = defaultdict[int, list[str]](list)
+    for key in read_keys(gateway.settings.keys.path):
+        if not key.operator:
+            keys[key.account].append(key.key)
     balances = defaultdict[int, list[dict[str, str]]](list)
     async with aclosing(reader.all_balances(first_account=first)) as owned:
         async for each in owned:
@@ -80,9 +93,10 @@ async def accounts(gateway: WebGateway, call: Call) -> dict[str, Any]:
     async def row(account: int) -> dict[str, Any]:
         return {
             "account": account,
-            "name": name_of(account, traders),
+            "name": name_of(account, traders, names),
             "blocked": (await reader.for_account(account).account_status()).limits.blocked,
-            "keys": keys[account],
+            "keys": len(keys[account]),
+            "apiKeys": keys[account],
             "balances": balances[account],
         }
 
@@ -95,25 +109,53 @@ async def accounts(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 
 async def trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
-    """The latest trades of a market, with their parties."""
+    """The latest trades of a market with their parties: of all accounts or of one, and ``before`` a trade."""
     symbol, limit = await gateway.listed(call.parameters.text("symbol")), call.parameters.limit(30, _MOST_ROWS)
-    page = await gateway.reader_of(call).past_reports(
-        all_accounts=True, symbol=symbol, executions=True, newest=True, limit=2 * limit
-    )
-    sellers = {fill.trade_id: fill.account for fill in page.reports if fill.side == pb.SIDE_SELL}
-    return [
-        {
-            "id": fill.trade_id,
-            "time": milliseconds(fill.exchange_time),
-            "price": fill.last_px,
-            "qty": fill.last_qty,
-            "buyer": fill.account,
-            "seller": sellers[fill.trade_id],
-            "busted": fill.busted,
+    account = _account(call) if call.parameters.has("account") else None
+    reader = gateway.reader_of(call)
+    traders, names = (await reader.grants()).traders, read_names(gateway.settings.keys.path)
+    fills = await _latest_fills(reader, symbol, account, call.parameters.number("before", 0, low=1), limit)
+
+    async def row(trade_id: int) -> dict[str, Any]:
+        own = fills[trade_id]
+        both = own if len(own) == len(_PARTIES) else (await reader.parties(trade_id)).reports
+        found = {
+            "id": trade_id,
+            "time": milliseconds(own[0].exchange_time),
+            "price": own[0].last_px,
+            "qty": own[0].last_qty,
+            "busted": own[0].busted,
         }
-        for fill in page.reports
-        if fill.side == pb.SIDE_BUY
-    ]
+        for fill in both:
+            party = _PARTIES[fill.side]
+            found |= {party: fill.account, f"{party}Name": name_of(fill.account, traders, names)}
+        return found
+
+    return await gateway.read_each([*fills][-limit:], row)
+
+
+async def _latest_fills(
+    reader: ExchangeReader, symbol: str, account: int | None, before: int, limit: int
+) -> dict[int, list[pb.Report]]:
+    """The fills of ``limit`` trades or more, if there are so many, by their ids; the oldest first."""
+    until = None
+    if before:
+        if not (later := (await reader.parties(before)).reports):
+            raise RefusedError(f"before: the journal has no trade {before}")
+        until = later[0].exchange_time + 1
+    query, rows = reader.for_account(account or 0).past_reports, 2 * limit
+    while True:
+        page = await query(
+            all_accounts=account is None, symbol=symbol, executions=True, until=until, newest=True, limit=rows
+        )
+        fills = defaultdict[int, list[pb.Report]](list)
+        for fill in page.reports:
+            if not before or fill.trade_id < before:
+                fills[fill.trade_id].append(fill)
+        if len(fills) >= limit or len(page.reports) < rows or rows == MAX_PAGE_ROWS:
+            return fills
+        # The journal ends a page at a time, which many trades can share.
+        rows = min(2 * rows, MAX_PAGE_ROWS)
 
 
 async def actions(gateway: WebGateway, call: Call) -> dict[str, Any]:
@@ -222,14 +264,19 @@ async def bust(gateway: WebGateway, call: Call) -> dict[str, str]:
 async def make_key(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Grant an account to a trader, and make a key for the two.  The same ``requestId`` gets the same key again."""
     assert call.key is not None
-    account, request_id, trader = _account(call), call.parameters.text("requestId"), call.parameters.optional("name")
+    account, request_id, given = _account(call), call.parameters.text("requestId"), call.parameters.optional("name")
     if len(request_id) < _SHORTEST_ID:
         raise missing("requestId", wrong("requestId", request_id, f"is not {_SHORTEST_ID} or more random characters"))
     # With the operator's own key in it, no request can name a key that another has made, and read its secret.
     name, file = hashlib.sha256(f"{call.key.key} {account} {request_id}".encode()).hexdigest(), gateway.settings.keys
     if not (is_repeated := file.find(name) is not None):
-        trader = trader or name_of(account, (await gateway.reader_of(call).grants()).traders)
-        if not trader:
+        trader = trader_of(account, (await gateway.reader_of(call).grants()).traders)
+        if given and is_client_name(given) and account not in read_names(file.path):
+            trader = given
+        elif given:
+            trader = trader or f"account{account}"
+            _store_name(gateway, call, account)
+        elif not trader:
             raise missing("name", f"account {account} has no name yet; give it one")
         # First, so that there is no key of which the journal does not tell.
         async with _session(gateway, call, FOR_KEY + name[:_SHOWN_OF_KEY]) as client:
@@ -237,12 +284,54 @@ async def make_key(gateway: WebGateway, call: Call) -> dict[str, Any]:
     # A repetition may have overtaken this request.
     if (key := file.find(name)) is None:
         key = ApiKey(name, secrets.token_hex(32), account, trader)
-        try:
+        with _writing():
             put_key(file.path, key)
-        except OSError as error:
-            raise RefusedError(f"the gateway cannot write its file of keys: {error.strerror}") from error
-    text = f"{'done before: ' * is_repeated}made a key for account {account} of {key.trader}"
-    return {"text": text, "apiKey": key.key, "secret": key.secret, "account": account, "name": key.trader}
+    shown = read_names(file.path).get(account, key.trader)
+    text = f"{'done before: ' * is_repeated}made a key for account {account} of {shown}"
+    return {"text": text, "apiKey": key.key, "secret": key.secret, "account": account, "name": shown}
+
+
+async def revoke_key(gateway: WebGateway, call: Call) -> dict[str, str]:
+    """Revoke a trader's key, and close its connections to this gateway.  The account's open orders stay."""
+    name, file = call.parameters.text("apiKey"), gateway.settings.keys
+    await _admit(gateway, call)
+    text = f"revoked the key {name[:_SHOWN_OF_KEY]}"
+    if (key := file.find(name)) is None and name in revoked_keys(file.path):
+        return {"text": f"done before: {text}"}
+    if key is None or key.operator:
+        raise RefusedError(f"apiKey: no trader has the API key that begins with {name[:_SHOWN_OF_KEY]!r}")
+    with _writing():
+        remove_key(file.path, name)
+    for on_revoked in [*gateway.on_revoked]:
+        on_revoked()
+    return {"text": f"{text} of account {key.account}"}
+
+
+async def rename(gateway: WebGateway, call: Call) -> dict[str, str]:
+    """Set the name that is shown for an account.  Its trader and its keys stay."""
+    account, _ = _account(call), call.parameters.text("name")
+    await _admit(gateway, call)
+    return {"text": f"account {account} has the name {_store_name(gateway, call, account)}"}
+
+
+def _store_name(gateway: WebGateway, call: Call, account: int) -> str:
+    call.parameters.require_all_read()
+    text = call.parameters.text("name")
+    try:
+        name = parse_name(text)
+    except ValueError as error:
+        raise missing("name", wrong("name", text, str(error))) from None
+    with _writing():
+        put_name(gateway.settings.keys.path, account, name)
+    return name
+
+
+@contextmanager
+def _writing() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise RefusedError(f"the gateway cannot write its file of keys: {error.strerror}") from error
 
 
 def _operation(method: str, path: str, handle: Callable[[WebGateway, Call], Awaitable[Any]]) -> ApiOperation:
@@ -271,4 +360,6 @@ OPERATOR_OPERATIONS: Final = (
     _operation("POST", "deposit", deposit),
     _operation("POST", "bust", bust),
     _operation("POST", "key", make_key),
+    _operation("POST", "revoke", revoke_key),
+    _operation("POST", "name", rename),
 )

@@ -10,6 +10,7 @@ from matchengine.gateways.web.api_errors import unsupported
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.markets import market_of
+from matchengine.gateways.web.names import read_names
 from matchengine.gateways.web.numbers import milliseconds, plain
 from matchengine.gateways.web.operations import ApiOperation
 from matchengine.gateways.web.profit import Ranking, UnknownProfitError, traded
@@ -18,13 +19,14 @@ from matchengine.venue.client.arguments import phase_name
 
 
 def _market_row(status: pb.InstrumentStatusResponse, quote: str) -> dict[str, Any]:
-    market = market_of(status, quote)
+    market, assets = market_of(status, quote), status.instrument.assets
     return {
         "symbol": market.symbol,
         "base": market.base,
         "quote": market.quote,
         "tick": status.instrument.tick_size,
         "lot": status.instrument.lot_size,
+        "heldFee": 0 if assets.fee_mode == pb.FEE_MODE_RECEIVED else assets.max_fee,
         "phase": phase_name(status.rules.phase),
         "phaseEnds": milliseconds(status.phase_ends) or None,
         "lastPrice": status.last_price or None,
@@ -41,12 +43,13 @@ async def markets(gateway: WebGateway, call: Call) -> dict[str, Any]:
     return {"hasRanking": bool(gateway.settings.ranking), "markets": rows}
 
 
-async def who_am_i(_gateway: WebGateway, call: Call) -> dict[str, Any]:
+async def who_am_i(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Whose key has signed the call."""
     assert call.key is not None
     if call.key.operator:
         return {"role": "operator", "name": call.key.operator}
-    return {"role": "trader", "account": call.account, "name": call.trader}
+    name = read_names(gateway.settings.keys.path).get(call.account, call.trader)
+    return {"role": "trader", "account": call.account, "name": name}
 
 
 async def positions(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
@@ -56,7 +59,7 @@ async def positions(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     gateway.limiter.charge(call.client, len(held))
     for position, status in zip(held, await gateway.statuses([each.symbol for each in held]), strict=True):
         try:
-            profit = plain(await gateway.contest.profits.of(reader, position, status))
+            profit = plain(await gateway.contest.profits.of(reader, position, status, status.last_price))
         except UnknownProfitError:
             profit = None
         row = {

@@ -1,6 +1,6 @@
-"""The profit of accounts at last prices, and their ranking.
+"""The profit of accounts, and their ranking.
 
-Rules of this file.  A profit is that of a replicated position: its cash, and its quantity at the last price.  Only
+Rules of this file.  A profit is that of a replicated position: its cash, and its quantity at a price.  Only
 fills and busts change a position, so deposits and transfers are no profit.  A position lacks the fees that a buyer has
 paid in the base asset; those come from the journal.  A market counts for all accounts of a ranking, or for none.
 """
@@ -8,24 +8,27 @@ paid in the base asset; those come from the journal.  A market counts for all ac
 from __future__ import annotations
 
 import asyncio
-import csv
-import io
 import time
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import aclosing
+from bisect import bisect_left
+from collections.abc import Mapping, Sequence
+from contextlib import aclosing, suppress
 from decimal import Decimal
+from itertools import accumulate
+from pathlib import Path
 from typing import Final
 
 import msgspec
 
 from matchengine.errors import ForbiddenError, GapError, MatchEngineError, RefusedError
 from matchengine.gateways.web.markets import Market, decimals, market_of
+from matchengine.gateways.web.names import name_of, read_names
 from matchengine.gateways.web.numbers import EXACT, ZERO, milliseconds, total
-from matchengine.util.printable import spreadsheet_text
+from matchengine.util.printable import spreadsheet_csv, spreadsheet_text
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.reader import ExchangeReader
 
 _AT_ONCE: Final = 8
+_MARK_TRADES: Final = 100
 #: Viewers share a ranking for so long, and for so many times as long as it took to compute.
 _SHARED_S: Final = 1.0
 _SHARED_TIMES: Final = 4
@@ -41,19 +44,22 @@ class Row(msgspec.Struct, frozen=True):
 
 
 class Ranking(msgspec.Struct, frozen=True, rename="camel"):
-    """Profits in ``asset``, the best first, at a ``time`` in milliseconds.  ``left_out`` says what it lacks and why."""
+    """Profits in ``asset``, the best first, at a ``time`` in milliseconds.  ``left_out`` says what it lacks and why.
+
+    ``marks`` has the price at which positions count, by symbol.
+    """
 
     asset: str
     time: int
     rows: list[Row]
     left_out: list[str]
+    marks: dict[str, str]
 
     def csv(self) -> str:
         """The rows with a header (RFC 4180)."""
-        text, asset = io.StringIO(), spreadsheet_text(self.asset)
+        asset = spreadsheet_text(self.asset)
         rows = [(r.rank, r.account, r.name and spreadsheet_text(r.name), r.profit, asset) for r in self.rows]
-        csv.writer(text, lineterminator="\n").writerows([("rank", "account", "name", "profit", "asset"), *rows])
-        return text.getvalue()
+        return spreadsheet_csv([("rank", "account", "name", "profit", "asset"), *rows])
 
 
 class UnknownProfitError(Exception):
@@ -67,11 +73,13 @@ class Profits:
         #: For each cluster, account and asset: the fees by symbol, and the place in the movements up to which they go.
         self._fees: dict[tuple[str, int, str], tuple[Mapping[str, Decimal], bytes]] = {}
 
-    async def of(self, reader: ExchangeReader, position: pb.Position, status: pb.InstrumentStatusResponse) -> Decimal:
-        """That of a position of the reader's account, in the quote asset; UnknownProfitError if there is none."""
+    async def of(
+        self, reader: ExchangeReader, position: pb.Position, status: pb.InstrumentStatusResponse, price: str
+    ) -> Decimal:
+        """That of a position of the reader's account at a price, in the quote asset; or UnknownProfitError."""
         if position.delisted != status.instrument.delisted:
             raise UnknownProfitError("it was delisted and listed again")
-        if not status.last_price:
+        if not price:
             raise UnknownProfitError("it has no last price")
         held, assets = Decimal(position.quantity), status.instrument.assets
         if assets.fee_mode == pb.FEE_MODE_RECEIVED:
@@ -79,7 +87,7 @@ class Profits:
                 held = EXACT.subtract(held, (await self._base_fees(reader, assets.base)).get(position.symbol, ZERO))
             except GapError as error:
                 raise UnknownProfitError(f"its fees in {assets.base} are no longer in the journal") from error
-        return total(Decimal(position.cash), EXACT.multiply(held, Decimal(status.last_price)))
+        return total(Decimal(position.cash), EXACT.multiply(held, Decimal(price)))
 
     async def _base_fees(self, reader: ExchangeReader, asset: str) -> Mapping[str, Decimal]:
         key = reader.cluster.id, reader.account, asset
@@ -101,21 +109,29 @@ def traded(account: pb.AccountResponse) -> list[pb.Position]:
     return [each for each in account.positions if Decimal(each.bought) or Decimal(each.sold)]
 
 
-def name_of(account: int, traders: Iterable[pb.TraderGrants]) -> str:
-    """Of the traders who are granted an account, the one with the fewest accounts: a gateway has many.  Or ``""``."""
-    owners = (each for each in traders if any(part.first <= account <= part.last for part in each.accounts))
-    sizes = ((sum(part.last + 1 - part.first for part in each.accounts), each.trader) for each in owners)
-    return min(sizes, default=(0, ""))[1]
+async def mark_of(reader: ExchangeReader, status: pb.InstrumentStatusResponse) -> str:
+    """The median price of a market's latest trades, weighted by quantity; the last price if no trade is kept.
+
+    Anybody can set the last price with one lot.  The median moves only with half of the volume.
+    """
+    trades: list[pb.Trade] = []
+    if status.last_price:
+        with suppress(GapError, RefusedError):
+            page = await reader.past_trades(status.instrument.symbol, newest=True, limit=_MARK_TRADES)
+            trades = sorted((each for each in page.trades if not each.busted), key=lambda each: Decimal(each.price))
+    volumes = [*accumulate(Decimal(each.quantity) for each in trades)]
+    return trades[bisect_left(volumes, volumes[-1] / 2)].price if trades else status.last_price
 
 
 class Contest:
     """Ranks ``accounts`` by their profits in ``asset``, by default the quote asset of the first instrument.
 
-    For ``quote``, see :func:`markets.market_of`.
+    For ``quote``, see :func:`markets.market_of`.  The names of people are beside the key file at ``keys``.
     """
 
-    def __init__(self, reader: ExchangeReader, accounts: Sequence[int], asset: str, quote: str) -> None:
+    def __init__(self, reader: ExchangeReader, accounts: Sequence[int], asset: str, quote: str, keys: Path) -> None:
         self._reader = reader
+        self._keys = keys
         self._accounts = accounts
         self._asset = asset
         self._quote = quote
@@ -147,7 +163,8 @@ class Contest:
         if markets and all(market.quote != asset for market in markets):
             quotes = ", ".join(sorted({market.quote for market in markets}))
             raise RefusedError(f"ranking: no market is priced in {asset[:40]!r}; choose one of {quotes}")
-        marking = _Marking(self.profits, asset, markets)
+        marks = {market.symbol: mark for market in markets if (mark := await mark_of(self._reader, market.status))}
+        marking = _Marking(self.profits, asset, markets, marks)
         profits: list[Mapping[str, Decimal]] = []
         for start in range(0, len(self._accounts), _AT_ONCE):
             readers = map(self._reader.for_account, self._accounts[start : start + _AT_ONCE])
@@ -158,18 +175,20 @@ class Contest:
             traders = (await self._reader.grants()).traders
         except ForbiddenError:
             reasons.append("names: they need an administrator's certificate")
-        rows = _ranked(dict(zip(self._accounts, map(marking.sum_of, profits), strict=True)), traders)
-        return Ranking(asset, milliseconds(time.time_ns()), rows, reasons)
+        sums = dict(zip(self._accounts, map(marking.sum_of, profits), strict=True))
+        rows = _ranked(sums, traders, read_names(self._keys))
+        return Ranking(asset, milliseconds(time.time_ns()), rows, reasons, marks)
 
 
 class _Marking:
-    """Profits in ``asset`` at the prices of one moment.  ``left_out`` has the markets that do not count, and why."""
+    """Profits in ``asset`` at the ``marks`` of one moment.  ``left_out`` has the markets that do not count, and why."""
 
-    def __init__(self, profits: Profits, asset: str, markets: Sequence[Market]) -> None:
+    def __init__(self, profits: Profits, asset: str, markets: Sequence[Market], marks: Mapping[str, str]) -> None:
         self._profits = profits
+        self._marks = marks
         self._asset = asset
         self._markets = {market.symbol: market for market in markets}
-        self._rates = _rates(asset, markets)
+        self._rates = _rates(asset, markets, marks)
         self._decimals = max((_decimals(market) for market in markets if market.quote == asset), default=0)
         self.left_out = {
             symbol: f"it books no positions (`matchengine instrument set {symbol} --positions`)"
@@ -184,7 +203,9 @@ class _Marking:
             # Otherwise it has been listed meanwhile.
             if (symbol := position.symbol) in self._markets:
                 try:
-                    profit = await self._profits.of(reader, position, self._markets[symbol].status)
+                    profit = await self._profits.of(
+                        reader, position, self._markets[symbol].status, self._marks.get(symbol, "")
+                    )
                     found[symbol] = total(found.get(symbol, ZERO), EXACT.multiply(profit, self._rate(symbol)))
                 except UnknownProfitError as error:
                     self.left_out.setdefault(symbol, str(error))
@@ -201,11 +222,11 @@ class _Marking:
         return f"{total(ZERO, *counted):z.{self._decimals}f}"
 
 
-def _rates(asset: str, markets: Sequence[Market]) -> dict[str, Decimal]:
+def _rates(asset: str, markets: Sequence[Market], marks: Mapping[str, str]) -> dict[str, Decimal]:
     """What one of each asset is worth in ``asset``, by the first listed market between the two that has traded."""
     rates = {asset: Decimal(1)}
     for market in markets:
-        if (price := market.status.last_price) and not market.status.instrument.delisted:
+        if (price := marks.get(market.symbol)) and not market.status.instrument.delisted:
             if market.quote == asset:
                 rates.setdefault(market.base, Decimal(price))
             elif market.base == asset:
@@ -219,9 +240,9 @@ def _decimals(market: Market) -> int:
     return max(market.quote_decimals, decimals(listed.tick_size) + decimals(listed.lot_size))
 
 
-def _ranked(profits: Mapping[int, str], traders: Sequence[pb.TraderGrants]) -> list[Row]:
+def _ranked(profits: Mapping[int, str], traders: Sequence[pb.TraderGrants], names: Mapping[int, str]) -> list[Row]:
     rows: list[Row] = []
     for account, profit in sorted(profits.items(), key=lambda each: Decimal(each[1]), reverse=True):
         rank = rows[-1].rank if rows and rows[-1].profit == profit else len(rows) + 1
-        rows.append(Row(rank, account, name_of(account, traders), profit))
+        rows.append(Row(rank, account, name_of(account, traders, names), profit))
     return rows

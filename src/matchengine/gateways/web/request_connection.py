@@ -16,7 +16,7 @@ import msgspec
 from matchengine.gateways.web.account_feed import EVENTS, AccountFeed
 from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError, missing
 from matchengine.gateways.web.call import Call
-from matchengine.gateways.web.connection import WebConnection, parse_request
+from matchengine.gateways.web.connection import POLICY_VIOLATION, WebConnection, parse_request
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import now_ms
 from matchengine.gateways.web.operations import OPERATIONS, logged_on_call, public_call, signed_call
@@ -38,6 +38,7 @@ class _Subscription(NamedTuple):
     feed: AccountFeed
     subscriber: Subscriber
     ends_with_session: bool
+    key: ApiKey | None
 
 
 class RequestConnection(WebConnection):
@@ -67,6 +68,16 @@ class RequestConnection(WebConnection):
             _SUBSCRIBE_SIGNED: self._subscribe,
             _UNSUBSCRIBE: self._unsubscribe,
         }
+
+    async def enter(self) -> None:
+        """See :class:`WebConnection`."""
+        self._gateway.on_revoked.add(self._close_if_revoked)
+
+    def _close_if_revoked(self) -> None:
+        keys = (self._key, *(each.key for each in self._subscriptions.values()))
+        if not all(map(self._is_valid, filter(None, keys))):
+            self._terminate([*self._subscriptions])
+            self.close("the key has been revoked", POLICY_VIOLATION)
 
     async def received(self, text: str) -> None:
         """See :class:`WebConnection`."""
@@ -188,7 +199,7 @@ class RequestConnection(WebConnection):
         # A client that has gone meanwhile cannot end its subscription.
         if not self._has_ended:
             feed.subscribe(EVENTS, subscriber)
-            self._subscriptions[number] = _Subscription(feed, subscriber, ends_with_session)
+            self._subscriptions[number] = _Subscription(feed, subscriber, ends_with_session, call.key)
         return {"subscriptionId": number}
 
     async def _unsubscribe(self, call: Call) -> dict[str, Any]:
@@ -213,6 +224,7 @@ class RequestConnection(WebConnection):
 
     def leave(self) -> None:
         """See :class:`WebConnection`.  Orders that are in flight are sent all the same."""
+        self._gateway.on_revoked.discard(self._close_if_revoked)
         self._terminate([*self._subscriptions])
 
 

@@ -61,6 +61,11 @@ class Identity(msgspec.Struct, frozen=True):
         return f"{_PREFIX}{self.role.name.lower()}/{self.name}"
 
 
+def is_client_name(name: str) -> bool:
+    """Whether a client can have this name."""
+    return bool(_NAME.fullmatch(name)) and len(name) <= _MAX_CLIENT_NAME
+
+
 def parse_identity(uri: str) -> Identity:
     """The identity with this URI; ValueError for any other text."""
     role, slash, name = uri.removeprefix(_PREFIX).partition("/")

@@ -16,7 +16,7 @@ from typing import Final
 
 import msgspec
 
-from matchengine.exchange.codec import CommandRecord, ReportRecord, pack_batch, unpack_answer
+from matchengine.exchange.codec import Attributes, CommandRecord, ReportRecord, pack_batch, unpack_answer
 from matchengine.exchange.types import MAX_INT64, CommandType, ExecType, OrderFlag, OrdType, Reason, Side, TimeInForce
 
 #: Fewer commands would not be enough for the makers to follow the price.
@@ -39,19 +39,23 @@ _STAKE: Final = 2000
 _FIRST_ORDERS: Final = 60
 #: The largest order of the noise trader, in units.
 _NOISE_UNITS: Final = 50
+#: The exchange allows an iceberg so many slices.
+_SLICES: Final = 100
 
 
 class MarketSettings(msgspec.Struct, frozen=True):
     """What kind of market the agents make.
 
     ``volatility`` is the standard deviation of the price's relative change in a minute.  ``rate`` is the number of
-    commands in a second, and ``account`` the first of AGENTS accounts.
+    commands in a second, and ``account`` the first of AGENTS accounts.  With a ``depth``, the last maker quotes so many
+    lots on each side.
     """
 
     seed: int
     volatility: float
     rate: int
     account: int
+    depth: int = 0
 
     @property
     def commands(self) -> int:
@@ -136,7 +140,9 @@ class Agent(ABC):
         else:
             self._open.pop(report.cl_ord_id, None)
 
-    def _order(self, cl_ord_id: int, side: Side, lots: int, price: int, stays: TimeInForce = TimeInForce.GTC) -> bytes:
+    def _order(
+        self, cl_ord_id: int, side: Side, lots: int, price: int, stays: TimeInForce = TimeInForce.GTC, shown: int = 0
+    ) -> bytes:
         return CommandRecord(
             CommandType.NEW,
             side=side,
@@ -147,6 +153,7 @@ class Agent(ABC):
             cl_ord_id=cl_ord_id,
             price=price,
             quantity=min(lots, self._grid.most),
+            attributes=Attributes(display_quantity=shown) if shown else None,
         ).pack()
 
     def _taking_order(self, cl_ord_id: int, side: Side, lots: int, view: _View) -> bytes:
@@ -172,18 +179,42 @@ class Agent(ABC):
 class Maker(Agent):
     """Keeps a bid and an ask around the value, and moves both to get rid of its position."""
 
-    def act(self, view: _View, chance: random.Random) -> Iterator[bytes]:
-        """See :class:`Agent`."""
+    def _quotes(self, view: _View) -> Iterator[tuple[int, Side, int, int]]:
+        """The client id, side, lots and price of both orders."""
         width = self._number + 1
         lots = min(self._lots * width, self._grid.most)
         middle = view.value - view.spread * max(-2.0, min(2.0, self.position / (20 * lots)))
         for cl_ord_id, side, distance in ((_BID, Side.BUY, -width), (_ASK, Side.SELL, width)):
-            price, known = self._on_grid(side, middle + distance * view.spread), self._open.get(cl_ord_id)
-            if known is None:
+            yield cl_ord_id, side, lots, self._on_grid(side, middle + distance * view.spread)
+
+    def act(self, view: _View, chance: random.Random) -> Iterator[bytes]:
+        """See :class:`Agent`."""
+        for cl_ord_id, side, lots, price in self._quotes(view):
+            if (known := self._open.get(cl_ord_id)) is None:
                 yield self._order(cl_ord_id, side, lots, price)
             # Also an order that seems right: only the answer tells that a stranger has traded with it.
             elif known != (side, price, lots) or chance.random() < 0.2:
                 yield self._change(CommandType.REPLACE, cl_ord_id, _REPLACE, price, lots)
+
+
+class DeepMaker(Maker):
+    """Quotes icebergs of the whole ``depth``.  Users who cannot fill those cannot trade at a worse price either."""
+
+    def __init__(self, name: str, settings: MarketSettings, instrument: int, number: int, grid: OrderGrid) -> None:
+        super().__init__(name, settings, instrument, number, grid)
+        self._depth = min(settings.depth, grid.most)
+
+    @property
+    def stake(self) -> int:
+        """See :class:`Agent`.  The depth remains after users have filled it twice."""
+        return super().stake + 3 * self._depth
+
+    def act(self, view: _View, chance: random.Random) -> Iterator[bytes]:  # noqa: ARG002 - of the contract
+        """New orders in each turn: a replacement would be refused after a fill, or meet its own other side."""
+        yield self.leave()
+        for cl_ord_id, side, lots, price in self._quotes(view):
+            shown = max(lots, math.ceil(self._depth / _SLICES))
+            yield self._order(cl_ord_id, side, max(lots, self._depth), price, shown=shown if shown < self._depth else 0)
 
 
 class TrendFollower(Agent):
@@ -261,8 +292,9 @@ class Agents:
         self._view = _View(price, price, grid.step)
         self._average = float(price)
         self._has_answer = False
+        makers = [*[Maker] * (_MAKERS - 1), DeepMaker if settings.depth else Maker]
         self._acting: list[Agent] = [
-            *(Maker(f"maker {number + 1}", settings, instrument, number, grid) for number in range(_MAKERS)),
+            *(maker(f"maker {number + 1}", settings, instrument, number, grid) for number, maker in enumerate(makers)),
             TrendFollower("trend", settings, instrument, _MAKERS, grid),
         ]
         self._noise = Noise("noise", settings, instrument, _MAKERS + 1, grid)

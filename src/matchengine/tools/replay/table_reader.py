@@ -55,17 +55,19 @@ class TableReader:
     """The rows of the CSV file ``path``, whose ``content`` may have been read already.
 
     The table begins with a header that has the columns ``required``; without those, at the first row with a number.
-    ``first`` has the cells of that row.
+    ``first`` has the cells of that row.  One of the ``separators`` is between the cells.
     """
 
-    def __init__(self, path: Path, required: Collection[str] = (), content: bytes | None = None) -> None:
+    def __init__(
+        self, path: Path, required: Collection[str] = (), content: bytes | None = None, separators: str = _SEPARATORS
+    ) -> None:
         self.path = path
         content = read_recording(path) if content is None else content
         try:
             self._utf8 = decode_text(content).encode()
         except ValueError as error:
             raise InputError(f"{path}: {error}") from error
-        starts = [start for separator in _SEPARATORS for start in self._starts(separator, required)]
+        starts = [start for separator in separators for start in self._starts(separator, required)]
         _, self._separator, line, self.first = max(starts, key=itemgetter(0), default=(0, ",", 1, []))
         self._required: set[str] = set()
         self._skipped = line if required else line - 1

@@ -9,26 +9,27 @@ from urllib.parse import quote
 
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.replication.config import NodeConfig
-from matchengine.tools.up.directory import VenueAddresses, key_table
+from matchengine.tools.up.directory import VenueAddresses
 from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.up.flows import InstrumentFlow, RecordedOrders, SimulatedTraders
+from matchengine.tools.up.key_tables import write_key_tables
+from matchengine.tools.up.network import prepare_certificate
 from matchengine.tools.up.past import found_in_the_past
 from matchengine.tools.up.recording import read_recorded_flow
 from matchengine.tools.venue_file.model import RecordedFlow, SimulatedFlow, VenueFile
 from matchengine.tools.venue_file.plan import apply, keys_of, plan
-from matchengine.util.durable_files import replace_file
 
 
 class DeclaredVenue:
     """The venue of a file.  ``web`` and ``fix`` are host:port; without FIX sessions, ``fix`` is ""."""
 
     def __init__(self, file: VenueFile, addresses: VenueAddresses, on_event: OnEvent) -> None:
+        prepare_certificate(file.up)
         self.file = file
         self.directory = file.up.directory
         self.web, self.fix = addresses.web, addresses.fix
         #: Those of the file, by the names of their accounts and operators.
         self.keys: dict[str, ApiKey] = {}
-        self.key_table = self.directory / "keys.csv"
         self._on_event = on_event
         self._flows = {flow.symbol: flow for flow in self._new_flows()}
         #: Each runs until it is cancelled, or the venue fails.
@@ -72,7 +73,7 @@ class DeclaredVenue:
         """Apply the file to the nodes, hand out its keys, and start its flows."""
         await self._apply(addresses)
         self.keys = {key.operator or key.trader: key for key in keys_of(self.file, self.file.up.keys)}
-        replace_file(self.key_table, key_table(self.keys).encode())
+        write_key_tables(self.file)
         self._tasks += [asyncio.create_task(flow.run(addresses)) for flow in self._flows.values()]
 
     async def _apply(self, addresses: Sequence[str]) -> None:

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import csv
 import fcntl
-import io
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import IO, Final
@@ -16,7 +14,6 @@ import msgspec
 from matchengine.cluster.local import engine_of
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
-from matchengine.gateways.web.signatures import ApiKey
 from matchengine.replication.storage.data_dir import backend_of, is_used
 from matchengine.replication.storage.files import OsFileSystem
 from matchengine.tools.up.events import OnEvent, VenueEvent
@@ -128,11 +125,3 @@ def _with_port(address: str, before: str, find_free: Callable[[int], list[str]])
         with suppress(OSError), reserve({"": same}):
             return same
     return f"{host}:{find_free(1)[0].rpartition(':')[2]}"
-
-
-def key_table(keys: Mapping[str, ApiKey]) -> str:
-    """CSV with a row for each key.  An operator's has no account, and one with a public key no secret."""
-    text = io.StringIO()
-    rows = ((name, "" if each.operator else each.account, each.key, each.secret) for name, each in keys.items())
-    csv.writer(text, lineterminator="\n").writerows([("name", "account", "key", "secret"), *rows])
-    return text.getvalue()

@@ -39,6 +39,11 @@ class UpSettings(msgspec.Struct, frozen=True):
     insecure: bool
     engine: ClusterEngine
 
+    @staticmethod
+    def own_certificate(directory: Path) -> Path:
+        """What ``https = true`` stands for in a venue's directory.  ``up`` makes that certificate."""
+        return directory / "certificates" / "web"
+
     @property
     def keys(self) -> Path:
         """The key file."""
@@ -59,6 +64,8 @@ class SimulatedFlow(msgspec.Struct, frozen=True):
     seed: int
     #: For how long the market has traded before its first start.
     past_s: int
+    #: The lots that the last maker quotes on each side, or 0 for its usual size.
+    depth: int = 0
 
 
 class RecordedFlow(msgspec.Struct, frozen=True):
@@ -93,6 +100,15 @@ class AccountEntry(msgspec.Struct, frozen=True):
     limits: dict[str, dict[str, Any]]
 
 
+class Roster(msgspec.Struct, frozen=True):
+    """The file at ``path`` has real names for some ``accounts``."""
+
+    path: Path
+    accounts: range
+    #: For each name, its account if the file gives one.
+    people: dict[str, int | None]
+
+
 class VenueFile(msgspec.Struct, frozen=True):
     """A whole file.  A table with a ``count`` has become so many accounts, keys and sessions."""
 
@@ -108,3 +124,4 @@ class VenueFile(msgspec.Struct, frozen=True):
     keys: tuple[ApiKey, ...]
     #: By the SenderCompIDs of the clients.
     sessions: dict[str, SessionSettings]
+    rosters: tuple[Roster, ...] = ()

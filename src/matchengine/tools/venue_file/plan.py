@@ -17,12 +17,14 @@ import msgspec
 from matchengine.errors import FundingError, RefusedError
 from matchengine.exchange.funding import MAX_EARLIER_SOURCES, MAX_SOURCES
 from matchengine.exchange.levels import BALANCES, MORE_SOURCES, STATIC_BANDS
-from matchengine.gateways.web.keys import issue_key, put_key, read_keys
+from matchengine.gateways.web.keys import issue_key, put_key, read_keys, revoked_keys
+from matchengine.gateways.web.names import put_name, read_names
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.replication.client.admin import at_leader
 from matchengine.tools.venue_file.funds import deposited, difference, source_of
-from matchengine.tools.venue_file.model import AccountEntry, InstrumentEntry, VenueFile
+from matchengine.tools.venue_file.model import AccountEntry, InstrumentEntry, Roster, VenueFile
 from matchengine.tools.venue_file.rehearsal import limits_of, rule_of
+from matchengine.tools.venue_file.roster import assign_accounts
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import assets_of, phase_name
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
@@ -67,6 +69,8 @@ async def plan(venue: VenueFile, addresses: str, keys: Path, tls: str = "") -> V
         return found
     async with ExchangeReader(addresses, tls=tls) as reader:
         await _Planner(venue, reader, found).compare(level)
+        for roster in venue.rosters:
+            await _compare_names(roster, keys, reader, found)
     _compare_keys(venue, keys, found)
     return found
 
@@ -313,15 +317,42 @@ def _spelt(name: str, value: Any) -> str:
     return str(value).lower() if isinstance(value, bool) else str(value) or "none"
 
 
+# --- names ---------------------------------------------------------------------------------
+
+
+async def _compare_names(roster: Roster, keys: Path, reader: ExchangeReader, found: VenuePlan) -> None:
+    names = read_names(keys)
+    try:
+        assigned = await assign_accounts(roster, names, reader)
+    except RefusedError as error:
+        found.obstacles.append(str(error))
+        return
+    for account in roster.accounts:
+        if (name := assigned.get(account)) is None and account in names:
+            found.notes.append(f"{names[account]} is not in {roster.path}, and keeps account {account} and its keys")
+        elif name is not None and name != names.get(account):
+            found.changes.append(
+                VenueChange(name, f"gets account {account}", partial(_store_name, keys, account, name))
+            )
+
+
+async def _store_name(keys: Path, account: int, name: str, _client: ExchangeClient) -> None:
+    put_name(keys, account, name, may_replace=False)  # another run may have given the account away since the plan
+
+
 # --- keys ----------------------------------------------------------------------------------
 
 
 def _compare_keys(venue: VenueFile, path: Path, found: VenuePlan) -> None:
     present = read_keys(path) if venue.keys else []
-    names = {each.key for each in present}
+    names, revoked = {each.key for each in present}, revoked_keys(path)
     for key in venue.keys:
-        if not _find_key(key, present):
-            subject = key.owner + f" ({key.trader})" * bool(key.trader)
+        if _find_key(key, present):
+            continue
+        subject = key.owner + f" ({key.trader})" * bool(key.trader)
+        if key.key in revoked:
+            found.notes.append(f"{subject}: its key was revoked, and is not added again; give it another api_key")
+        else:
             text = "replace the key" if key.key in names else "add the key" if key.key else "make a key"
             found.changes.append(VenueChange(subject, text, partial(_store_key, path, key)))
 

@@ -28,11 +28,13 @@ from matchengine.tools.venue_file.model import (
     AccountEntry,
     InstrumentEntry,
     RecordedFlow,
+    Roster,
     SimulatedFlow,
     UpSettings,
     VenueFile,
 )
 from matchengine.tools.venue_file.rehearsal import Rehearsal
+from matchengine.tools.venue_file.roster import read_roster
 from matchengine.tools.venue_file.tables import TomlTable, read_table
 from matchengine.util.user_files import expand_home, read_text
 from matchengine.venue.client.arguments import (
@@ -56,6 +58,7 @@ MAX_ACCOUNTS: Final = 1000
 #: This leaves some sources for other deposits.
 _MAX_FUNDS: Final = 4000
 _MAX_PAST_DAYS: Final = 30
+_MAX_DEPTH: Final = 10**12
 _SECOND_NS: Final = 10**9
 
 _RULES: Final = get_type_hints(RuleArguments)
@@ -87,6 +90,7 @@ class _Reader:
         #: Who has the number of an account.
         self._holders: dict[int, str] = {}
         self._keys: list[ApiKey] = []
+        self._rosters: list[Roster] = []
         self._sessions: dict[str, SessionSettings] = {}
 
     def venue(self, text: str | None) -> VenueFile:
@@ -106,7 +110,16 @@ class _Reader:
                 read(table)
         up = _up_settings(top.table("venue"), self._path, self._assets)
         entries = tuple(self._instruments.values()), tuple(self._accounts.values())
-        return VenueFile(self._path, up, self._assets, self._calendars, *entries, tuple(self._keys), self._sessions)
+        return VenueFile(
+            self._path,
+            up,
+            self._assets,
+            self._calendars,
+            *entries,
+            tuple(self._keys),
+            self._sessions,
+            tuple(self._rosters),
+        )
 
     def _asset(self, table: TomlTable) -> None:
         table.allow("decimals")
@@ -167,7 +180,7 @@ class _Reader:
             table.allow("file", "format", "speed")
             form = table.choice("format", get_args(RecordingFormat), "csv")
             return RecordedFlow(table.file("file"), form, table.real("speed", 0.001, 1_000_000, 1))
-        table.allow("price", "volatility", "rate", "seed", "past", "file")
+        table.allow("price", "volatility", "rate", "seed", "past", "depth", "file")
         with table.checking("price", f"; the tick is {tick}"):
             price = self._exchange.price(symbol, table.decimal("price", "100"))
         with table.checking():
@@ -175,12 +188,13 @@ class _Reader:
         if past_s > _MAX_PAST_DAYS * 86_400:
             raise table.wrong("past", f"is more than {_MAX_PAST_DAYS}d")
         volatility, rate = table.real("volatility", 0, 10, 0.05), table.whole("rate", MIN_COMMANDS, 20_000, 20)
-        return SimulatedFlow(price, volatility, rate, table.whole("seed", 0, MAX_INT64, 1), past_s)
+        depth = table.whole("depth", 0, _MAX_DEPTH, 0, " of lots")
+        return SimulatedFlow(price, volatility, rate, table.whole("seed", 0, MAX_INT64, 1), past_s, depth)
 
     # --- accounts ----------------------------------------------------------------------------
 
     def _account(self, table: TomlTable) -> None:
-        table.allow("number", "count", "funds", "limits", "key", "fix")
+        table.allow("number", "count", "roster", "funds", "limits", "key", "fix")
         count = table.whole("count", 1, MAX_ACCOUNTS, 1)
         # It has no default: one that followed from the order of the tables would move accounts to other people.
         first = table.whole("number", 0, FIRST_FLOW_ACCOUNT - count)
@@ -190,6 +204,9 @@ class _Reader:
         if sum(len(each.funds) for each in self._accounts.values()) + count * len(funds) > _MAX_FUNDS:
             rule = f"a file has at most {_MAX_FUNDS} amounts, as each takes one of the exchange's {MAX_SOURCES} sources"
             raise table.mistake("funds", f"{rule}; use `matchengine deposit` for some")
+        if "roster" in table:
+            with table.checking("roster"):
+                self._rosters.append(read_roster(table.file("roster"), range(first, first + count)))
         for place in range(count):
             name, number = f"{table.name}{place + 1:02}" if "count" in table else table.name, first + place
             with table.checking():
@@ -337,13 +354,15 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str]) -> UpSet
         for key, address in ("web", web), ("fix", fix):
             check_address(key, re.sub(":0$", ":1", address))  # `up` chooses a port for 0
     port = table.whole("port", 0, 65_536 - nodes, 50051)
-    directory, https = table.file("directory", f"{path.stem}-data"), table.file("https") if "https" in table else None
+    directory, https = table.file("directory", f"{path.stem}-data"), None
+    if table.values.get("https") is True:
+        https = UpSettings.own_certificate(directory)
+    elif table.values.get("https", False) is not False:
+        https = table.file("https")
     insecure = table.flag("insecure", False)
-    for key, address, is_safe in ("web", web, https or insecure), ("fix", fix, insecure):
+    # `insecure` would open the web gateway too, but browsers let the page log in only over HTTPS.
+    for key, address, is_safe, remedy in ("web", web, https or insecure, "https"), ("fix", fix, insecure, "insecure"):
         if not (is_safe or is_loopback(address)):
-            remedy = "https or " * (key == "web")
-            raise table.wrong(
-                key, f"can be reached from other machines, without encryption; add {remedy}insecure = true"
-            )
+            raise table.wrong(key, f"can be reached from other machines, without encryption; add {remedy} = true")
     engine = ClusterEngine(table.choice("engine", [each.value for each in ClusterEngine], "matchengine"))
     return UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine)

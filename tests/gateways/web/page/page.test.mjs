@@ -8,7 +8,7 @@ import { answer, byId, requests, sockets, turns } from "./browser.mjs";
 const PAGE = process.env.PAGE;
 const { Market } = await import(`${PAGE}/market.js`);
 const { RequestError, Signer, Socket, cluster } = await import(`${PAGE}/api.js`);
-const { grouped, product, profitOf, trimmed } = await import(`${PAGE}/figures.js`);
+const { grouped, product, profitOf, readingsOf, shareOf, trimmed } = await import(`${PAGE}/figures.js`);
 const { Operator } = await import(`${PAGE}/operator.js`);
 const { Ticket } = await import(`${PAGE}/ticket.js`);
 
@@ -100,6 +100,38 @@ test("numbers keep their digits", () => {
   assert.deepEqual([product("1e3", "1"), product("1", undefined)], [null, null]);
   assert.deepEqual([profitOf("1234.567"), profitOf("-0.00012345")], [["+1,234.57", "buy"], ["-0.000123", "sell"]]);
   assert.deepEqual([profitOf("-0.001", 50), profitOf("0")], [["0.00", ""], ["0.00", ""]]);
+});
+
+test("a profit has no zeros beyond its cents", () => assert.equal(profitOf("0.10")[0], "+0.10"));
+
+test("a number is read as people type it, and has two readings if it is ambiguous", () => {
+  for (const [typed, step, readings] of [
+    ["1,000.00", "0.01", ["1000.00"]],
+    ["1.000,50", "0.01", ["1000.50"]],
+    ["1\u202f000,5", "0.01", ["1000.5"]],
+    ["1'000", "0.01", ["1000"]],
+    ["1,000,000", "0.001", ["1000000"]],
+    ["99,50", "0.01", ["99.50"]],
+    ["0,125", "0.001", ["0.125"]],
+    [".5", "0.1", ["0.5"]],
+    ["5.", "1", ["5"]],
+    ["１２．５", "0.1", ["12.5"]],
+    ["1,000", "1", ["1000"]],
+    ["1.250", "0.001", ["1.250"]],
+    ["1,000", "0.001", ["1000", "1"]],
+    ["99,500", "0.01", ["99500", "99.5"]],
+    ["10.000", "1", ["10000", "10"]],
+    ["1,250", undefined, ["1250", "1.25"]],
+    ...["", ".", "1,00,0", "1.2.3", "10 5", "1,5.00", "-1", "1e3", "10²", "5 USD"].map((text) => [text, "1", []]),
+  ]) {
+    assert.deepEqual(readingsOf(typed, step), readings, typed);
+  }
+});
+
+test("a share of the balance is whole lots, and leaves enough for the fee", () => {
+  assert.equal(shareOf("100000.00", 100, "1", "100.00", 300), "999");
+  assert.equal(shareOf("0.12345678", 50, "0.001"), "0.061");
+  assert.deepEqual([shareOf("1", 25, "1", null), shareOf("1", 25, "1", "0")], [null, null]);
 });
 
 /** Fill in a form and send it; returns where it tells the answer. */

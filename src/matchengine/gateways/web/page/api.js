@@ -49,7 +49,8 @@ export function noneKept(error) {
 /** Signs requests with a key.  The secret is imported so that it cannot be read back from here. */
 export class Signer {
   static async create(key, secret) {
-    if (!crypto.subtle) throw new RequestError({ msg: "a browser signs only over https, or on localhost" });
+    const msg = "browsers allow that only over HTTPS, or on localhost. The venue file needs https = true";
+    if (!crypto.subtle) throw new RequestError({ msg });
     const algorithm = { name: "HMAC", hash: "SHA-256" };
     const bytes = new TextEncoder().encode(secret);
     return new Signer(key, await crypto.subtle.importKey("raw", bytes, algorithm, false, ["sign"]));

@@ -14,6 +14,35 @@ export const trimmed = (text) => grouped(text?.replace(/(\.\d\d\d*?)0+$/, "$1"))
 /** A float with all its meaningful digits, as on an axis. */
 export const { format: inFull } = new Intl.NumberFormat("en", { maximumSignificantDigits: 12 });
 
+/** Whole numbers whose thousands are set apart by one sign throughout. */
+const GROUPS = /^[1-9]\d{0,2}([.,'’\s])\d{3}(\1\d{3})*$/;
+
+/**
+ * The decimal strings that a typed number can mean: none, one, or two as for 1,000.  `step` is the tick or lot of its
+ * field, if that is known.
+ */
+export function readingsOf(typed, step) {
+  const text = typed.trim().replace(/[，．０-９]/g, (wide) => wide.normalize("NFKC"));
+  const asWhole = (part) => (/^\d+$/.test(part) ? part : GROUPS.test(part) ? part.replace(/\D/g, "") : null);
+  const [, before, mark, fraction] = /^(.*)([.,])(\d*)$/.exec(text) ?? [];
+  const start = mark && !before.includes(mark) && (before || fraction) ? asWhole(before || "0") : null;
+  const [whole, decimal] = [asWhole(text), start && (fraction ? `${start}.${fraction}` : start)];
+  if (!whole || !decimal) return [whole, decimal].filter(Boolean);
+  // The page's own spelling decides, but only where the field gives no reason to expect the other one.
+  if (mark === "," && step && !decimalsOf(step)) return [whole];
+  if (mark === "." && (!step || decimalsOf(step) >= fraction.length)) return [decimal];
+  return [whole, decimal.replace(/\.?0+$/, "")];
+}
+
+/** The most whole lots that cost no more than `percent` of `funds`, at `price` plus a `fee` in millionths. */
+export function shareOf(funds, percent, lot, price = "1", fee = 0) {
+  const cost = product(product(price, lot), String(1_000_000 + fee));
+  if (!Number(cost)) return null;
+  const decimals = Math.max(decimalsOf(funds), decimalsOf(cost));
+  const units = (text) => BigInt(text.replace(".", "") + "0".repeat(decimals - decimalsOf(text)));
+  return product(String((units(funds) * BigInt(percent * 10_000)) / units(cost)), lot);
+}
+
 /** Price times quantity, exactly; null unless both are numbers. */
 export function product(price, quantity) {
   if (!DECIMAL.test(price) || !DECIMAL.test(quantity)) return null;
@@ -22,11 +51,11 @@ export function product(price, quantity) {
   return decimals ? `${digits.slice(0, -decimals)}.${digits.slice(-decimals)}` : digits;
 }
 
-/** A profit with its sign, and the class for its colour.  In cents, or finer until the `largest` has three digits. */
+/** A profit with its sign, and the class for its colour.  In cents, or finer if the `largest` is below 1. */
 export function profitOf(text, largest = Math.abs(text)) {
   if (text === null) return [NONE, "quiet"];
   const decimals = largest > 0 && largest < 1 ? Math.min(2 - Math.floor(Math.log10(largest)), 18) : 2;
-  const digits = { minimumFractionDigits: decimals, maximumFractionDigits: decimals, signDisplay: "exceptZero" };
+  const digits = { minimumFractionDigits: 2, maximumFractionDigits: decimals, signDisplay: "exceptZero" };
   const shown = new Intl.NumberFormat("en", digits).format(text);
   return [shown, { "+": "buy", "-": "sell" }[shown[0]] ?? ""];
 }

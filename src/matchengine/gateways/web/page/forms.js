@@ -2,6 +2,7 @@
 
 import { RequestError } from "./api.js";
 import { byId } from "./dom.js";
+import { readingsOf } from "./figures.js";
 
 const NOTICE_MS = 8000;
 export const REPEATING = "No answer yet. Asking again; it takes effect once at most …";
@@ -37,7 +38,10 @@ export async function attempt(action, failed, tell = notify) {
 }
 
 export class Form {
-  /** `send(values, tell)` gets the fields that are filled in, and is an action as for `attempt`. */
+  /**
+   * `send(values, tell)` gets the fields that are filled in, and is an action as for `attempt`.  A form may have a
+   * function `stepOf(name)`, which gives the tick or lot of a field.
+   */
   constructor(id, failed, send) {
     this.form = byId(id);
     this.fields = this.form.elements;
@@ -54,9 +58,18 @@ export class Form {
     };
   }
 
+  /** The fields that are filled in, with numbers as the gateway takes them; RequestError if a number is unclear. */
   values() {
     const entered = [...new FormData(this.form)].map(([name, value]) => [name, value.trim()]);
-    return Object.fromEntries(entered.filter(([, value]) => value));
+    const read = ([name, value]) => [name, this.fields[name].inputMode === "decimal" ? this.number(name, value) : value];
+    return Object.fromEntries(entered.filter(([, value]) => value).map(read));
+  }
+
+  number(name, typed) {
+    const [one, other] = readingsOf(typed, this.stepOf?.(name));
+    if (one && !other) return one;
+    const why = one ? `can mean ${one} or ${other}; type the one that you mean` : "is not a number such as 1000 or 99.50";
+    throw new RequestError({ msg: `${name.replace(/[A-Z]/g, " $&").toLowerCase()} ${typed} ${why}` });
   }
 
   tell(text, isFailure = false) {

@@ -4,7 +4,7 @@ import { NOT_KEPT, RequestError, Socket, get, noneKept } from "./api.js";
 import { Book, LEVELS, STREAM } from "./book.js";
 import { Chart, MOST } from "./chart.js";
 import { byId, drawing, element, inWords, row, setText, timeOf } from "./dom.js";
-import { grouped } from "./figures.js";
+import { grouped, trimmed } from "./figures.js";
 
 /** Names the request for streams. */
 const SUBSCRIBED = 1;
@@ -95,9 +95,11 @@ export class Market {
     }
   }
 
-  tellDay({ P, v, n }) {
+  tellDay({ P, h, l, v, n }) {
     byId("change").textContent = n ? `${P > 0 ? "+" : ""}${Number(P).toFixed(2)} %` : "–";
     byId("change").className = { 1: "buy", "-1": "sell" }[Math.sign(P)] ?? "";
+    byId("high").textContent = trimmed(n ? h : null);
+    byId("low").textContent = trimmed(n ? l : null);
     byId("volume").textContent = grouped(n ? v : null);
   }
 

@@ -1,17 +1,16 @@
 // What an operator's key can do with markets, accounts and trades.
 
 import { Actions } from "./actions.js";
-import { byId, element, setOptions, timeOf } from "./dom.js";
+import { byId, element, setOptions } from "./dom.js";
 import { grouped, trimmed } from "./figures.js";
 import { Dialog, REPEATING, UnknownOutcome, attempt } from "./forms.js";
 import { phaseInWords } from "./market.js";
 import { Poll } from "./poll.js";
 import { Table } from "./table.js";
+import { Trades } from "./trades.js";
 
 const ROWS = 10;
 const ACCOUNTS_MS = 5000;
-/** Slowly enough to find a trade and click on it. */
-const TRADES_MS = 5000;
 const FAILED = "Not done";
 
 const MARKET = {
@@ -29,14 +28,6 @@ const ACCOUNT = {
   Keys: ({ keys }) => keys,
   Balances: ({ balances }) => element("ul", {}, ...balances.map(balance)),
 };
-const TRADE = {
-  Trade: ({ id }) => id,
-  Time: ({ time, busted }) => [busted ? "busted" : timeOf(time), busted ? "gone" : "quiet"],
-  Price: ({ price }) => grouped(price),
-  Quantity: ({ qty }) => grouped(qty),
-  Buyer: ({ buyer }) => buyer,
-  Seller: ({ seller }) => seller,
-};
 
 function balance({ asset, free, locked }) {
   const more = Number(locked) ? ` + ${trimmed(locked)} locked` : "";
@@ -52,8 +43,8 @@ export class Operator {
     this.makeDialogs();
     this.makeTables();
     const accounts = new Poll(() => this.readAccounts(), ACCOUNTS_MS);
-    this.tradesPoll = new Poll(() => this.readTrades(), TRADES_MS);
-    this.polls = [listing, accounts, this.tradesPoll, new Actions(signer).poll];
+    this.trades = new Trades(signer, this.dialogs.bust);
+    this.polls = [listing, accounts, this.trades.poll, new Actions(signer).poll];
     for (const [id, turn] of [["next", () => this.pages.push(this.next)], ["previous", () => this.pages.pop()]]) {
       byId(`${id}-accounts`).onclick = () => {
         turn();
@@ -61,10 +52,6 @@ export class Operator {
         accounts.soon();
       };
     }
-    byId("trades-symbol").onchange = () => {
-      this.trades.clear();
-      this.tradesPoll.soon();
-    };
   }
 
   makeDialogs() {
@@ -74,13 +61,22 @@ export class Operator {
       deposit: (values, tell) => this.deposit(values, tell),
       key: (values, tell) => this.makeKey(values, tell),
       block: (values, tell) => this.say("block", { ...values, blocked: true }, tell),
+      revoke: (values, tell) => this.say("revoke", values, tell),
+      name: (values, tell) => this.say("name", values, tell),
       bust: (values, tell) => this.say("bust", values, tell),
     };
     this.dialogs = {};
     for (const [name, send] of Object.entries(sends)) {
       this.dialogs[name] = new Dialog(`new-${name}`, FAILED, send);
-      if (name !== "block") byId(`open-${name}`).onclick = () => this.dialogs[name].open();
     }
+    for (const name of ["asset", "instrument", "deposit", "key", "bust"]) {
+      byId(`open-${name}`).onclick = () => this.dialogs[name].open();
+    }
+    const { deposit } = this.dialogs;
+    deposit.stepOf = () => {
+      const { decimals } = this.assets.find(({ asset }) => asset === deposit.fields.asset.value);
+      return (10 ** -decimals).toFixed(decimals);
+    };
     const { tradeId, about } = this.dialogs.bust.fields;
     tradeId.oninput = () => (about.value = "");
     // The secret is shown once, and is not kept in the document.
@@ -89,7 +85,7 @@ export class Operator {
   }
 
   makeTables() {
-    const { deposit, key, block, bust } = this.dialogs;
+    const { deposit, key, block, revoke, name: rename } = this.dialogs;
     const atOnce = (path, values) => attempt((tell) => this.say(path, values, tell), FAILED);
     this.markets = new Table("markets", MARKET, {
       key: ({ symbol }) => symbol,
@@ -105,35 +101,29 @@ export class Operator {
       key: ({ account }) => account,
       name: ({ account }) => `account ${account}`,
       none: "No account yet. Funds or a key make one.",
-      offers: ({ blocked }) => ["Fund", "New key", blocked ? "Unblock" : "Block"],
+      offers: ({ blocked, keys }) => {
+        return ["Trades", "Fund", "Rename", "New key", ...(keys ? ["Revoke key"] : []), blocked ? "Unblock" : "Block"];
+      },
       actions: {
+        Trades: ({ account }) => this.trades.showAccount(account),
+        Rename: ({ account, name }) => rename.open({ account, name, about: `Account ${account}` }),
+        "Revoke key": ({ account, name, apiKeys }) => {
+          // The oldest key is first, and is the one that a new key replaces.
+          if (!revoke.isSending) setOptions(revoke.fields.apiKey, apiKeys);
+          revoke.open({ about: `Account ${account} ${name}`, apiKey: apiKeys[0] });
+        },
         Fund: ({ account }) => deposit.open({ account }),
         "New key": ({ account, name }) => key.open({ account, name }),
         Block: ({ account, name }) => block.open({ account, about: `Account ${account} ${name}` }),
         Unblock: ({ account }) => atOnce("block", { account, blocked: false }),
       },
     });
-    this.trades = new Table("all-trades", TRADE, {
-      key: ({ id }) => id,
-      name: ({ id }) => `trade ${id}`,
-      none: "No trades in this market yet.",
-      offers: ({ busted }) => (busted ? [] : ["Bust"]),
-      actions: {
-        Bust: ({ id, qty, price, buyer, seller }) => {
-          const about = `Trade ${id}: account ${buyer} bought ${qty} at ${price} from account ${seller}`;
-          bust.open({ tradeId: id, about });
-        },
-      },
-    });
   }
 
   /** Show the rows of `/markets`. */
   show(markets) {
-    const select = byId("trades-symbol");
-    const before = select.value;
     this.markets.show(markets);
-    setOptions(select, markets.map(({ symbol }) => symbol));
-    if (select.value !== before) select.onchange();
+    this.trades.offer(markets.map(({ symbol }) => symbol));
   }
 
   async readAccounts() {
@@ -142,6 +132,7 @@ export class Operator {
     const { accounts, nextAccount, assets } = await this.signer.read("/operator/accounts", page);
     if (fromAccount !== this.pages.at(-1)) return;
     this.accounts.show(accounts);
+    this.assets = assets;
     this.next = nextAccount;
     byId("next-accounts").disabled = nextAccount === null;
     byId("previous-accounts").disabled = this.pages.length === 1;
@@ -150,12 +141,6 @@ export class Operator {
       // None is chosen at first, so that none is taken by mistake.
       setOptions(select, ["", ...assets.map(({ asset }) => asset)]);
     }
-  }
-
-  async readTrades() {
-    const { value: symbol } = byId("trades-symbol");
-    const trades = symbol ? await this.signer.read("/operator/trades", { symbol, limit: ROWS }) : [];
-    if (symbol === byId("trades-symbol").value) this.trades.show(trades.reverse());
   }
 
   // --- changes -----------------------------------------------------------------------------

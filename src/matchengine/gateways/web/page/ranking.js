@@ -2,22 +2,26 @@
 
 import { get } from "./api.js";
 import { byId, element, setText, timeOf } from "./dom.js";
-import { profitOf } from "./figures.js";
+import { grouped, profitOf } from "./figures.js";
 import { Poll } from "./poll.js";
 import { offerThemes } from "./theme.js";
 
 const EVERY_MS = 1000;
 /** A column has this many rows at most, as long as another one fits beside it. */
 const [ROWS, COLUMNS] = [12, 3];
+/** More prices would not fit into the heading. */
+const PRICES = 3;
 
 async function read() {
-  const { asset, time, rows, leftOut } = await get("/ranking");
+  const { asset, time, rows, leftOut, marks } = await get("/ranking");
   const largest = Math.max(0, ...rows.map(({ profit }) => Math.abs(profit)));
   const columns = Math.min(COLUMNS, Math.ceil(rows.length / ROWS)) || 1;
   byId("ranking").style.setProperty("--rows", Math.ceil(rows.length / columns) || 1);
   byId("ranking").style.setProperty("--columns", columns);
   byId("ranking").replaceChildren(...rows.map((each) => place(each, largest)));
-  setText("about", `Profit${asset ? ` in ${asset}` : ""} at the last prices · ${timeOf(time)}`);
+  const prices = Object.entries(marks).map(([symbol, price]) => `${symbol} at ${grouped(price)}`);
+  const about = [`Profit${asset ? ` in ${asset}` : ""}`, ...(prices.length > PRICES ? [] : prices), timeOf(time)];
+  setText("about", about.join(" · "));
   setText("left-out", leftOut.map((why) => `Not counted: ${why}.`).join("\n"));
   setText("connection", "");
   byId("csv").hidden = false;

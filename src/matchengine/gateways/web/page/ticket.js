@@ -1,9 +1,11 @@
 // The form for a new order.
 
-import { byId, setText } from "./dom.js";
-import { grouped, inFull, product, trimmed } from "./figures.js";
+import { RequestError } from "./api.js";
+import { byId, element, setText } from "./dom.js";
+import { grouped, inFull, product, shareOf, trimmed } from "./figures.js";
 import { Form, REPEATING, UnknownOutcome } from "./forms.js";
 
+const SHARES = [25, 50, 75, 100];
 const RESTING = ["GTC", "DAY", "GTD"];
 const FOR_AUCTIONS = ["OPG", "CLS"];
 /** The prices that each type has, and its times in force, the usual one first. */
@@ -30,6 +32,49 @@ export class Ticket extends Form {
     this.signer = signer;
     this.balances = null;
     this.form.oninput = () => this.adapt();
+    for (const percent of SHARES) {
+      byId("shares").append(element("button", { type: "button", onclick: () => this.takeShare(percent) }, `${percent} %`));
+    }
+  }
+
+  stepOf(name) {
+    return name === "quantity" ? this.market?.lot : this.market?.tick;
+  }
+
+  /** The numbers that are typed and clear, and the `problem` of one that is not. */
+  terms() {
+    const found = {};
+    for (const name of ["stopPrice", "price", "quantity"]) {
+      const { value, disabled } = this.fields[name];
+      try {
+        if (value.trim() && !disabled) found[name] = this.number(name, value);
+      } catch (error) {
+        if (!(error instanceof RequestError)) throw error;
+        found.problem = error.message;
+      }
+    }
+    return found;
+  }
+
+  expectedPrice() {
+    const { price, stopPrice } = this.terms();
+    return this.fields.price.disabled ? (stopPrice ?? this.market.lastPrice) : (price ?? null);
+  }
+
+  free(asset) {
+    return this.balances?.find((each) => each.asset === asset)?.free ?? "0";
+  }
+
+  /** Fill in the quantity that takes so much of the free balance. */
+  takeShare(percent) {
+    if (!this.market) return;
+    const { base, quote, lot, heldFee } = this.market;
+    const [asset, ...cost] = this.fields.side.value === "BUY" ? [quote, this.expectedPrice(), heldFee] : [base];
+    // The balance of a market without assets is a position, which can be below 0.
+    const quantity = shareOf(this.free(asset).replace(/^-.*/, "0"), percent, lot, ...cost);
+    this.tell(quantity ? "" : "Enter a price first.", true);
+    if (quantity) this.fields.quantity.value = quantity;
+    this.adapt();
   }
 
   /** Be for this row of `/markets`. */
@@ -69,18 +114,21 @@ export class Ticket extends Form {
   }
 
   describe() {
-    const { symbol, base, quote, tick, lot, lastPrice } = this.market;
-    const { side, quantity, price, stopPrice } = this.values();
+    const { symbol, base, quote, tick, lot } = this.market;
+    const side = this.fields.side.value;
     this.fields.quantity.placeholder = `lot ${lot}`;
     this.fields.price.placeholder = this.fields.stopPrice.placeholder = `tick ${tick}`;
     setText("quantity-label", `Quantity in ${base}`);
     setText("price-label", `Price in ${quote}`);
-    const isLimited = !this.fields.price.disabled;
-    const value = product(isLimited ? price : (stopPrice ?? lastPrice), quantity);
-    setText("value", value ? `${isLimited ? "" : "≈ "}${trimmed(value)} ${quote}` : "–");
+    const { quantity, price, stopPrice, problem } = this.terms();
+    // Without separators of thousands, which could be misread in turn.
+    const words = [quantity && `${quantity} ${base}`, price && `at ${price}`, stopPrice && `stop ${stopPrice}`];
+    setText("understood", problem ?? (words.filter(Boolean).join(" ") || "–"));
+    byId("understood").className = problem ? "failure" : "";
+    const value = product(this.expectedPrice(), quantity);
+    setText("value", value ? `${price ? "" : "≈ "}${trimmed(value)} ${quote}` : "–");
     const paid = side === "BUY" ? quote : base;
-    const free = this.balances?.find(({ asset }) => asset === paid)?.free ?? "0";
-    setText("available", this.balances ? `${trimmed(free)} ${paid}` : "–");
+    setText("available", this.balances ? `${trimmed(this.free(paid))} ${paid}` : "–");
     setText("send", `${side === "BUY" ? "Buy" : "Sell"} ${symbol}`);
     byId("send").className = side.toLowerCase();
   }

@@ -64,6 +64,7 @@ export class Trader {
     this.book = book;
     this.ticket = new Ticket(signer, () => this.lists.soon());
     this.amendment = new Dialog("amend-form", "Not amended", (values, tell) => this.amend(values, tell));
+    this.amendment.stepOf = (name) => this.ticket.stepOf(name);
     this.makeTables();
     this.lists = new Poll(() => this.read(), LISTS_MS);
     new Poll(async () => this.positions.show(await signer.read("/positions")), POSITIONS_MS);

@@ -1,0 +1,96 @@
+// The trades of a market with their parties, for an operator: of all accounts or of one, a page at a time.
+
+import { noneKept } from "./api.js";
+import { byId, element, setOptions, timeOf } from "./dom.js";
+import { grouped } from "./figures.js";
+import { Poll } from "./poll.js";
+import { Table } from "./table.js";
+
+const ROWS = 10;
+/** Slowly enough to find a trade and click on it. */
+const EVERY_MS = 5000;
+/** The accounts from here on are those of a venue's order flow. */
+const FIRST_FLOW_ACCOUNT = 1_000_000_000;
+
+function party(account, name) {
+  if (!name) return account >= FIRST_FLOW_ACCOUNT ? ["Order flow", "quiet"] : account;
+  // A name that is written from right to left must not move its neighbours.
+  return [element("span", {}, element("bdi", {}, name), ` (${account})`), "party"];
+}
+
+const inWords = (account, name) => (name ? `${name} (${account})` : `account ${account}`);
+
+const TRADE = {
+  Trade: ({ id }) => id,
+  Time: ({ time, busted }) => [busted ? "busted" : timeOf(time), busted ? "gone" : "quiet"],
+  Price: ({ price }) => grouped(price),
+  Quantity: ({ qty }) => grouped(qty),
+  Buyer: ({ buyer, buyerName }) => party(buyer, buyerName),
+  Seller: ({ seller, sellerName }) => party(seller, sellerName),
+};
+
+export class Trades {
+  /** `bust` is the dialog that busts a trade. */
+  constructor(signer, bust) {
+    this.signer = signer;
+    /** For each page behind the newest, up to the one that is shown: the trade before which it ends. */
+    this.pages = [];
+    this.table = new Table("all-trades", TRADE, {
+      key: ({ id }) => id,
+      name: ({ id }) => `trade ${id}`,
+      none: "No such trades in this market.",
+      offers: ({ busted }) => (busted ? [] : ["Bust"]),
+      actions: {
+        Bust: ({ id, qty, price, buyer, buyerName, seller, sellerName }) => {
+          const what = `${inWords(buyer, buyerName)} bought ${qty} at ${price} from ${inWords(seller, sellerName)}`;
+          bust.open({ tradeId: id, about: `Trade ${id}: ${what}` });
+        },
+      },
+    });
+    this.poll = new Poll(() => this.read(), EVERY_MS, ({ message }) => this.tell(`Not read: ${message}.`));
+    byId("trades-symbol").onchange = byId("trades-account").oninput = () => this.turnTo([]);
+    byId("older-trades").onclick = () => this.turnTo([...this.pages, this.table.items.at(-1).id]);
+    byId("newer-trades").onclick = () => this.turnTo(this.pages.slice(0, -1));
+  }
+
+  /** Let the operator choose among these markets. */
+  offer(symbols) {
+    const select = byId("trades-symbol");
+    const before = select.value;
+    setOptions(select, symbols);
+    if (select.value !== before) this.turnTo([]);
+  }
+
+  showAccount(account) {
+    byId("trades-account").value = account;
+    this.turnTo([]);
+    byId("busts-panel").scrollIntoView({ block: "center" });
+  }
+
+  turnTo(pages) {
+    this.pages = pages;
+    this.tell("Reading …");
+    this.poll.soon();
+  }
+
+  tell(why) {
+    this.show(Object.assign([], { why }), false);
+  }
+
+  show(trades, hasOlder) {
+    this.table.show(trades);
+    byId("older-trades").disabled = !hasOlder;
+    byId("newer-trades").disabled = !this.pages.length;
+  }
+
+  async read() {
+    const { pages } = this;
+    const [symbol, account] = [byId("trades-symbol").value, byId("trades-account").value.trim()];
+    // One more than is shown tells whether there is another page.
+    const wanted = Object.entries({ symbol, account, before: pages.at(-1), limit: ROWS + 1 });
+    const values = Object.fromEntries(wanted.filter(([, value]) => value));
+    const trades = symbol ? await this.signer.read("/operator/trades", values).catch(noneKept) : [];
+    const hasOlder = trades.reverse().splice(ROWS).length > 0;
+    if (pages === this.pages) this.show(trades, hasOlder);
+  }
+}
