@@ -13,7 +13,7 @@ from matchengine.cluster.local import ClusterEngine
 from matchengine.replication.config import check_address
 from matchengine.tools.demo.demonstration import run_demo
 from matchengine.tools.demo.screen import screen
-from matchengine.tools.up.running import RunningVenue
+from matchengine.tools.up.declared import DeclaredVenue
 from matchengine.tools.venue_file.reading import read_venue
 from matchengine.util.printable import json_line
 
@@ -82,13 +82,13 @@ def demo(
     return Exit.OK if result.good else Exit.FAILED
 
 
-def _welcome(venue: RunningVenue) -> str:
+def _welcome(venue: DeclaredVenue) -> str:
     key = venue.keys["visitor"]
     lines = [
         f"http://{venue.web}/",
         f"  to trade there: API key {key.key}",
         f"                  secret  {key.secret}",
         "  to see it survive, kill a node; it is started again:",
-        *(f"    kill -9 {node.pid}  # {node.id}" for node in venue.cluster.nodes),
+        *(f"    kill -9 {node.pid}  # {node.id}" for node in venue.children[: len(venue.nodes)]),
     ]
     return "\n".join(lines)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import importlib
 import os
 import shlex
 import shutil
@@ -20,12 +19,13 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Json
 from matchengine.cluster.local import ClusterEngine
 from matchengine.replication.config import is_loopback
+from matchengine.tools.up.declared import DeclaredVenue
 from matchengine.tools.up.events import VenueEvent
 from matchengine.tools.up.key_tables import OPERATORS_TABLE, TRADERS_TABLE
 from matchengine.tools.up.network import web_urls
-from matchengine.tools.up.running import RunningVenue, open_venue
+from matchengine.tools.up.running import open_venue
 from matchengine.tools.venue_file.model import UpSettings, VenueFile
-from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
+from matchengine.tools.venue_file.reading import EXAMPLES, ONE_NATIVE_NODE, read_venue
 from matchengine.util.printable import json_line, printable
 
 #: Not that of `venue.toml`: a file that is written later would inherit the example's accounts and keys.
@@ -56,16 +56,18 @@ def up(file: Path | None = None, /, *, engine: ClusterEngine | None = None, json
     if file is None:
         venue = replace(venue, up=replace(venue.up, directory=_DEFAULT_DIRECTORY))
     if engine is not None:
+        if venue.up.test and engine is not ClusterEngine.MATCHENGINE:
+            raise ValueError(f"--engine {engine.value} does not go with test = true in {file}: {ONE_NATIVE_NODE}")
         venue = replace(venue, up=replace(venue.up, engine=engine))
     run_venue(venue, _ready if json else _welcome, as_json=json)
     return Exit.OK
 
 
-def run_venue(file: VenueFile, welcome: Callable[[RunningVenue], str], *, as_json: bool = False) -> None:
+def run_venue(file: VenueFile, welcome: Callable[[DeclaredVenue], str], *, as_json: bool = False) -> None:
     """Print ``welcome`` when the venue is open, and then its events, until Ctrl-C or SIGTERM."""
     require_fresh()
     try:
-        importlib.import_module("matchengine.gateways.web.server")  # now, and not when the nodes run
+        from matchengine.tools.up.embedded import open_test_venue  # noqa: PLC0415 - it needs the extra web
     except ModuleNotFoundError as error:
         raise missing_package(error, "web") from error
 
@@ -79,7 +81,7 @@ def run_venue(file: VenueFile, welcome: Callable[[RunningVenue], str], *, as_jso
 
     async def serve() -> None:
         nonlocal is_open
-        async with open_venue(file, tell) as venue:
+        async with open_test_venue(file, tell) if file.up.test else open_venue(file, tell) as venue:
             is_open = True
             announce(welcome(venue))
             await venue.wait()
@@ -88,10 +90,10 @@ def run_venue(file: VenueFile, welcome: Callable[[RunningVenue], str], *, as_jso
         run(serve())
 
 
-def _ready(venue: RunningVenue) -> str:
+def _ready(venue: DeclaredVenue) -> str:
     ready = {
         "event": "ready",
-        "nodes": venue.cluster.addresses,
+        "nodes": venue.nodes,
         "web": venue.web,
         "fix": venue.fix,
         "directory": str(venue.directory),
@@ -112,8 +114,8 @@ def _login_note(settings: UpSettings) -> str:
     return "the page cannot log in from other machines until the venue file has https = true"
 
 
-def _welcome(venue: RunningVenue) -> str:
-    file, nodes = venue.file, venue.cluster.addresses
+def _welcome(venue: DeclaredVenue) -> str:
+    file, nodes = venue.file, venue.nodes
     url, *other_urls = web_urls(file.up, venue.web)
     clients = [*file.sessions]
     rows = {
@@ -138,5 +140,6 @@ def _welcome(venue: RunningVenue) -> str:
         # `make up` installs nothing into PATH.
         program = "matchengine" if shutil.which("matchengine") else os.path.relpath(Path(sys.prefix, "bin/matchengine"))
         lines.append(f"  {shlex.join([program, 'book', file.instruments[0].symbol])}{target}")
-    lines.append(f"  kill -9 {venue.children[0].pid}  # node1; it is started again, and no order is lost")
+    if venue.children:
+        lines.append(f"  kill -9 {venue.children[0].pid}  # node1; it is started again, and no order is lost")
     return "\n".join(map(printable, lines))

@@ -16,6 +16,7 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web import application, connection
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.application import Application, Route
+from matchengine.gateways.web.clocks import MACHINE_CLOCK
 from matchengine.gateways.web.connection import Backlog, WebConnection, parse_request, text_frames
 from matchengine.gateways.web.connection_limits import serving_http
 from matchengine.gateways.web.keys import KeyFile, issue_key
@@ -177,6 +178,7 @@ async def subscribing(directory, feed):
     settings = SimpleNamespace(keys=KeyFile(directory / "keys"))
     gateway = SimpleNamespace(
         on_revoked=set(),
+        clock=MACHINE_CLOCK,
         settings=settings,
         feed_of=lambda _call: feed,
         backlog=Backlog(),

@@ -61,7 +61,7 @@ class Desk(WebCaller):
 @pytest.fixture
 def desk():
     with (
-        Venue('venue.ranking = "1-5"\n[operators.teacher]') as venue,
+        Venue('venue = { ranking = "1-5", test = true, clock_speed = 1 }\n[operators.teacher]') as venue,
         ExchangeClient(venue.address, name="script") as client,
     ):
         yield Desk(venue, client)

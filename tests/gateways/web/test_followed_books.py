@@ -12,6 +12,7 @@ from websockets.asyncio.client import connect
 
 from matchengine.errors import NoLeaderError
 from matchengine.gateways.web import gateway, market_feeds
+from matchengine.gateways.web.clocks import MACHINE_CLOCK
 from matchengine.gateways.web.market_feeds import BookFeed
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, ExchangeClient
@@ -123,7 +124,7 @@ async def followed_book(**newer_fields):
 
     nodes = SimpleNamespace(stream=stream, depth=depth, reads=0, found=pb.DepthResponse(sequence=3, index=10))
     nodes.follow = lambda symbol: LiveBook(nodes, symbol)
-    feed = BookFeed(nodes, "ACME")
+    feed = BookFeed(nodes, MACHINE_CLOCK, "ACME")
     feed.start()
     await feed.catch_up()
     nodes.reads = 0

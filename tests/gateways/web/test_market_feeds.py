@@ -10,6 +10,7 @@ from kept_trades import START_MS, KeptTrades
 
 from matchengine.errors import NoLeaderError
 from matchengine.gateways.web import market_feeds
+from matchengine.gateways.web.clocks import MACHINE_CLOCK, MovableClock
 from matchengine.gateways.web.market_answers import pairs
 from matchengine.gateways.web.market_feeds import BookFeed, TradeFeed
 from matchengine.gateways.web.market_history import MarketHistory
@@ -18,7 +19,7 @@ from matchengine.venue.client.live_books import LiveBook
 
 
 def feed_of(reader):
-    return TradeFeed(reader, MarketHistory(reader), "ACME")
+    return TradeFeed(reader, MarketHistory(reader), MovableClock(lambda: START_MS * 10**6), "ACME")
 
 
 def followed(feed, stream):
@@ -35,8 +36,7 @@ async def turns():
 
 
 @pytest.fixture
-def nodes(monkeypatch):
-    monkeypatch.setattr(market_feeds, "now_ms", lambda: START_MS)
+def nodes():
     return KeptTrades()
 
 
@@ -141,7 +141,7 @@ async def test_the_best_prices_are_those_of_a_whole_book(monkeypatch):
             await asyncio.Event().wait()
 
     nodes = Nodes()
-    feed = BookFeed(SimpleNamespace(follow=lambda symbol: LiveBook(nodes, symbol)), "ACME")
+    feed = BookFeed(SimpleNamespace(follow=lambda symbol: LiveBook(nodes, symbol)), MACHINE_CLOCK, "ACME")
     events = followed(feed, "bookTicker")
     feed.start()
     for _ in range(3):
@@ -174,7 +174,7 @@ async def test_the_best_levels_are_told_before_they_change():
             yield pb.BookResponse(whole=True, sequence=3, bids=[level(98), level(99)], asks=[level(101)])
             await asyncio.Event().wait()
 
-    feed = BookFeed(SimpleNamespace(follow=lambda symbol: LiveBook(Nodes(), symbol)), "ACME")
+    feed = BookFeed(SimpleNamespace(follow=lambda symbol: LiveBook(Nodes(), symbol)), MACHINE_CLOCK, "ACME")
     following = asyncio.create_task(feed.follow())
     await turns()
     assert followed(feed, "depth5") == [{"lastUpdateId": 3, "bids": [["99", "1"], ["98", "1"]], "asks": [["101", "1"]]}]
@@ -191,7 +191,7 @@ async def test_a_feed_has_not_caught_up_with_an_untouched_book_before_it_has_rea
             await asyncio.Event().wait()
 
     reader = SimpleNamespace(follow=lambda symbol: LiveBook(Nodes(), symbol), depth=KeptTrades().depth)
-    feed = BookFeed(reader, "ACME")
+    feed = BookFeed(reader, MACHINE_CLOCK, "ACME")
     catching_up = asyncio.create_task(feed.catch_up())
     await turns()
     assert not catching_up.done()

@@ -7,9 +7,10 @@ import pytest
 from kept_trades import START_MS, KeptTrades
 
 from matchengine.errors import NoLeaderError
-from matchengine.gateways.web import market_history, market_methods
+from matchengine.gateways.web import market_history
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.candles import INTERVALS, interval_start, next_start
+from matchengine.gateways.web.clocks import MovableClock
 from matchengine.gateways.web.market_history import MarketHistory
 from matchengine.gateways.web.market_methods import average_price, candles, day
 from matchengine.gateways.web.outcome import outcome_of
@@ -24,6 +25,7 @@ class Market(KeptTrades):
     def __init__(self):
         super().__init__()
         self.reader, self.history, self.now_ms = self, MarketHistory(self), START_MS
+        self.clock = MovableClock(lambda: self.now_ms * 10**6)
 
     async def listed(self, symbol):
         return symbol
@@ -50,10 +52,8 @@ class Market(KeptTrades):
 
 
 @pytest.fixture
-def market(monkeypatch):
-    market = Market()
-    monkeypatch.setattr(market_methods, "now_ms", lambda: market.now_ms)
-    return market
+def market():
+    return Market()
 
 
 @pytest.mark.parametrize("interval", INTERVALS)

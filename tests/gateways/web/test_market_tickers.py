@@ -12,8 +12,9 @@ from running_gateway import acme_trader, trade
 from test_market_feeds import followed
 from websockets.asyncio.client import connect
 
-from matchengine.gateways.web import all_markets_feed, market_feeds, market_methods
+from matchengine.gateways.web import all_markets_feed
 from matchengine.gateways.web.all_markets_feed import AllMarketsFeed
+from matchengine.gateways.web.clocks import MovableClock
 from matchengine.gateways.web.gateway import Settings, WebGateway
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.market_feeds import TradeFeed
@@ -30,14 +31,13 @@ class Markets:
 
     pages = staticmethod(KeptTrades.pages)
 
-    def __init__(self, monkeypatch, count):
+    def __init__(self, count):
         self.of = {f"M{number}": KeptTrades() for number in range(count)}
         self.now_ms, self.reads, self.gives_sequences, self.delisted = START_MS, Counter(), True, set()
-        for module in (all_markets_feed, market_feeds, market_methods):
-            monkeypatch.setattr(module, "now_ms", lambda: self.now_ms)
-        self.gateway = WebGateway(Settings(["a:1"], KeyFile(Path("keys"))))
+        clock = MovableClock(lambda: self.now_ms * 10**6)
+        self.gateway = WebGateway(Settings(["a:1"], KeyFile(Path("keys")), clock=clock))
         self.gateway.reader, self.gateway.history = self, MarketHistory(self)
-        self.feed = AllMarketsFeed(self, self.gateway.history, self.gateway.read_each)
+        self.feed = AllMarketsFeed(self, self.gateway.history, self.gateway.read_each, clock)
 
     async def instruments(self, *, with_sequences=False):
         self.reads["instruments"] += 1
@@ -63,9 +63,9 @@ def prices(events):
 
 
 @pytest.fixture
-def markets(monkeypatch):
+def markets():
     """M0 has traded at 10, 20, 30 and 40: two days, five hours, an hour and a minute before half past 8."""
-    markets = Markets(monkeypatch, 3)
+    markets = Markets(3)
     markets.now_ms += 30 * MINUTE
     for age_ms, price in ((48 * HOUR, "10"), (5 * HOUR, "20"), (HOUR, "30"), (MINUTE, "40")):
         markets.of["M0"].trade(markets.now_ms - age_ms, price)
@@ -114,7 +114,7 @@ async def test_other_windows_are_refused(markets, path, values, code):
 
 @pytest.mark.parametrize(("count", "weight"), [(1, 4), (3, 12), (100, 200), (101, 4)])
 async def test_windows_have_the_weights_of_binance_and_at_most_100_markets(monkeypatch, count, weight):
-    markets = Markets(monkeypatch, count)
+    markets = Markets(count)
     # Weight is counted for each minute of the machine's clock.
     monkeypatch.setattr(markets.gateway.limiter._weights, "_clock", lambda: 0)
     rows = await markets.ask("ticker", symbols=json.dumps([*markets.of]))
@@ -158,8 +158,8 @@ async def test_a_ticker_changes_when_a_trade_leaves_its_window(markets):
     assert [ticker["n"] for (ticker,) in events] == [2, 1]
 
 
-async def test_markets_that_have_not_changed_cost_no_read(monkeypatch):
-    markets = Markets(monkeypatch, 300)
+async def test_markets_that_have_not_changed_cost_no_read():
+    markets = Markets(300)
     for market in markets.of.values():
         market.trade(START_MS)
     events = followed(markets.feed, "miniTicker")

@@ -9,6 +9,7 @@ import pytest
 from matchengine.gateways.web import order_session
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.clocks import MACHINE_CLOCK
 from matchengine.gateways.web.order_methods import cancel_all
 from matchengine.gateways.web.order_session import OrderSession
 from matchengine.gateways.web.parameters import Parameters
@@ -41,7 +42,7 @@ async def test_no_order_is_sent_after_its_caller_has_given_up(monkeypatch):
     monkeypatch.setattr(order_session, "GatewayClient", Client)
     monkeypatch.setattr(order_session, "TIMEOUT_S", 0)
 
-    session = OrderSession(["a:1"], "", ClusterIdentity())
+    session = OrderSession(["a:1"], "", ClusterIdentity(), MACHINE_CLOCK)
     batch = KeyedBatch([pb.Command()], pb.IdempotencyKey())
 
     async def codes():

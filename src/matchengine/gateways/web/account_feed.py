@@ -7,7 +7,7 @@ from contextlib import aclosing
 from typing import Any
 
 from matchengine.gateways.web.balances import balance_events
-from matchengine.gateways.web.market_feeds import now_ms
+from matchengine.gateways.web.clocks import GatewayClock
 from matchengine.gateways.web.order_answers import OrderList, execution_report, list_status
 from matchengine.gateways.web.order_lists import read_lists
 from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed, StreamEvents
@@ -47,12 +47,14 @@ class AccountFeed(SharedFeed):
         all_reports: Callable[[], AllReports],
         on_reports: Callable[[Sequence[AnyReport]], None],
         quote: str,
+        clock: GatewayClock,
     ) -> None:
         super().__init__(NOT_BEGUN)
         self._reader = reader
         self._all_reports = all_reports
         self._on_reports = on_reports
         self._quote = quote
+        self._clock = clock
 
     def __str__(self) -> str:
         return f"feed of account {self._reader.account}"
@@ -87,13 +89,12 @@ class AccountFeed(SharedFeed):
         changes = [*filter(changes_order, reports)]
         lists = await read_lists(self._reader, changes)
         self._on_reports(changes)
-        return _events(reports, lists, _fold(changes, lists), self._quote)
+        return _events(reports, lists, _fold(changes, lists), self._quote, self._clock.now_ms())
 
 
 def _events(
-    reports: Iterable[AnyReport], lists: Mapping[int, OrderList], folded: Container[int], quote: str
+    reports: Iterable[AnyReport], lists: Mapping[int, OrderList], folded: Container[int], quote: str, time_ms: int
 ) -> Iterator[dict[str, Any]]:
-    time_ms = now_ms()
     for report in reports:
         if changes_order(report) and report.sequence not in folded:
             listed = lists.get(report.order_id)

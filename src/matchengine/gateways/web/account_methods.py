@@ -15,7 +15,6 @@ from matchengine.gateways.web.api_errors import NO_SUCH_ORDER, rejection, wrong
 from matchengine.gateways.web.balances import read_account
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.market_feeds import now_ms
 from matchengine.gateways.web.order_lists import read_lists, read_open_lists
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, read_rows
@@ -129,7 +128,7 @@ async def account(gateway: WebGateway, call: Call) -> dict[str, Any]:
         "requireSelfTradePrevention": False,
         "preventSor": False,
         "accountType": "SPOT",
-        "updateTime": now_ms(),
+        "updateTime": gateway.clock.now_ms(),
         "balances": rows,
         "permissions": ["SPOT"],
         "uid": call.account,

@@ -11,7 +11,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from itertools import zip_longest
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from matchengine.gateways.web.market_feeds import TICK_S, now_ms
+from matchengine.gateways.web.clocks import GatewayClock
+from matchengine.gateways.web.market_feeds import TICK_S
 from matchengine.gateways.web.market_history import LastTrade, MarketHistory
 from matchengine.gateways.web.market_tickers import TICKERS
 from matchengine.gateways.web.shared_feed import SharedFeed, StreamEvents, Subscriber
@@ -36,11 +37,14 @@ class _Ticker(NamedTuple):
 class AllMarketsFeed(SharedFeed):
     """Each event is a list of the tickers that have changed.  A market that has never traded has none."""
 
-    def __init__(self, reader: ExchangeReader, history: MarketHistory, read_each: ReadEach) -> None:
+    def __init__(
+        self, reader: ExchangeReader, history: MarketHistory, read_each: ReadEach, clock: GatewayClock
+    ) -> None:
         super().__init__()
         self._reader = reader
         self._history = history
         self._read_each = read_each
+        self._clock = clock
         self._sequences: dict[str, int | None] = {}
         self._last_trades: dict[str, LastTrade] = {}
         #: What each stream has told of each market.
@@ -69,7 +73,7 @@ class AllMarketsFeed(SharedFeed):
             if self._told:
                 await self._read_last_trades()
             for stream in self._told:
-                await self._tell_changes(stream, now_ms())
+                await self._tell_changes(stream, self._clock.now_ms())
 
     async def _read_last_trades(self) -> None:
         listed = await self._reader.instruments(with_sequences=True)

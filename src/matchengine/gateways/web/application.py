@@ -142,7 +142,7 @@ async def _operate(gateway: WebGateway, operation: ApiOperation, request: web.Ba
         require_milliseconds("X-MBX-TIME-UNIT", request.headers.get("x-mbx-time-unit", ""))
         if operation.is_signed:
             key = request.headers.get("x-mbx-apikey", "")
-            call = signed_call(gateway.settings.keys, key, [unsigned(query) + unsigned(body)], values)
+            call = signed_call(gateway, key, [unsigned(query) + unsigned(body)], values)
         else:
             call = public_call(client, values)
         return await operation.answer(gateway, call)

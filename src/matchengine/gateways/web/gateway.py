@@ -6,6 +6,7 @@ import asyncio
 import logging
 import math
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Final, NamedTuple, TypeVar
 
@@ -14,6 +15,7 @@ from matchengine.gateways.web.account_feed import AccountFeed, AllReports
 from matchengine.gateways.web.all_markets_feed import AllMarketsFeed
 from matchengine.gateways.web.api_errors import not_listed
 from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.clocks import MACHINE_CLOCK, GatewayClock
 from matchengine.gateways.web.cluster_watch import ClusterWatch
 from matchengine.gateways.web.connection import Backlog
 from matchengine.gateways.web.keys import KeyFile
@@ -22,7 +24,7 @@ from matchengine.gateways.web.market_feeds import CONFIRMED_S, BookFeed, TradeFe
 from matchengine.gateways.web.market_history import LastTrade, MarketHistory
 from matchengine.gateways.web.order_session import OrderSession
 from matchengine.gateways.web.profit import Contest
-from matchengine.gateways.web.shared_feed import ANOTHER_CLUSTER, SharedFeeds
+from matchengine.gateways.web.shared_feed import ANOTHER_CLUSTER, SharedFeed, SharedFeeds
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
@@ -63,6 +65,7 @@ class Settings(NamedTuple):
     limits: WebLimits = DEFAULT_LIMITS
     ranking: Sequence[int] = ()
     ranking_asset: str = ""
+    clock: GatewayClock = MACHINE_CLOCK
 
 
 class WebGateway:
@@ -70,6 +73,7 @@ class WebGateway:
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
+        self.clock = clock = settings.clock
         # One for all connections, also for later ones.
         self._identity = cluster = ClusterIdentity()
         new_reader = partial(
@@ -79,15 +83,15 @@ class WebGateway:
         self.reader, self._accounts_reader = new_reader(), new_reader()
         self._reader_for = lru_cache(_MAX_ACCOUNTS)(self._accounts_reader.for_account)
         self.history = MarketHistory(self.reader)
-        self.orders = OrderSession(settings.addresses, settings.tls, cluster)
+        self.orders = OrderSession(settings.addresses, settings.tls, cluster, clock)
         self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
-        self.trades = SharedFeeds[str, TradeFeed](partial(TradeFeed, self.reader, self.history), _MOST_FEEDS)
-        self.books = SharedFeeds[str, BookFeed](partial(BookFeed, self.reader), _MOST_FEEDS)
+        self.trades = SharedFeeds[str, TradeFeed](partial(TradeFeed, self.reader, self.history, clock), _MOST_FEEDS)
+        self.books = SharedFeeds[str, BookFeed](partial(BookFeed, self.reader, clock), _MOST_FEEDS)
         self.all_markets = SharedFeeds(self._feed_of_all_markets, 1)
         self.accounts = SharedFeeds(self._account_feed, _MAX_ACCOUNTS)
         self._all_reports = SharedFeeds(self._feed_of_all_accounts, 1)
         self.contest = Contest(
-            self.reader, settings.ranking, settings.ranking_asset, settings.quote, settings.keys.path
+            self.reader, settings.ranking, settings.ranking_asset, settings.quote, settings.keys.path, clock
         )
         self.backlog = Backlog()
         #: Each is called when an operator has revoked a key.
@@ -101,11 +105,12 @@ class WebGateway:
         self._recent_s = -_RECENT_S
 
     def _feed_of_all_markets(self, _key: None) -> AllMarketsFeed:
-        return AllMarketsFeed(self.reader, self.history, self.read_each)
+        return AllMarketsFeed(self.reader, self.history, self.read_each, self.clock)
 
     def _account_feed(self, owner: tuple[int, str]) -> AccountFeed:
         reader = self._accounts_reader.for_account(*owner)
-        return AccountFeed(reader, partial(self._all_reports.get, None), self.note_changes, self.settings.quote)
+        all_reports = partial(self._all_reports.get, None)
+        return AccountFeed(reader, all_reports, self.note_changes, self.settings.quote, self.clock)
 
     def _feed_of_all_accounts(self, _key: None) -> AllReports:
         return AllReports(self._accounts_reader.shared_reports(lambda: self.orders.leader))
@@ -160,6 +165,31 @@ class WebGateway:
                 except MatchEngineError:
                     continue
                 return
+
+    # --- for a test venue ------------------------------------------------------------------
+
+    async def settle(self) -> None:
+        """Return when the streams have been sent all that the exchange has done, and no cache has anything older."""
+        await self.symbols()
+        self._recent_s = -_RECENT_S
+        self.contest.forget()
+        await self._with_each([*self.accounts, *self.books, *self.trades, *self.all_markets], _settle)
+
+    async def catch_up(self) -> None:
+        """Return when the streams of orders, books and trades have been sent all that the exchange has done."""
+        await self._with_each([feed for feed in (*self.accounts, *self.books) if feed.streams], _settle)
+        await self._with_each([feed for feed in self.trades if feed.streams], TradeFeed.catch_up)
+
+    async def tell_ended_candles(self) -> None:
+        """Send the candles that have ended by the clock, without waiting for the next tick."""
+        await self._with_each([*self.trades], TradeFeed.tell_ended_candles)
+
+    async def _with_each(self, feeds: Sequence[K], act: Callable[[K], Awaitable[None]]) -> None:
+        async def unless_refused(feed: K) -> None:
+            with suppress(RefusedError):  # its market was delisted, or its account revoked
+                await act(feed)
+
+        await self.read_each(feeds, unless_refused)
 
     # --- markets ---------------------------------------------------------------------------
 
@@ -236,6 +266,11 @@ class WebGateway:
         for start in range(0, len(keys), _AT_ONCE):
             found += await asyncio.gather(*map(in_turn, keys[start : start + _AT_ONCE]))
         return found
+
+
+async def _settle(feed: SharedFeed) -> None:
+    await feed.catch_up()
+    await feed.flush()
 
 
 def _find_any_case(symbols: Sequence[str], name: str) -> str:

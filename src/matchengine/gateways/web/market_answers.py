@@ -161,7 +161,7 @@ def candle_event(symbol: str, candle: Candle, interval: str, now_ms: int) -> dic
         "Q": candle.taker_buy_notional,
         "B": "0",
     }
-    return {"e": "kline", "E": now_ms, "s": symbol, "k": content}
+    return {"e": "kline", "E": min(now_ms, end_ms), "s": symbol, "k": content}
 
 
 def day_fields(symbol: str, day: Candle, last: pb.Trade, book: pb.DepthResponse, now_ms: int) -> DayFields:

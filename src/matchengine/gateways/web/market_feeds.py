@@ -13,12 +13,14 @@ from bisect import bisect_right
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing, suppress
-from operator import attrgetter
+from itertools import groupby
+from operator import attrgetter, itemgetter
 from typing import Any, Final
 
 from matchengine.errors import GapError
 from matchengine.gateways.web import market_answers as answers
-from matchengine.gateways.web.candles import interval_start
+from matchengine.gateways.web.candles import interval_start, start_of_latest
+from matchengine.gateways.web.clocks import GatewayClock
 from matchengine.gateways.web.market_history import LastTrade, MarketHistory
 from matchengine.gateways.web.market_tickers import TICKERS, average_event
 from matchengine.gateways.web.shared_feed import NOT_BEGUN, SharedFeed, StreamEvents, Subscriber
@@ -37,18 +39,12 @@ CONFIRMED_S: Final = 1.0
 _DUE_S: Final = 0.1
 #: Between two events of tickers, candles and average prices.
 TICK_S: Final = 1.0
-#: After an interruption, the candles that have ended in this time are still told.
-_MOST_LATE_MS: Final = 100_000
-_MOST_CANDLES: Final = 1000
+#: Of the candles of a stream that have ended at once, the latest so many are told.  More would drop its clients.
+_MOST_CANDLES: Final = 10_000
 #: Begins the names of streams of candles.
 KLINE: Final = "kline_"
 #: Streams of the best levels, with the number of levels.
 _LEVELS: Final = {"depth5": 5, "depth10": 10, "depth20": 20}
-
-
-def now_ms() -> int:
-    """The gateway's clock."""
-    return time.time_ns() // 1_000_000
 
 
 def _after(last_id: int, trades: list[TradeRow]) -> list[TradeRow]:
@@ -61,14 +57,16 @@ class TradeFeed(SharedFeed):
     Streams: ``trade``, ``aggTrade``, ``lastTrades``, ``avgPrice``, ``kline_…``, and those in ``TICKERS``.
     """
 
-    def __init__(self, reader: ExchangeReader, history: MarketHistory, symbol: str) -> None:
+    def __init__(self, reader: ExchangeReader, history: MarketHistory, clock: GatewayClock, symbol: str) -> None:
         super().__init__(NOT_BEGUN)
         self.symbol = symbol
         self._reader = reader
         self._history = history
+        self._clock = clock
         self._last_trades: deque[answers.AnyTrade] = deque(maxlen=_LAST_TRADES)
         self._complete_since = 0
-        self._told_ms = now_ms()
+        self._told_ms = clock.now_ms()
+        self._telling = asyncio.Lock()
         self._news = asyncio.Event()
 
     def __str__(self) -> str:
@@ -113,7 +111,7 @@ class TradeFeed(SharedFeed):
             return
         self._last_trades.extend(trades)
         self._news.set()
-        symbol, now = self.symbol, now_ms()
+        symbol, now = self.symbol, self._clock.now_ms()
         self.publish_all("trade", answers.trade_events(symbol, trades, now))
         self.publish_all("aggTrade", (answers.aggregate_event(symbol, trade, now) for trade in trades))
 
@@ -125,22 +123,44 @@ class TradeFeed(SharedFeed):
 
     async def _tell_last(self) -> None:
         while await self._news.wait():
+            self._tell_news()
+            await asyncio.sleep(_PAUSE_S)
+
+    def _tell_news(self) -> None:
+        if self._news.is_set():
             self._news.clear()
             self.publish("lastTrades", self._last_trades_event)
-            await asyncio.sleep(_PAUSE_S)
 
     def _last_trades_event(self) -> dict[str, Any]:
         complete_since = self._complete_since if len(self._last_trades) < _LAST_TRADES else 0
-        return answers.last_trades_event(self.symbol, self._last_trades, complete_since, now_ms())
+        return answers.last_trades_event(self.symbol, self._last_trades, complete_since, self._clock.now_ms())
 
     async def _tick(self) -> None:
         while True:
             await asyncio.sleep(TICK_S)
-            await self._tell_sums(now_ms())
+            await self.flush()
+
+    async def flush(self) -> None:
+        """See :class:`SharedFeed`."""
+        async with self._telling:
+            await self._tell_sums(self._clock.now_ms())
+        self._tell_news()
+
+    async def tell_ended_candles(self) -> None:
+        """Flush if a candle of a stream has ended since the last time; otherwise nothing is read."""
+        now, intervals = self._clock.now_ms(), [each.removeprefix(KLINE) for each in self._candle_streams()]
+        if any(interval_start(interval, now) > self._told_ms for interval in intervals):
+            await self.catch_up()
+            await self.flush()
+        elif not intervals:  # a later subscriber is not told the candles from before its time
+            self._told_ms = now
+
+    def _candle_streams(self) -> list[str]:
+        return [stream for stream in self.streams if stream.startswith(KLINE)]
 
     async def _tell_sums(self, now: int) -> None:
         """Tell the tickers, the candles of now, and once more those that have ended since the last time."""
-        candle_streams = [stream for stream in self.streams if stream.startswith(KLINE)]
+        candle_streams = self._candle_streams()
         tickers, has_average = [stream for stream in self.streams if stream in TICKERS], "avgPrice" in self.streams
         if not (candle_streams or tickers or has_average):
             self._told_ms = now
@@ -153,14 +173,16 @@ class TradeFeed(SharedFeed):
         if has_average:
             self.publish_all("avgPrice", [await average_event(self._history, last, now)])
         # All are read first, so that no complete candle is told again after a failure.
-        events = {stream: await self._candle_events(stream, last, now) for stream in candle_streams}
+        events = [(stream, each) for stream in candle_streams for each in await self._candle_events(stream, last, now)]
         self._told_ms = now
-        for stream in candle_streams:
-            self.publish_all(stream, events[stream])
+        events.sort(key=lambda each: (each[1]["E"], not each[1]["k"]["x"]))
+        for stream, together in groupby(events, itemgetter(0)):
+            self.publish_all(stream, map(itemgetter(1), together))
 
     async def _candle_events(self, stream: str, last: LastTrade, now: int) -> list[dict[str, Any]]:
         interval = stream.removeprefix(KLINE)
-        since_ms = interval_start(interval, max(self._told_ms, now - _MOST_LATE_MS))
+        since_ms = interval_start(interval, max(self._told_ms, now - self._clock.most_late_ms))
+        since_ms = max(since_ms, start_of_latest(interval, now, _MOST_CANDLES))
         try:
             candles = await self._history.kept_candles(last, interval, since_ms, now, _MOST_CANDLES)
         except GapError as error:
@@ -172,10 +194,11 @@ class TradeFeed(SharedFeed):
 class BookFeed(SharedFeed):
     """The book of a market.  Streams: ``depth``, ``depth5`` to ``depth20``, ``bookTicker``."""
 
-    def __init__(self, reader: ExchangeReader, symbol: str) -> None:
+    def __init__(self, reader: ExchangeReader, clock: GatewayClock, symbol: str) -> None:
         super().__init__(NOT_BEGUN)
         self.symbol = symbol
         self._reader = reader
+        self._clock = clock
         self._book: LiveBook = reader.follow(symbol)
         self._bids: dict[int, pb.Level] = {}
         self._asks: dict[int, pb.Level] = {}
@@ -241,19 +264,25 @@ class BookFeed(SharedFeed):
     async def _tell(self) -> None:
         while True:
             await self._news.wait()
-            # Levels are missing while a book is read again in parts.
-            if self._book.is_whole:
-                self._news.clear()
-                self._tell_changes()
-                self._tell_best()
+            await self.flush()
             await asyncio.sleep(_PAUSE_S)
+
+    async def flush(self) -> None:
+        """See :class:`SharedFeed`."""
+        # Levels are missing while a book is read again in parts.
+        if self._news.is_set() and self._book.is_whole:
+            self._news.clear()
+            self._tell_changes()
+            self._tell_best()
 
     def _tell_changes(self) -> None:
         changes = (answers.pairs(self._bids.values()), answers.pairs(self._asks.values()))
         self._bids.clear()
         self._asks.clear()
         if changes != ([], []):
-            self.publish("depth", answers.book_change, self.symbol, self._told + 1, self.sequence, changes, now_ms())
+            self.publish(
+                "depth", answers.book_change, self.symbol, self._told + 1, self.sequence, changes, self._clock.now_ms()
+            )
             self._told = self.sequence
 
     def _tell_best(self) -> None:

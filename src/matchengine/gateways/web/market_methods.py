@@ -18,7 +18,6 @@ from matchengine.gateways.web.api_errors import ApiError, missing, unsupported, 
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.candles import DAY_MS, INTERVALS, interval_start, start_of_latest
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.market_feeds import now_ms
 from matchengine.gateways.web.numbers import milliseconds
 from matchengine.gateways.web.order_session import TIMEOUT_S
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period, read_rows
@@ -44,9 +43,9 @@ async def ping(_gateway: WebGateway, _call: Call) -> dict[str, Any]:
     return {}
 
 
-async def server_time(_gateway: WebGateway, _call: Call) -> dict[str, int]:
-    """The gateway's clock, by which signed requests are judged."""
-    return {"serverTime": now_ms()}
+async def server_time(gateway: WebGateway, _call: Call) -> dict[str, int]:
+    """The market's time, by which a client can set the clock with which it signs."""
+    return {"serverTime": gateway.clock.server_time_ms()}
 
 
 async def system_status(gateway: WebGateway, _call: Call) -> dict[str, Any]:
@@ -114,7 +113,13 @@ async def exchange_info(gateway: WebGateway, call: Call) -> dict[str, Any]:
     if not parameters.flag("showPermissionSets", default=True):
         rows = [row | {"permissionSets": []} for row in rows]
     limits = gateway.limiter.rate_limits()
-    return {"timezone": "UTC", "serverTime": now_ms(), "rateLimits": limits, "exchangeFilters": [], "symbols": rows}
+    return {
+        "timezone": "UTC",
+        "serverTime": gateway.clock.server_time_ms(),
+        "rateLimits": limits,
+        "exchangeFilters": [],
+        "symbols": rows,
+    }
 
 
 async def trade_fees(gateway: WebGateway, call: Call) -> list[dict[str, str]]:
@@ -166,7 +171,8 @@ async def candles(gateway: WebGateway, call: Call) -> list[list[Any]]:
         raise unsupported(wrong("timeZone", zone, "is not 0: candles are those of UTC"))
     limit, (start_ns, end_ns) = parameters.limit(DEFAULT_ROWS, MOST_ROWS), period(parameters)
     symbol = await gateway.listed(parameters.text("symbol"))
-    until = now_ms() if end_ns is None else min(milliseconds(end_ns) - 1, now_ms())
+    now_ms = gateway.clock.now_ms()
+    until = now_ms if end_ns is None else min(milliseconds(end_ns) - 1, now_ms)
     since = start_of_latest(interval, until, limit) if start_ns is None else milliseconds(start_ns)
     if since > until:
         return []
@@ -179,7 +185,7 @@ async def candles(gateway: WebGateway, call: Call) -> list[list[Any]]:
 async def average_price(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The mean price of the last minutes, or the last price before them if nothing was traded."""
     last = await gateway.last_trade(await gateway.listed(call.parameters.text("symbol")))
-    price, traded_ms = await tickers.average_price(gateway.history, last, now_ms())
+    price, traded_ms = await tickers.average_price(gateway.history, last, gateway.clock.now_ms())
     return {"mins": tickers.AVERAGE_MINUTES, "price": price, "closeTime": traded_ms}
 
 
@@ -202,8 +208,8 @@ async def day(gateway: WebGateway, call: Call) -> Any:
 
     async def read(symbol: str) -> dict[str, Any]:
         book, last = await asyncio.gather(gateway.depth(symbol), gateway.last_trade(symbol))
-        window = await gateway.history.window(last, tickers.start_of_day(now_ms()))
-        return answers.ticker_row(answers.day_fields(symbol, window, last.trade, book, now_ms()), letters)
+        window = await gateway.history.window(last, tickers.start_of_day(gateway.clock.now_ms()))
+        return answers.ticker_row(answers.day_fields(symbol, window, last.trade, book, gateway.clock.now_ms()), letters)
 
     letters = _letters(call.parameters, tickers.OF_DAY)
     return await _tickers(gateway, call, read)
@@ -217,7 +223,7 @@ def _letters(parameters: Parameters, full: str) -> str:
 
 async def rolling_window(gateway: WebGateway, call: Call) -> Any:
     """The last minutes, hours or days of one market, or of several."""
-    size, now = call.parameters.optional("windowSize") or "1d", now_ms()
+    size, now = call.parameters.optional("windowSize") or "1d", gateway.clock.now_ms()
     if size not in _WINDOWS_MS:
         raise _not_valid("windowSize", size, "is not from 1m to 59m, from 1h to 23h, or from 1d to 7d")
     return await _windows(gateway, call, tickers.start_of_window(_WINDOWS_MS[size], now), now)
@@ -226,7 +232,7 @@ async def rolling_window(gateway: WebGateway, call: Call) -> Any:
 async def trading_day(gateway: WebGateway, call: Call) -> Any:
     """The present day of a time zone, in one market or in several."""
     offset_ms = _offset_ms(call.parameters.optional("timeZone") or "0")
-    start_ms = interval_start("1d", now_ms() + offset_ms) - offset_ms
+    start_ms = interval_start("1d", gateway.clock.now_ms() + offset_ms) - offset_ms
     return await _windows(gateway, call, start_ms, start_ms + DAY_MS - 1)
 
 

@@ -14,7 +14,7 @@ from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.candles import interval_start
 from matchengine.gateways.web.connection import WebConnection, parse_request
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.market_feeds import KLINE, now_ms
+from matchengine.gateways.web.market_feeds import KLINE
 from matchengine.gateways.web.outcome import api_error_of
 from matchengine.gateways.web.shared_feed import SharedFeed, StreamEvents, Subscriber
 from matchengine.gateways.web.stream_names import StreamName, parse_stream
@@ -127,7 +127,8 @@ class MarketStreams(WebConnection):
         symbol = await self._gateway.symbol_of_stream(wanted.symbol)
         if wanted.stream.startswith(KLINE):
             # The client has to hear of it if the present candle is not kept whole.
-            history, interval, now = self._gateway.history, wanted.stream.removeprefix(KLINE), now_ms()
+            history, interval = self._gateway.history, wanted.stream.removeprefix(KLINE)
+            now = self._gateway.clock.now_ms()
             await history.candles(await history.last_trade(symbol), interval, interval_start(interval, now), now, 1)
         return self._gateway.books.get(symbol) if wanted.is_of_book else self._gateway.trades.get(symbol)
 

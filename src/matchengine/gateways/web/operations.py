@@ -19,8 +19,6 @@ from matchengine.gateways.web import wallet_methods as wallet
 from matchengine.gateways.web.api_errors import ApiError, unsupported, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.keys import KeyFile
-from matchengine.gateways.web.market_feeds import now_ms
 from matchengine.gateways.web.order_session import TIMEOUT_S
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import ApiKey, authenticate, require_recent
@@ -121,20 +119,20 @@ def public_call(client: str, values: Mapping[str, str]) -> Call:
     return Call(parameters, client=client)
 
 
-def signed_call(keys: KeyFile, key: str, payloads: Sequence[str], values: Mapping[str, str]) -> Call:
+def signed_call(gateway: WebGateway, key: str, payloads: Sequence[str], values: Mapping[str, str]) -> Call:
     """A request whose signature is right; ApiError for any other."""
     if not key:
         raise ApiError(-2014, "API-key format invalid.", 401)
-    parameters = Parameters(values)
-    found = authenticate(keys.find(key), payloads, parameters, now_ms())
+    parameters, keys = Parameters(values), gateway.settings.keys
+    found = authenticate(keys.find(key), payloads, parameters, gateway.clock.signer_ms(parameters))
     signature = parameters.text("signature")
     name = base64.b64decode(signature) if found.public_key else bytes.fromhex(signature)
     return _call_of(found, parameters, name, keys.is_shared(found))
 
 
-def logged_on_call(key: ApiKey, values: Mapping[str, str]) -> Call:
+def logged_on_call(gateway: WebGateway, key: ApiKey, values: Mapping[str, str]) -> Call:
     """A request without a signature, on a connection that has logged on.  Its parameters tell it from others."""
-    require_recent(parameters := Parameters(values), now_ms())
+    require_recent(parameters := Parameters(values), gateway.clock.signer_ms(parameters))
     return _call_of(key, parameters, blake2b(msgspec.json.encode([key.key, values], order="sorted")).digest())
 
 

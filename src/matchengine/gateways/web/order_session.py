@@ -9,6 +9,7 @@ from typing import Final
 
 from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError, UnknownOutcomeError
 from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
+from matchengine.gateways.web.clocks import GatewayClock
 from matchengine.gateways.web.limits import IntervalCounts
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
@@ -43,10 +44,11 @@ class OrderSession:
     The session is opened for the first command, and again when the cluster has closed it.
     """
 
-    def __init__(self, addresses: Sequence[str], tls: TlsPath, cluster: ClusterIdentity) -> None:
+    def __init__(self, addresses: Sequence[str], tls: TlsPath, cluster: ClusterIdentity, clock: GatewayClock) -> None:
         self._addresses = addresses
         self._tls = tls
         self._cluster = cluster
+        self._clock = clock
         self._client: GatewayClient | None = None
         self._opening = asyncio.Lock()
         #: The new orders and changes of each account in this second.
@@ -79,6 +81,7 @@ class OrderSession:
             raise _not_sent() from error
         if not (batch.commands or has_keys(self._cluster)):
             return pb.SubmitResponse()  # older nodes would end the session for a batch without commands
+        self._clock.date(batch.key)
         for command in batch.commands:
             if command.WhichOneof("command") in _COUNTED:
                 self.counts.present()[command.account] += 1

@@ -20,9 +20,10 @@ from typing import Final
 import msgspec
 
 from matchengine.errors import ForbiddenError, GapError, MatchEngineError, RefusedError
+from matchengine.gateways.web.clocks import MACHINE_CLOCK, GatewayClock
 from matchengine.gateways.web.markets import Market, decimals, market_of
 from matchengine.gateways.web.names import name_of, read_names
-from matchengine.gateways.web.numbers import EXACT, ZERO, milliseconds, total
+from matchengine.gateways.web.numbers import EXACT, ZERO, total
 from matchengine.util.printable import spreadsheet_csv, spreadsheet_text
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.reader import ExchangeReader
@@ -129,8 +130,17 @@ class Contest:
     For ``quote``, see :func:`markets.market_of`.  The names of people are beside the key file at ``keys``.
     """
 
-    def __init__(self, reader: ExchangeReader, accounts: Sequence[int], asset: str, quote: str, keys: Path) -> None:
+    def __init__(
+        self,
+        reader: ExchangeReader,
+        accounts: Sequence[int],
+        asset: str,
+        quote: str,
+        keys: Path,
+        clock: GatewayClock = MACHINE_CLOCK,
+    ) -> None:
         self._reader = reader
+        self._clock = clock
         self._keys = keys
         self._accounts = accounts
         self._asset = asset
@@ -138,6 +148,10 @@ class Contest:
         self.profits = Profits()
         self._computing = asyncio.Lock()
         self._shared: Ranking | Exception | None = None
+        self._shared_until_s = 0.0
+
+    def forget(self) -> None:
+        """Share no earlier ranking."""
         self._shared_until_s = 0.0
 
     async def shared_ranking(self) -> Ranking:
@@ -177,7 +191,7 @@ class Contest:
             reasons.append("names: they need an administrator's certificate")
         sums = dict(zip(self._accounts, map(marking.sum_of, profits), strict=True))
         rows = _ranked(sums, traders, read_names(self._keys))
-        return Ranking(asset, milliseconds(time.time_ns()), rows, reasons, marks)
+        return Ranking(asset, self._clock.now_ms(), rows, reasons, marks)
 
 
 class _Marking:

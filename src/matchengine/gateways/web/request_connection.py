@@ -18,7 +18,6 @@ from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError, missing
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.connection import POLICY_VIOLATION, WebConnection, parse_request
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.market_feeds import now_ms
 from matchengine.gateways.web.operations import OPERATIONS, logged_on_call, public_call, signed_call
 from matchengine.gateways.web.outcome import outcome_of
 from matchengine.gateways.web.parameters import Parameters
@@ -48,7 +47,7 @@ class RequestConnection(WebConnection):
         super().__init__(client, gateway.backlog)
         self._gateway = gateway
         self._tells_limits = tells_limits
-        self._connected_ms = now_ms()
+        self._connected_ms = self._gateway.clock.now_ms()
         #: The key of the session, and since when it is that.
         self._key: ApiKey | None = None
         self._logged_on_ms = 0
@@ -138,9 +137,9 @@ class RequestConnection(WebConnection):
         if is_signed and self._key is not None and "signature" not in texts:
             if texts.pop("apiKey", self._key.key) != self._key.key:
                 raise missing("signature", "apiKey is not that of this session")
-            return logged_on_call(self._key, texts)
+            return logged_on_call(self._gateway, self._key, texts)
         if is_signed or method in (_LOGON, _SUBSCRIBE_SIGNED):
-            return signed_call(self._gateway.settings.keys, texts.pop("apiKey", ""), payloads_of(values), texts)
+            return signed_call(self._gateway, texts.pop("apiKey", ""), payloads_of(values), texts)
         call = public_call(self.client, texts)
         if method != _SUBSCRIBE:
             return call
@@ -155,7 +154,7 @@ class RequestConnection(WebConnection):
     # --- the session -----------------------------------------------------------------------
 
     async def _log_on(self, call: Call) -> dict[str, Any]:
-        self._key, self._logged_on_ms = call.key, now_ms()
+        self._key, self._logged_on_ms = call.key, self._gateway.clock.now_ms()
         return await self._status(call)
 
     async def _log_out(self, call: Call) -> dict[str, Any]:
@@ -172,7 +171,7 @@ class RequestConnection(WebConnection):
             "authorizedSince": self._logged_on_ms if self._key else None,
             "connectedSince": self._connected_ms,
             "returnRateLimits": self._tells_limits,
-            "serverTime": now_ms(),
+            "serverTime": self._gateway.clock.server_time_ms(),
             "userDataStream": bool(self._subscriptions),
         }
 
@@ -217,7 +216,9 @@ class RequestConnection(WebConnection):
         for number in numbers:
             if ended := self._subscriptions.pop(number, None):
                 ended.feed.unsubscribe(EVENTS, ended.subscriber)
-                self._push_events(number, StreamEvents([{"e": "eventStreamTerminated", "E": now_ms()}]))
+                self._push_events(
+                    number, StreamEvents([{"e": "eventStreamTerminated", "E": self._gateway.clock.now_ms()}])
+                )
 
     def _push_events(self, number: int, events: StreamEvents) -> None:
         self.push(events.frames(f'{{"subscriptionId":{number},"event":'))

@@ -7,7 +7,7 @@ import logging
 import time
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Hashable, Iterable
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator
 from typing import Final, Generic, ParamSpec, TypeAlias, TypeVar
 
 import msgspec
@@ -162,6 +162,9 @@ class SharedFeed(ABC):
         finally:
             self._callers -= 1
 
+    async def flush(self) -> None:  # noqa: B027 - most events are told as they come
+        """Tell now what would be told after the next pause, or at the next tick."""
+
     async def _reach(self, newest: int) -> None:
         began_s = time.monotonic()
         try:
@@ -245,6 +248,9 @@ class SharedFeeds(Generic[K, F]):
 
     def __len__(self) -> int:
         return len(self._feeds)
+
+    def __iter__(self) -> Iterator[F]:
+        return iter([*self._feeds.values()])
 
     def find(self, key: K) -> F | None:
         """The feed for ``key`` if it is running; this does not count as a use."""

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 _DEFAULT_WINDOW_MS: Final = Decimal(5000)
 _MAX_WINDOW_MS: Final = 60_000
-_MAX_AHEAD_MS: Final = 1000
+MAX_AHEAD_MS: Final = 1000
 #: Text that percent-encoding leaves as it is.
 _UNESCAPED: Final = re.compile(r"[\w.~-]*", re.ASCII)
 
@@ -142,8 +142,8 @@ def require_recent(parameters: Parameters, now_ms: int) -> None:
     if not 0 < window <= _MAX_WINDOW_MS or window * 1000 % 1:
         rule = f"is not above 0 and up to {_MAX_WINDOW_MS} ms, with at most 3 decimals"
         raise missing("recvWindow", wrong("recvWindow", str(window), rule))
-    if timestamp > now_ms + _MAX_AHEAD_MS:
-        detail = f"timestamp {timestamp} is {timestamp - now_ms} ms ahead of the gateway's clock, above {_MAX_AHEAD_MS}"
+    if timestamp > now_ms + MAX_AHEAD_MS:
+        detail = f"timestamp {timestamp} is {timestamp - now_ms} ms ahead of the gateway's clock, above {MAX_AHEAD_MS}"
         raise ApiError(-1021, "Timestamp for this request was 1000ms ahead of the server's time.", detail=detail)
     if now_ms - timestamp > window:
         detail = f"timestamp {timestamp} is {now_ms - timestamp} ms old, above the recvWindow of {window}"

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from urllib.parse import quote
 
+from matchengine.cluster.processes import ChildProcess
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.replication.config import NodeConfig
 from matchengine.tools.up.directory import VenueAddresses
@@ -21,15 +22,17 @@ from matchengine.tools.venue_file.plan import apply, keys_of, plan
 
 
 class DeclaredVenue:
-    """The venue of a file.  ``web`` and ``fix`` are host:port; without FIX sessions, ``fix`` is ""."""
+    """The venue of a file.  ``nodes``, ``web`` and ``fix`` are host:port; without FIX sessions, ``fix`` is ""."""
 
     def __init__(self, file: VenueFile, addresses: VenueAddresses, on_event: OnEvent) -> None:
         prepare_certificate(file.up)
         self.file = file
         self.directory = file.up.directory
-        self.web, self.fix = addresses.web, addresses.fix
+        self.nodes, self.web, self.fix = addresses.nodes, addresses.web, addresses.fix
         #: Those of the file, by the names of their accounts and operators.
         self.keys: dict[str, ApiKey] = {}
+        #: The processes of the nodes, and then those of the gateways; a test venue has none.
+        self.children: list[ChildProcess] = []
         self._on_event = on_event
         self._flows = {flow.symbol: flow for flow in self._new_flows()}
         #: Each runs until it is cancelled, or the venue fails.
@@ -63,11 +66,11 @@ class DeclaredVenue:
                 bookmark = self.directory / f"{name}.played"
                 yield RecordedOrders(each.symbol, recording, each.flow.speed, bookmark, self._on_event)
 
-    async def _trade_the_past(self, founder: NodeConfig) -> None:
+    async def _trade_the_past(self, founder: NodeConfig, end_ns: int) -> None:
         """Found the cluster in the past, if it is new and a flow has one."""
         with_past = [flow for flow in self._flows.values() if isinstance(flow, SimulatedTraders) and flow.past_s]
         if with_past and not Path(founder.data_dir).exists():  # noqa: ASYNC240 - nothing else runs yet
-            await found_in_the_past(founder, with_past, lambda: self._apply([founder.address]), self._on_event)
+            await found_in_the_past(founder, with_past, lambda: self._apply([founder.address]), self._on_event, end_ns)
 
     async def _open_market(self, addresses: Sequence[str]) -> None:
         """Apply the file to the nodes, hand out its keys, and start its flows."""

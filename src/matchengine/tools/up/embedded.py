@@ -1,4 +1,4 @@
-"""A venue whose one node and gateways are tasks of the running event loop.
+"""A test venue, whose one node and gateways are tasks of the running event loop.
 
 Rules of this file.  Nothing of the process changes: no signal, logger or setting of the interpreter.
 """
@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -19,42 +21,66 @@ from matchengine.cluster.local import STEP_S, ClusterEngine
 from matchengine.errors import ClusterError
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import DEFAULT_COMP_ID
-from matchengine.gateways.web.gateway import Settings
+from matchengine.gateways.web.clocks import MovableClock
+from matchengine.gateways.web.gateway import Settings, WebGateway
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.limits import WebLimits
-from matchengine.gateways.web.server import listen, serving
+from matchengine.gateways.web.server import certificate_in, listen, serving
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.settings import FAST
+from matchengine.replication.server.sessions import sessions_of
+from matchengine.replication.storage.data_dir import is_used
+from matchengine.tools.up.clock import ExchangeTimer, StoredTime, VenueClock
 from matchengine.tools.up.declared import DeclaredVenue
 from matchengine.tools.up.directory import VenueAddresses, locked, settle_addresses
 from matchengine.tools.up.events import OnEvent
 from matchengine.tools.up.past import exchange_node
 from matchengine.tools.venue_file.model import VenueFile
 from matchengine.venue.client.arguments import ranked_accounts
+from matchengine.venue.server.node_exchange import pass_time
 
 #: The only voter has no leader to wait for before it stands for election, and no majority to lose.
 _ALONE: Final = replace(FAST, heartbeat_interval_ms=10, heartbeat_timeout_ms=20, leader_lease_timeout_ms=20)
 _ANY_PORT: Final = "127.0.0.1:0"
 _POLL_S: Final = 0.005
+_HOUR_NS: Final = 3600 * 10**9
+_DAY_NS: Final = 24 * _HOUR_NS
+
+
+def embed_venue(file: VenueFile, directory: Path, on_event: OnEvent) -> AbstractAsyncContextManager[EmbeddedVenue]:
+    """:func:`open_test_venue` for any file, in ``directory``, on free ports of loopback and without TLS.
+
+    Unless the file says otherwise, the clock stands at a midnight, so that the same candles end in every run.
+    """
+    up = replace(file.up, nodes=1, engine=ClusterEngine.MATCHENGINE, port=0, web=_ANY_PORT, fix=_ANY_PORT, https=None)
+    up = replace(up, directory=directory, insecure=False, test=True, clock_speed=up.clock_speed or 0)
+    return open_test_venue(replace(file, up=up), on_event)
 
 
 @asynccontextmanager
-async def embed_venue(file: VenueFile, directory: Path, on_event: OnEvent) -> AsyncIterator[EmbeddedVenue]:
-    """Run a venue in ``directory`` while the block runs.  Of the table ``[venue]``, only the ranking counts.
+async def open_test_venue(file: VenueFile, on_event: OnEvent) -> AsyncIterator[EmbeddedVenue]:
+    """Run a test venue while the block runs.
 
     Raises what :func:`running.open_venue` raises, and at the end of the block what has failed meanwhile.
     """
-    up = replace(file.up, nodes=1, engine=ClusterEngine.MATCHENGINE, port=0, web=_ANY_PORT, fix=_ANY_PORT)
-    file = replace(file, up=replace(up, directory=directory))
-    async with locked(directory, on_event), AsyncExitStack() as stack:
+    async with locked(file.up.directory, on_event), AsyncExitStack() as stack:
         venue = EmbeddedVenue(file, settle_addresses(file, partial(_held_addresses, stack)), on_event)
         await venue.start(stack)
         yield venue
         venue.check_tasks()
 
 
+def _clock_of(file: VenueFile) -> VenueClock:
+    speed = 1 if file.up.clock_speed is None else file.up.clock_speed
+    # A standing clock is ahead for as long as a test may take, so that what a bot asks for since its own now is found.
+    start_ns = time.time_ns() if speed else ((time.time_ns() + _HOUR_NS) // _DAY_NS + 1) * _DAY_NS
+    return VenueClock(file.up.clock_start or start_ns, speed)
+
+
 class EmbeddedVenue(DeclaredVenue):
-    """What :func:`embed_venue` gives."""
+    """What :func:`open_test_venue` gives."""
+
+    gateway: WebGateway
 
     def __init__(self, file: VenueFile, addresses: VenueAddresses, on_event: OnEvent) -> None:
         super().__init__(file, addresses, on_event)
@@ -62,29 +88,77 @@ class EmbeddedVenue(DeclaredVenue):
         # Without a limit of memory, because most of the process's is not the node's.
         config = NodeConfig("node1", self.address, self.directory / "node1", bootstrap=True, timing=_ALONE, memory=0)
         self.node = exchange_node(config)
+        self.clock = _clock_of(file)
+        self.clock.stamp(self.node)
+        self.fix_gateway: FixGateway | None = None
+        self._stored_time = StoredTime(self.directory / "clock", self.clock)
+
+    # --- for the controls ------------------------------------------------------------------
+
+    async def advance_to(self, time_ns: int) -> None:
+        """Let everything happen that is due up to a time, and :meth:`settle`; ValueError for a time in the past."""
+        if time_ns < (now_ns := self.clock.now_ns()):
+            raise ValueError(f"the clock shows {_iso(now_ns)}, and cannot go back to {_iso(time_ns)}")
+        await self.clock.advance_to(time_ns)
+        self._stored_time.store()
+        await pass_time(self.node)
+        await self.settle()
+
+    async def settle(self) -> None:
+        """Return when all that the exchange has done is in every response, and is sent on every stream."""
+        self.check_tasks()
+        await self.gateway.settle()
+
+    # --- start -----------------------------------------------------------------------------
 
     async def start(self, stack: AsyncExitStack) -> None:
         """Return when everything answers, and the books are filled.  ``stack`` stops the gateways, then the node."""
-        up, node = self.file.up, self.node
-        await self._trade_the_past(node.config)
+        up, node, clock = self.file.up, self.node, self.clock
+        certificate = certificate_in(str(up.https)) if up.https else None
+        if is_used(Path(node.config.data_dir)):
+            await clock.advance_to(self._stored_time.read_ns())
+        await self._trade_the_past(node.config, clock.now_ns())
         stack.push_async_callback(node.stop)
         await node.start()
+        stack.callback(self._stored_time.store)
         stack.push_async_callback(self._end_tasks)
         self._tasks.append(asyncio.create_task(node.wait_stopped()))
         await self._until("the node leads", lambda: node.is_leader)
         await node.barrier()
+        await clock.advance_to(sessions_of(node).time)
+        clock.add(ExchangeTimer(node))
         await self._open_market([self.address])
         ranked = ranked_accounts("ranking", up.ranking) if up.ranking else []
-        limits = WebLimits(up.max_client_weight)
         settings = Settings(
-            [self.address], KeyFile(up.keys), limits=limits, ranking=ranked, ranking_asset=up.ranking_asset
+            [self.address],
+            KeyFile(up.keys),
+            limits=WebLimits(up.max_client_weight),
+            ranking=ranked,
+            ranking_asset=up.ranking_asset,
+            clock=MovableClock(clock.now_ns),
         )
-        await stack.enter_async_context(serving(settings, stack.enter_context(listen(self.web))))
+        listening = stack.enter_context(listen(self.web))
+        self.gateway = await stack.enter_async_context(serving(settings, listening, certificate))
         if self.fix:
-            fix = FixGateway(GatewayConfig(self.fix, DEFAULT_COMP_ID, self.file.sessions, self.address))
+            fix = self.fix_gateway = FixGateway(
+                GatewayConfig(self.fix, DEFAULT_COMP_ID, self.file.sessions, self.address)
+            )
             self._tasks.append(asyncio.create_task(fix.run()))
             await self._until("the FIX gateway listens", lambda: fix.is_serving)
+        await self._start_clock(stack)
         await self._until("orders flow", self._has_flow)
+
+    async def _start_clock(self, stack: AsyncExitStack) -> None:
+        """Do what is due at the start, and let the clock run if it has a speed."""
+        clock = self.clock
+        clock.on_moved, clock.on_acted = self.gateway.tell_ended_candles, self.gateway.catch_up
+        clock.add(self._stored_time)
+        # It has stood while the venue started.
+        await clock.advance_to(time.time_ns() if clock.speed and not self.file.up.clock_start else 0)
+        if clock.speed:
+            self._tasks.append(running := asyncio.create_task(clock.run()))
+            # Before the gateway stops, which the clock would wait for.
+            stack.callback(running.cancel)
 
     async def _until(self, what: str, has_happened: Callable[[], bool]) -> None:
         try:
@@ -106,3 +180,7 @@ def _held_addresses(stack: AsyncExitStack, number: int) -> list[str]:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         holder.bind(("127.0.0.1", 0))
     return [f"127.0.0.1:{holder.getsockname()[1]}" for holder in holders]
+
+
+def _iso(time_ns: int) -> str:
+    return datetime.fromtimestamp(time_ns // 10**9, UTC).isoformat()

@@ -17,10 +17,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from matchengine.replication.config import NodeConfig
-from matchengine.replication.host.clock_watch import ClockWatch
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.server import serve
 from matchengine.replication.sessions import SessionMachine
+from matchengine.tools.up.clock import VenueClock
 from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.up.flows import SimulatedTraders
 from matchengine.util.durable_files import sync_directory
@@ -35,23 +35,6 @@ _MINUTE_S, _FINE_S, _COARSE_S = 60, 2 * 3600, 300
 _PROGRESS_S: Final = 2.0
 
 
-class _PastClock(ClockWatch):
-    """Shows ``now_ns``.  There is no other voter to compare it with."""
-
-    now_ns = 0
-
-    def read_ns(self) -> int:
-        """See :class:`ClockWatch`."""
-        return self.now_ns
-
-    def stamp_ns(self) -> int:
-        """See :class:`ClockWatch`."""
-        return self.now_ns
-
-    async def keep_comparing(self) -> None:
-        """See :class:`ClockWatch`."""
-
-
 def exchange_node(config: NodeConfig) -> RaftNode:
     """A node for this process, whose journal keeps everything."""
     machine = SessionMachine(RecordedExchange(secrets.randbits(63), retention=Retention()))
@@ -59,15 +42,19 @@ def exchange_node(config: NodeConfig) -> RaftNode:
 
 
 async def found_in_the_past(
-    founder: NodeConfig, flows: Sequence[SimulatedTraders], declare: Callable[[], Awaitable[None]], on_event: OnEvent
+    founder: NodeConfig,
+    flows: Sequence[SimulatedTraders],
+    declare: Callable[[], Awaitable[None]],
+    on_event: OnEvent,
+    end_ns: int,
 ) -> None:
-    """Make the data directory of ``founder``.  ``declare`` lists the instruments, and each flow trades for its past."""
+    """Make the data directory of ``founder``.  ``declare`` lists the instruments; the past ends at ``end_ns``."""
     unfinished = Path(founder.data_dir).with_suffix(".unfinished")
     shutil.rmtree(unfinished, ignore_errors=True)
     node = exchange_node(replace(founder, data_dir=unfinished))
-    clock = node.group.clock = _PastClock(node.group, node.group.replica_check.compare)
-    end_ns, longest_s = time.time_ns(), max(flow.past_s for flow in flows)
-    clock.now_ns = end_ns - longest_s * _SECOND_NS
+    longest_s = max(flow.past_s for flow in flows)
+    clock = VenueClock(end_ns - longest_s * _SECOND_NS)
+    clock.stamp(node)
     await node.start()
     try:
         async with ExchangeClient(founder.address, name="past") as client, ExchangeReader(founder.address) as reader:
@@ -80,7 +67,7 @@ async def found_in_the_past(
                 if time.monotonic() > told + _PROGRESS_S:
                     on_event(VenueEvent("starting", f"trading the past: {done / len(ages_s):.0%}"))
                     told = time.monotonic()
-                clock.now_ns = end_ns - age_s * _SECOND_NS
+                await clock.advance_to(end_ns - age_s * _SECOND_NS)
                 trading = (flow for flow in flows if age_s < flow.past_s)
                 await asyncio.gather(*(flow.turn(client, reader, before_s - age_s) for flow in trading))
                 before_s = age_s

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from signal import SIGINT
 from typing import Final
@@ -52,7 +53,7 @@ class RunningVenue(DeclaredVenue):
         super().__init__(file, addresses, on_event)
         self.cluster = LocalCluster(len(addresses.nodes), self.directory, file.up.engine, addresses=addresses.nodes)
         self._gateways = dict(self._new_gateways())
-        self.children: list[ChildProcess] = [*self.cluster.nodes, *self._gateways.values()]
+        self.children = [*self.cluster.nodes, *self._gateways.values()]
 
     # --- start -----------------------------------------------------------------------------
 
@@ -75,7 +76,7 @@ class RunningVenue(DeclaredVenue):
             child.inherited = (lock,)
         founder = self.cluster.nodes[0]
         config = NodeConfig(founder.id, founder.address, founder.data_dir, bootstrap=True, engine=founder.engine)
-        await self._trade_the_past(config)
+        await self._trade_the_past(config, time.time_ns())
         self._on_event(VenueEvent("starting", "starting the nodes and gateways ..."))
         await self.cluster.start()
         for node in self.cluster.nodes:

@@ -5,6 +5,7 @@ Rules of this file.  A dictionary of settings has only what the file names; all 
 
 from __future__ import annotations
 
+from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Any, Final
 
@@ -15,12 +16,26 @@ from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.web.limits import DEFAULT_LIMITS
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.tools.replay.replay import RecordingFormat
+from matchengine.venue.client.arguments import time_ns
 
 #: The accounts from here on are those of the order flow.
 FIRST_FLOW_ACCOUNT: Final = 1_000_000_000
+#: Those which the clock of a test venue can show.
+CLOCK_YEARS: Final = range(1980, 2200)
 
 #: On loopback only the user's own bots call, all from one address.  They do not reach this request weight a second.
 _OWN_WEIGHT: Final = 50_000
+
+
+def clock_time_ns(field: str, time: str | date) -> int:
+    """A time for the clock of a test venue, in nanoseconds since the epoch.  Without a time zone it is in UTC."""
+    try:
+        parsed = datetime.fromisoformat(str(time))
+    except ValueError:
+        raise ValueError(f"{field}: {str(time)[:40]!r} is not a time such as 2026-01-05T09:00:00Z") from None
+    if parsed.year not in CLOCK_YEARS:
+        raise ValueError(f"{field}: {time} is not in the years {CLOCK_YEARS[0]} to {CLOCK_YEARS[-1]}")
+    return time_ns(field, parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC))
 
 
 class UpSettings(msgspec.Struct, frozen=True):
@@ -38,6 +53,11 @@ class UpSettings(msgspec.Struct, frozen=True):
     https: Path | None
     insecure: bool
     engine: ClusterEngine
+    #: Whether it is a test venue, which has controls and a clock of its own.
+    test: bool
+    #: In nanoseconds since the epoch, and as a multiple of real time; None for the default of what runs the venue.
+    clock_start: int | None
+    clock_speed: float | None
 
     @staticmethod
     def own_certificate(directory: Path) -> Path:

@@ -55,6 +55,7 @@ from matchengine.venue.trading_days import TradingDays
 EXAMPLES: Final = {name: Path(__file__).parent / "examples" / f"{name}.toml" for name in ("crypto", "stocks", "class")}
 #: Of a whole file, and so of a ``count``.
 MAX_ACCOUNTS: Final = 1000
+ONE_NATIVE_NODE: Final = "a test venue is one node on the backend matchengine"
 #: This leaves some sources for other deposits.
 _MAX_FUNDS: Final = 4000
 _MAX_PAST_DAYS: Final = 30
@@ -337,9 +338,24 @@ def _check_together(table: TomlTable, rules: dict[str, Any]) -> None:
             raise table.wrong(key, "is charged only with base and quote, or with positions = true")
 
 
+def _test_settings(table: TomlTable, nodes: int, engine: ClusterEngine) -> tuple[int | None, float | None]:
+    """The start and the speed of the clock; raises for settings that do not go with ``test``, or without it."""
+    is_test = table.flag("test", False)
+    for key, fits in ("nodes", nodes == 1), ("engine", engine is ClusterEngine.MATCHENGINE):
+        if is_test and not fits:
+            raise table.wrong(key, f"does not go with test = true: {ONE_NATIVE_NODE}; remove one of the two")
+    for key in ("clock_start", "clock_speed"):
+        if key in table and not is_test:
+            raise table.mistake(key, "only a test venue has a clock of its own; add test = true")
+    start = table.time_ns("clock_start") if "clock_start" in table else None
+    speed = table.real("clock_speed", 0, 1_000_000, 1) if "clock_speed" in table else None
+    return start, speed
+
+
 def _up_settings(table: TomlTable, path: Path, assets: Collection[str]) -> UpSettings:
     table.allow(*UpSettings.__struct_fields__)
-    if (nodes := table.whole("nodes", 1, 3, 3)) == 2:
+    is_test = table.flag("test", False)
+    if (nodes := table.whole("nodes", 1, 3, 1 if is_test else 3)) == 2:
         raise table.wrong("nodes", "nodes survive no failure; take 1 or 3")
     ranking, asset = table.text("ranking", ""), table.text("ranking_asset", "")
     if ranking:
@@ -365,4 +381,5 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str]) -> UpSet
         if not (is_safe or is_loopback(address)):
             raise table.wrong(key, f"can be reached from other machines, without encryption; add {remedy} = true")
     engine = ClusterEngine(table.choice("engine", [each.value for each in ClusterEngine], "matchengine"))
-    return UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine)
+    start, speed = _test_settings(table, nodes, engine)
+    return UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine, is_test, start, speed)

@@ -8,11 +8,13 @@ import tomllib
 import unicodedata
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager
+from datetime import date, datetime
 from pathlib import Path
 from typing import Any, Final, TypeAlias
 
 from matchengine.errors import InputError
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.tools.venue_file.model import clock_time_ns
 from matchengine.util.user_files import expand_home, read_text
 
 MAX_CHARACTERS: Final = 1_000_000
@@ -160,6 +162,12 @@ class TomlTable:
     def real(self, key: str, low: float, high: float, default: float) -> float:
         """A number that need not be exact."""
         return float(self._number(key, low, high, default, (int, float), "a number"))
+
+    def time_ns(self, key: str) -> int:
+        """A time with or without quotes, in nanoseconds since the epoch; see :func:`clock_time_ns`."""
+        value = self._value(key, None, (str, date, datetime), "a time such as 2026-01-05T09:00:00Z")
+        with self.checking():
+            return clock_time_ns(key, value)
 
     def _number(self, key: str, low: float, high: float, default: object, kinds: tuple[type, ...], what: str) -> Any:
         what = f"{what} from {low} to {high}"

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 from typing import TYPE_CHECKING, Final
 
-from matchengine.errors import MatchEngineError
+from matchengine.errors import BusyError, MatchEngineError
 from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.matching_engine import IS_COMPILED
 from matchengine.replication.ingress.session_requests import SessionRequests
@@ -75,8 +75,7 @@ _NOTHING: Final = pack_batch(b"")
 
 async def end_orders(node: RaftNode) -> None:
     """While this node leads, extend calendars, and write an empty batch whenever something is due; until cancelled."""
-    engine, requests = engine_of(node), SessionRequests(node, sessions_of(node))
-    changed = asyncio.Event()
+    engine, changed = engine_of(node), asyncio.Event()
     node.on_leadership(lambda _: changed.set())
     while True:
         await asyncio.sleep(_INTERVAL_S)
@@ -87,12 +86,23 @@ async def end_orders(node: RaftNode) -> None:
         if not (node.machine_is_readable and (batches := _due_batches(engine, node.group.clock.read_ns()))):
             continue
         with contextlib.suppress(MatchEngineError):  # the next turn or the next leader tries again
-            opened = await requests.open("matchengine order endings", draw_session_id)
-            if opened.status is SessionStatus.OK:
-                for done, batch in enumerate(batches):
-                    numbers = SubmitRequest(session_id=opened.value, sequence=done + 1, acknowledged=done)
-                    await (await requests.propose(numbers, batch))
-                await requests.close(opened.value)
+            await _write(node, batches)
+
+
+async def pass_time(node: RaftNode) -> None:
+    """Bring the exchange of a leader to the time of its clock now, whether or not something is due."""
+    await _write(node, _due_batches(engine_of(node), node.group.clock.read_ns()) or [_NOTHING])
+
+
+async def _write(node: RaftNode, batches: list[bytes]) -> None:
+    requests = SessionRequests(node, sessions_of(node))
+    opened = await requests.open("matchengine order endings", draw_session_id)
+    if opened.status is not SessionStatus.OK:
+        raise BusyError(f"the time cannot pass without a session: {opened.status.name}")
+    for done, batch in enumerate(batches):
+        numbers = SubmitRequest(session_id=opened.value, sequence=done + 1, acknowledged=done)
+        await (await requests.propose(numbers, batch))
+    await requests.close(opened.value)
 
 
 def _due_batches(engine: MatchingEngine, now: int) -> list[bytes]:

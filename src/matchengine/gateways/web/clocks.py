@@ -1,0 +1,100 @@
+"""The market's time at the gateway, and how it relates to the times with which clients sign."""
+
+from __future__ import annotations
+
+import time
+from bisect import bisect_left
+from collections import OrderedDict
+from collections.abc import Callable
+from typing import Final
+
+from matchengine.gateways.web.numbers import milliseconds
+from matchengine.gateways.web.parameters import Parameters
+from matchengine.gateways.web.signatures import MAX_AHEAD_MS
+from matchengine.v1 import exchange_pb2 as pb
+
+#: Of the offsets, and of the keys of requests, that a gateway remembers.
+_MOST_REMEMBERED: Final = 100_000
+#: Offsets that differ by less than this count as one.
+_SAME_OFFSET_MS: Final = 100
+
+
+def _machine_ms() -> int:
+    return milliseconds(time.time_ns())
+
+
+class GatewayClock:
+    """The machine's clock, which the nodes and the clients are expected to share."""
+
+    #: After an interruption, the candles that have ended in this time are still told.
+    most_late_ms = 100_000
+
+    def now_ms(self) -> int:
+        """The market's time."""
+        return _machine_ms()
+
+    def server_time_ms(self) -> int:
+        """The same for a client, which may set the clock with which it signs by it."""
+        return self.now_ms()
+
+    def signer_ms(self, _parameters: Parameters) -> int:
+        """The time by the clock with which a request was signed."""
+        return _machine_ms()
+
+    def date(self, _key: pb.IdempotencyKey) -> None:
+        """Make the time in the key of a request one of the log, by which the nodes recognise a late repetition."""
+
+
+MACHINE_CLOCK: Final = GatewayClock()
+
+
+class MovableClock(GatewayClock):
+    """The clock of a test venue, which ``read_ns`` reads.
+
+    A client signs with the machine's clock, or adds the offset that it has seen in a ``serverTime``.  It cannot know
+    that the market's time has stood or jumped since, so each offset that was told stays valid.
+    """
+
+    #: An advance passes all its candles.
+    most_late_ms = 2**63
+
+    def __init__(self, read_ns: Callable[[], int]) -> None:
+        self._read_ns = read_ns
+        #: In ascending order.
+        self._offsets_ms = [0]
+        #: When each request came first, by the name in its key.
+        self._made_ns = OrderedDict[bytes, int]()
+        self._last_made_ns = 0
+
+    def now_ms(self) -> int:
+        """See :class:`GatewayClock`."""
+        return milliseconds(self._read_ns())
+
+    def server_time_ms(self) -> int:
+        """See :class:`GatewayClock`."""
+        now_ms, offsets = self.now_ms(), self._offsets_ms
+        offset = now_ms - _machine_ms()
+        at = bisect_left(offsets, offset - _SAME_OFFSET_MS)
+        if at == len(offsets) or offsets[at] > offset + _SAME_OFFSET_MS:
+            offsets.insert(at, offset)
+        if len(offsets) > _MOST_REMEMBERED:
+            self._offsets_ms = sorted({0, *offsets[::2]})
+        return now_ms
+
+    def signer_ms(self, parameters: Parameters) -> int:
+        """See :class:`GatewayClock`.  It is the earliest clock of which the ``timestamp`` is not too far ahead."""
+        machine_ms, offsets = _machine_ms(), self._offsets_ms
+        signed_ms = milliseconds(parameters.time_ns("timestamp")) if parameters.has("timestamp") else 0
+        at = bisect_left(offsets, signed_ms - machine_ms - MAX_AHEAD_MS)
+        # The times of events and of candles tell the market's time as well.
+        clocks = [self.now_ms(), machine_ms + offsets[min(at, len(offsets) - 1)]]
+        return min((each for each in clocks if each + MAX_AHEAD_MS >= signed_ms), default=max(clocks))
+
+    def date(self, key: pb.IdempotencyKey) -> None:
+        """See :class:`GatewayClock`.  It is the market's time at which the request came first."""
+        if key.name not in self._made_ns:
+            # Later than all others, also while the clock stands: the nodes refuse what is not after a forgotten key.
+            self._made_ns[key.name] = self._last_made_ns = max(self._read_ns(), self._last_made_ns + 1)
+            if len(self._made_ns) > _MOST_REMEMBERED:
+                self._made_ns.popitem(last=False)
+        key.made_time = self._made_ns[key.name]

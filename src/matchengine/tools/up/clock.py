@@ -1,0 +1,196 @@
+"""The clock of a test venue or of a past, which can stand, run at a speed, and be advanced.
+
+Rules of this file.  The clock never goes back.  It does not pass the time at which a timer is due, and it stands while
+the timer acts, so what a timer does has the same time at every speed and on every machine.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+from typing import Final, Protocol
+
+from matchengine.exchange.types import MAX_INT64
+from matchengine.replication.host.clock_watch import ClockWatch
+from matchengine.replication.host.raft_node import RaftNode
+from matchengine.util.durable_files import replace_file
+from matchengine.venue.server.node_exchange import engine_of, pass_time
+
+#: A running clock asks its timers at least so often, because orders and controls change when they are due.
+_POLL_S: Final = 0.05
+#: How far the stored time of a running clock is ahead, in the machine's time.
+_RESERVE_NS: Final = 2 * 10**9
+
+
+class Timer(Protocol):
+    """Something that acts at times of a :class:`VenueClock`."""
+
+    def due_ns(self) -> int:
+        """The next time at which it acts; 0 for never."""
+        ...
+
+    async def run_due(self) -> None:
+        """Do what is due, so that :meth:`due_ns` is later afterwards."""
+        ...
+
+
+async def _nothing() -> None:
+    """Nobody watches the clock."""
+
+
+class VenueClock:
+    """Shows ``start_ns`` until it is advanced, or :meth:`run` lets it run ``speed`` times as fast as real time."""
+
+    def __init__(self, start_ns: int, speed: float = 0) -> None:
+        self.speed = speed
+        #: Where the advance ends that is in progress; 0 without one.
+        self.goal_ns = 0
+        #: Awaited when the clock has moved, before a timer acts.
+        self.on_moved: Callable[[], Awaitable[None]] = _nothing
+        #: Awaited when a timer has acted during an advance, before the clock moves on.
+        self.on_acted: Callable[[], Awaitable[None]] = _nothing
+        self._timers: list[Timer] = []
+        self._lock = asyncio.Lock()
+        #: The clock shows at least the first, and runs up to the second.
+        self._reached_ns, self._limit_ns = start_ns, 0
+        #: A time of this clock and one of the machine's steady clock, from which it runs; None while it does not.
+        self._origin: tuple[int, int] | None = None
+
+    def now_ns(self) -> int:
+        """The market's time."""
+        return max(self._reached_ns, min(self._unhindered_ns(), self._limit_ns))
+
+    def _unhindered_ns(self) -> int:
+        """The time without timers and holds.  A running clock makes up for those, so that real time stays real."""
+        if self._origin is None:
+            return self._reached_ns
+        own_ns, steady_ns = self._origin
+        return own_ns + int((time.monotonic_ns() - steady_ns) * self.speed)
+
+    def add(self, timer: Timer) -> None:
+        """Timers that are due at the same time act in the order in which they were added."""
+        self._timers.append(timer)
+
+    def stamp(self, node: RaftNode) -> None:
+        """Be the clock of a node that is yet to start, and is the only voter."""
+        node.group.clock = _NodeClock(node, self)
+
+    @asynccontextmanager
+    async def held(self) -> AsyncIterator[None]:
+        """The clock stands during the block, and no timer acts.  Neither a timer nor such a block may use this."""
+        async with self._lock:
+            self._reached_ns, self._limit_ns = self.now_ns(), 0
+            try:
+                yield
+            finally:
+                if self._origin is not None:
+                    self._limit_ns = self._next()[0]
+
+    async def advance_to(self, time_ns: int) -> None:
+        """Let the timers act in the order of their times up to ``time_ns``; a time in the past moves nothing."""
+        async with self.held():
+            self.goal_ns = max(time_ns, self._reached_ns)
+            try:
+                while await self._step(self.goal_ns):
+                    await self.on_acted()
+            finally:
+                self.goal_ns = 0
+                if self._origin is not None:
+                    self._origin = self._reached_ns, time.monotonic_ns()
+
+    async def run(self) -> None:
+        """Run at a ``speed`` above 0, or as fast as the timers can follow, until cancelled."""
+        self._origin = self._reached_ns, time.monotonic_ns()
+        try:
+            while True:
+                # One step at a time, so that a clock which has fallen behind can still be held.
+                async with self.held():
+                    await self._step(self._unhindered_ns())
+                await asyncio.sleep(min(_POLL_S, (self._limit_ns - self._unhindered_ns()) / self.speed / 1e9))
+        finally:
+            self._reached_ns, self._origin = self.now_ns(), None
+
+    async def _step(self, goal_ns: int) -> bool:
+        """Move to the next timer and let it act; False if none is due up to ``goal_ns``, which is reached then."""
+        due_ns, timer = self._next()
+        if (next_ns := min(due_ns, goal_ns)) > self._reached_ns:
+            self._reached_ns = next_ns
+            await self.on_moved()
+        if timer is None or due_ns > self._reached_ns:
+            return False
+        await timer.run_due()
+        return True
+
+    def _next(self) -> tuple[int, Timer | None]:
+        due = ((timer.due_ns() or MAX_INT64, timer) for timer in self._timers)
+        return min(due, key=lambda each: each[0], default=(MAX_INT64, None))
+
+
+class _NodeClock(ClockWatch):
+    """Stamps entries with the time of a venue.  There is no other voter to compare it with."""
+
+    def __init__(self, node: RaftNode, clock: VenueClock) -> None:
+        super().__init__(node.group, node.group.replica_check.compare)
+        self._clock = clock
+
+    def read_ns(self) -> int:
+        """See :class:`ClockWatch`."""
+        return self._clock.now_ns()
+
+    def stamp_ns(self) -> int:
+        """See :class:`ClockWatch`."""
+        return self._clock.now_ns()
+
+    async def keep_comparing(self) -> None:
+        """See :class:`ClockWatch`."""
+
+
+class ExchangeTimer:
+    """The timer of what the engine of ``node`` does by time: expiries, countdowns, auctions and calendars."""
+
+    def __init__(self, node: RaftNode) -> None:
+        self._node = node
+        self._due_ns = 0
+
+    def due_ns(self) -> int:
+        """See :class:`Timer`."""
+        if self._node.machine_is_readable:
+            self._due_ns = engine_of(self._node).next_end()
+        return self._due_ns
+
+    async def run_due(self) -> None:
+        """See :class:`Timer`."""
+        await pass_time(self._node)
+
+
+class StoredTime:
+    """A file with a time that ``clock`` has not passed, so that the next start does not go back, even after a crash.
+
+    It is a timer, because a running clock has to wait until a later time is stored.
+    """
+
+    def __init__(self, path: Path, clock: VenueClock) -> None:
+        self._path, self._clock = path, clock
+        self._stored_ns = clock.now_ns()
+
+    def read_ns(self) -> int:
+        """The time in the file; 0 without one."""
+        with suppress(FileNotFoundError):
+            return int(self._path.read_text())
+        return 0
+
+    def store(self, ahead_ns: int = 0) -> None:
+        """Store the present time, or one that is so far ahead."""
+        self._stored_ns = self._clock.now_ns() + ahead_ns
+        replace_file(self._path, b"%d\n" % self._stored_ns)
+
+    def due_ns(self) -> int:
+        """See :class:`Timer`.  An advance stores its end, and the log has the times of its steps."""
+        return self._stored_ns if self._clock.speed and not self._clock.goal_ns else 0
+
+    async def run_due(self) -> None:
+        """See :class:`Timer`."""
+        self.store(int(_RESERVE_NS * self._clock.speed))
