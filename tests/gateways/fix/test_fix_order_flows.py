@@ -336,6 +336,14 @@ async def test_a_rejection_by_the_exchange_has_its_name_and_then_value_and_rule(
             assert (await at.hear(1, (150, 102, 103, 532, 58)))[0].startswith(text)
 
 
+async def test_a_reject_by_the_client_is_logged(desk, caplog):
+    async with desk() as at:
+        at.alice.send("3", (45, 1), (58, "Invalid tag number"))
+        at.send("D", "x")
+        await at.hear(1)
+    assert "ALICE has rejected a message: 45=1 58=Invalid tag number" in caplog.messages
+
+
 # --- the settings of a session -----------------------------------------------------------------
 
 

@@ -403,12 +403,12 @@ def test_the_reason_of_a_logout_is_kept_for_the_log():
     assert len(line.connection.reason) < 400
 
 
-def test_the_first_rejections_by_the_client_are_logged(caplog):
+def test_the_first_rejections_by_the_client_are_kept_for_the_log():
     line = Line()
     line.say("j", 2, (45, 7), (372, "8"), (380, 3), (58, "not wanted"))
     for number in range(3, 30):
         line.say("3", number, (45, 1), (371, 851), (58, "Invalid tag number"))
-    assert caplog.messages == [
-        "CLIENT has rejected a message: 45=7 372=8 380=3 58=not wanted",
-        *["CLIENT has rejected a message: 45=1 371=851 58=Invalid tag number"] * 9,
+    assert line.session.complaints == [
+        "45=7 372=8 380=3 58=not wanted",
+        *["45=1 371=851 58=Invalid tag number"] * 9,
     ]

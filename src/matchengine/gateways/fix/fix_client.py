@@ -365,6 +365,9 @@ class FixClient:
             return
         for message in messages:
             (self._seat.market_data if message.type in MARKET_DATA else self._trader).receive(message)
+        while complaints := self._trader.session.complaints:
+            fields = {"client": self.comp_id, "reason": complaints.pop(0)}
+            logger.warning("%(client)s has rejected a message: %(reason)s", fields)
         if self._trader.session.lacks_some:
             self._trader.session.lacks_some = False
             self._seat.following.cancel()

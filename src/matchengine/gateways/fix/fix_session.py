@@ -11,7 +11,6 @@ lets a message pass in silence: one that cannot be executed safely is answered w
 
 from __future__ import annotations
 
-import logging
 from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -24,8 +23,6 @@ from matchengine.gateways.fix.fix42 import FIX_42, TYPES_42, from_42, to_42
 from matchengine.gateways.fix.messages import MASS_CANCEL, REQUEST_IDS
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time, parse_time
-
-logger = logging.getLogger(__name__)
 
 HEARTBEAT: Final = "0"
 TEST_REQUEST: Final = "1"
@@ -121,6 +118,8 @@ class FixSession:
         self.forgotten = 0
         #: The other side has asked for such a message.  The application resets this, and reports it in new messages.
         self.lacks_some = False
+        #: Why the other side has rejected messages.  The application logs and removes these.
+        self.complaints: list[str] = []
         self.is_connected = False
         #: When the other side sent its last Logon that began a connection, by its own clock.
         self.began = 0
@@ -445,7 +444,7 @@ class FixSession:
         elif kind == SEQUENCE_RESET:
             self._reset_sequence(message, number, now)
         elif kind == REJECT:
-            self._log_rejection(message)
+            self._note_rejection(message)
         elif kind == LOGOUT:
             # If both sides have sent one at the same time, the other one may not have read the last messages.
             if not self._left:
@@ -469,16 +468,15 @@ class FixSession:
         if message.type != BUSINESS_REJECT:
             self.send(BUSINESS_REJECT, business_reject(message, 3, "Unsupported Message Type"), now, is_kept=True)
         else:
-            self._log_rejection(message)
+            self._note_rejection(message)
         return []
 
-    def _log_rejection(self, message: Message) -> None:
-        """Log why the other side has rejected a message, which it may report nowhere else."""
+    def _note_rejection(self, message: Message) -> None:
+        """Note why the other side has rejected a message, which it may report nowhere else."""
         self._rejections += 1
         if self._rejections <= _MOST_LOGGED_REJECTIONS:
             why = " ".join(f"{tag}={value}" for tag in _OF_REJECTIONS if (value := message.get(tag)))
-            fields = {"client": self.peer_id, "reason": why[:_MOST_LOGGED]}
-            logger.warning("%(client)s has rejected a message: %(reason)s", fields)
+            self.complaints.append(why[:_MOST_LOGGED])
 
     def _note_read(self, text: str) -> None:
         """The TestReqID of a Heartbeat may answer :meth:`ask_whether_read`."""
