@@ -28,7 +28,6 @@ from matchengine.cli.node_join import Join
 from matchengine.cli.options import Whole, whole
 from matchengine.cli.serving import run_process
 from matchengine.errors import MatchEngineError
-from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.config import NodeConfig, is_loopback
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.contracts.levels import Levels
@@ -104,7 +103,6 @@ def _parse_members(text: str) -> dict[str, str]:
 
 logger = logging.getLogger(__name__)
 PREFIX: Final = "MATCHENGINE_NODE_"
-_DAY_NS: Final = 86_400 * 10**9
 app = App(name="node", config=(Variables(PREFIX, command=False), settings_file), result_action="return_value")
 
 
@@ -257,7 +255,7 @@ def node(
         logger.warning(text, {"address": metrics})
     if until_eof:
         stop_at_eof()
-    kept = Retention(journal_size * 2**20 or MAX_INT64, journal_days * _DAY_NS or MAX_INT64)
+    kept = Retention.of(journal_size, journal_days)
     seed, retention = secrets.randbits(63), kept if journal == "on" else None
     machine = SessionMachine(RecordedExchange(seed, feed_memory * 2**20, feed_batches, retention=retention))
     return _run(node_config, machine, joining, lambda: reload_settings(settings))

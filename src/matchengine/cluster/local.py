@@ -62,7 +62,8 @@ class LocalCluster:
 
     With ``order_entry`` each of them has a port for binary order entry.  ``certificates`` is the directory of an
     authority that has certificates for ``node1`` and so on, and for an administrator ``operator``; ``tls`` is the
-    directory of the latter, or ``""``.  Without ``addresses``, the nodes get free ports.
+    directory of the latter, or ``""``.  Without ``addresses``, the nodes get free ports.  ``options`` are further
+    ones of ``matchengine node``.
     """
 
     def __init__(
@@ -75,6 +76,7 @@ class LocalCluster:
         order_entry: bool = False,
         certificates: Path | None = None,
         addresses: Sequence[str] = (),
+        options: Sequence[str] = (),
     ) -> None:
         require_engine(engine)
         ports = free_addresses(size) if order_entry else [""] * size
@@ -88,6 +90,7 @@ class LocalCluster:
                 profile=profile,
                 order_entry=port,
                 tls="" if certificates is None else str(certificates / f"node{number}"),
+                options=options,
             )
             for number, (address, port) in enumerate(zip(addresses or free_addresses(size), ports, strict=True), 1)
         ]

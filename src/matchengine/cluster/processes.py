@@ -105,7 +105,7 @@ class ChildProcess:
 
 
 class NodeProcess(ChildProcess):
-    """``matchengine node`` with a fixed id, address, backend and data directory."""
+    """``matchengine node`` with a fixed id, address, backend and data directory, and any further ``options``."""
 
     def __init__(
         self,
@@ -118,12 +118,13 @@ class NodeProcess(ChildProcess):
         profile: str = "",
         order_entry: str = "",
         tls: str = "",
+        options: Sequence[str] = (),
     ) -> None:
         self.data_dir = directory / node_id
         command = node_command(node_id, address, self.data_dir, bootstrap=bootstrap, engine=engine, profile=profile)
         command += ["--order-entry", order_entry] if order_entry else []
         command += ["--tls", tls] if tls else []
-        super().__init__(node_id, command, directory / f"{node_id}.log")
+        super().__init__(node_id, [*command, *options], directory / f"{node_id}.log")
         self.address = address
         self.order_entry = order_entry
         self.engine = engine

@@ -51,7 +51,13 @@ class RunningVenue(DeclaredVenue):
 
     def __init__(self, file: VenueFile, addresses: VenueAddresses, on_event: OnEvent) -> None:
         super().__init__(file, addresses, on_event)
-        self.cluster = LocalCluster(len(addresses.nodes), self.directory, file.up.engine, addresses=addresses.nodes)
+        self.cluster = LocalCluster(
+            len(addresses.nodes),
+            self.directory,
+            file.up.engine,
+            addresses=addresses.nodes,
+            options=file.up.node_options,
+        )
         self._gateways = dict(self._new_gateways())
         self.children = [*self.cluster.nodes, *self._gateways.values()]
 

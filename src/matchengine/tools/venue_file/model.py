@@ -58,11 +58,22 @@ class UpSettings(msgspec.Struct, frozen=True):
     #: In nanoseconds since the epoch, and as a multiple of real time; None for the default of what runs the venue.
     clock_start: int | None
     clock_speed: float | None
+    #: The nodes' options of these names; None leaves a node its default.
+    profile: str | None = None
+    journal_size: int | None = None
+    journal_days: int | None = None
+    feed_memory: int | None = None
 
     @staticmethod
     def own_certificate(directory: Path) -> Path:
         """What ``https = true`` stands for in a venue's directory.  ``up`` makes that certificate."""
         return directory / "certificates" / "web"
+
+    @property
+    def node_options(self) -> list[str]:
+        """For the command line of each node."""
+        given = {name: getattr(self, name) for name in ("profile", "journal_size", "journal_days", "feed_memory")}
+        return [f"--{name.replace('_', '-')}={value}" for name, value in given.items() if value is not None]
 
     @property
     def keys(self) -> Path:

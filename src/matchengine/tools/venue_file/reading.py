@@ -21,6 +21,7 @@ from matchengine.gateways.web.keys import check_key
 from matchengine.gateways.web.signatures import ApiKey, parse_public_key
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.config import check_address, is_loopback
+from matchengine.replication.raft.settings import PROFILES
 from matchengine.tools.demo.agents import MIN_COMMANDS
 from matchengine.tools.replay.replay import RecordingFormat
 from matchengine.tools.venue_file.model import (
@@ -66,6 +67,12 @@ _RULES: Final = get_type_hints(RuleArguments)
 _LIMITS_IN_ONE: Final = tuple(name for name, kind in get_type_hints(LimitArguments).items() if kind is str)
 _COUNTS: Final = {"group": LAST_ACCOUNT, "max_orders": MAX_INT64, "max_rate": MAX_INT64}
 _FEES: Final = ("maker_fee", "taker_fee")
+#: How much the nodes keep: each key with the range and the unit of the node's option.
+_KEPT: Final = {
+    "journal_size": (0, 10**9, " of MiB"),
+    "journal_days": (0, 36_500, ""),
+    "feed_memory": (1, 65_536, " of MiB"),
+}
 _MILLIONTHS: Final = " of millionths (1000 is 0.1 %)"
 _UNITS: Final = {**dict.fromkeys(_FEES, _MILLIONTHS), "auction_time": " of seconds"}
 
@@ -381,5 +388,7 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str]) -> UpSet
         if not (is_safe or is_loopback(address)):
             raise table.wrong(key, f"can be reached from other machines, without encryption; add {remedy} = true")
     engine = ClusterEngine(table.choice("engine", [each.value for each in ClusterEngine], "matchengine"))
-    start, speed = _test_settings(table, nodes, engine)
-    return UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine, is_test, start, speed)
+    test = is_test, *_test_settings(table, nodes, engine)
+    profile = table.choice("profile", [*PROFILES]) if "profile" in table else None
+    kept = {key: table.whole(key, low, high, unit=unit) for key, (low, high, unit) in _KEPT.items() if key in table}
+    return UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine, *test, profile, **kept)

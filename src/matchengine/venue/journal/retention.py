@@ -19,6 +19,7 @@ from matchengine.venue.journal.view import JournalView
 
 #: A full journal has about so many checkpoints.
 _STEPS: Final = 8
+_DAY_NS: Final = 86_400 * 10**9
 
 
 @dataclass(frozen=True)
@@ -27,6 +28,11 @@ class Retention:
 
     max_bytes: int = MAX_INT64
     max_age_ns: int = MAX_INT64
+
+    @classmethod
+    def of(cls, size_mib: int, days: int) -> Retention:
+        """In the units of a node's options, in which 0 is no limit."""
+        return cls(size_mib * 2**20 or MAX_INT64, days * _DAY_NS or MAX_INT64)
 
     @property
     def step_bytes(self) -> int:
