@@ -107,6 +107,8 @@ async def main(base: str, key: str, secret: str) -> None:
                 while float((top := await best.recv())["a"]) or top["b"] != "59000.0":
                     pass
                 await next_of(user, "executionReport", lambda event: event["x"] == "CANCELED")
+        async with manager.miniticker_socket() as tickers, asyncio.timeout(60):
+            assert {each["s"]: float(each["c"]) for each in await tickers.recv()}["BTCUSD"] == 60000
     finally:
         await client.close_connection()
 

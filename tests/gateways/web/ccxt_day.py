@@ -127,6 +127,8 @@ async def main(base: str, key: str, secret: str) -> None:
         assert seen["orders"][0]["symbol"] == "ACME/USD", seen["orders"]
         assert seen["candles"][-1][4] == 101, seen["candles"]
         await spend(exchange, balances)
+        tickers = await asyncio.wait_for(exchange.watch_tickers(), 60)
+        assert (tickers["ACME/USD"]["last"], tickers["ETH/EUR"]["last"]) == (101, 100), tickers
     finally:
         await exchange.close()
 
