@@ -172,6 +172,24 @@ async def test_markets_that_have_not_changed_cost_no_read():
     assert ({*markets.reads}, markets.reads["instruments"]) == ({"instruments", "M7"}, 1)
 
 
+async def test_many_busy_markets_are_read_less_often(monkeypatch):
+    markets, pauses, sleep = Markets(monkeypatch, 300), [], asyncio.sleep
+
+    async def trade_meanwhile(seconds):
+        if seconds:
+            pauses.append(seconds)
+            for market in [*markets.of.values()][: next(busy)]:
+                market.trade(START_MS)
+        await sleep(0)
+
+    busy = iter((0, 100, 300, 0))
+    monkeypatch.setattr(asyncio, "sleep", trade_meanwhile)
+    followed(markets.feed, "miniTicker")
+    with pytest.raises(RuntimeError, match="StopIteration"):
+        await markets.feed.follow()
+    assert pauses == [1, 1, 1, 3, 1]
+
+
 async def test_a_venue_serves_the_streams_of_all_markets(monkeypatch):
     monkeypatch.setattr(all_markets_feed, "TICK_S", 0.01)
     async with acme_trader() as trader:

@@ -22,6 +22,8 @@ from matchengine.venue.client.reader import ExchangeReader
 #: Reads many markets, a few at a time.
 ReadEach: TypeAlias = Callable[[Sequence[str], Callable[[str], Awaitable[Any]]], Awaitable[list[Any]]]
 
+#: If more markets change between two events, the pause grows in proportion, which bounds the load of the nodes.
+_MARKETS_PER_TICK: Final = 100
 #: The times of an event, which change without a trade.
 _TIMES: Final = dict.fromkeys("EOC")
 
@@ -49,6 +51,7 @@ class AllMarketsFeed(SharedFeed):
         self._last_trades: dict[str, LastTrade] = {}
         #: What each stream has told of each market.
         self._told: dict[str, dict[str, _Ticker]] = {}
+        self._changed = 0
         self._telling = asyncio.Lock()
 
     def __str__(self) -> str:
@@ -63,7 +66,7 @@ class AllMarketsFeed(SharedFeed):
     async def follow(self) -> None:
         """See :class:`SharedFeed`."""
         while True:
-            await asyncio.sleep(TICK_S)
+            await asyncio.sleep(TICK_S * max(1, self._changed / _MARKETS_PER_TICK))
             await self.flush()
 
     async def flush(self) -> None:
@@ -82,6 +85,8 @@ class AllMarketsFeed(SharedFeed):
         changed = [symbol for symbol, at in sequences.items() if at is None or at != self._sequences.get(symbol)]
         found = await self._read_each(changed, lambda symbol: self._history.last_trade(symbol, sequences[symbol]))
         known = self._last_trades | dict(zip(changed, found, strict=True))
+        # The first round reads all markets, however quiet they are.
+        self._changed = len(changed) if self._sequences else 0
         self._sequences, self._last_trades = sequences, {symbol: known[symbol] for symbol in sequences}
 
     async def _tell_changes(self, stream: str, now: int) -> None:
