@@ -123,7 +123,7 @@ async def test_windows_have_the_weights_of_binance_and_at_most_100_markets(monke
 
 
 async def test_streams_of_windows_and_of_the_average_price_agree_with_requests(markets):
-    feed = TradeFeed(markets, markets.gateway.history, "M0")
+    feed = TradeFeed(markets, markets.gateway.history, markets.gateway.clock, "M0")
     windows, averages = [followed(feed, f"ticker_{size}") for size in ("1h", "4h", "1d")], followed(feed, "avgPrice")
     traded_ms = markets.now_ms - 1
     markets.of["M0"].trade(traded_ms, "50", "15")
@@ -173,7 +173,7 @@ async def test_markets_that_have_not_changed_cost_no_read():
 
 
 async def test_many_busy_markets_are_read_less_often(monkeypatch):
-    markets, pauses, sleep = Markets(monkeypatch, 300), [], asyncio.sleep
+    markets, pauses, sleep = Markets(300), [], asyncio.sleep
 
     async def trade_meanwhile(seconds):
         if seconds:

@@ -173,7 +173,9 @@ class WebGateway:
         await self.symbols()
         self._recent_s = -_RECENT_S
         self.contest.forget()
-        await self._with_each([*self.accounts, *self.books, *self.trades, *self.all_markets], _settle)
+        await self._with_each([*self.accounts, *self.books, *self.trades], _settle)
+        # Alone, so that it holds none of the turns of read_each that its own reads need.
+        await self._with_each([*self.all_markets], _settle)
 
     async def catch_up(self) -> None:
         """Return when the streams of orders, books and trades have been sent all that the exchange has done."""
