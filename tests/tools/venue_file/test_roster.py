@@ -43,6 +43,8 @@ def test_a_roster_is_read_as_it_was_saved(tmp_path, content):
         ("name\nAnn\n??\n", "line 3: .* has lost letters"),
         ("name\nAnn Lee\nann  lee\n", "line 3: ann lee is also in line 2"),
         ("name,mail\n,a@x\n", "line 2: this row has no name"),
+        ("name,points\nAnn,1\nTotal:,1\n", "line 3: this row has no name"),
+        ("name\nO'Brien\nO\u2019Brien\n", "is also in line 2"),
         ("name,account\nA,1\nB,1\n", "line 3: account 1 is also in line 2"),
         ("name,account\nA,4\n", "is not an integer from 1 to 3"),
         ("name\nA\nB\nC\nD\n", "4 names for 3 accounts"),

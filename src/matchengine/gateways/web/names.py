@@ -27,8 +27,8 @@ _JOINERS: Final = "\u200c\u200d"
 
 
 def parse_name(text: str) -> str:
-    """A name with single spaces and composed accents.  ValueError has the rest of a sentence about the text."""
-    name = " ".join(unicodedata.normalize("NFC", text).split())
+    """A name in one spelling, whichever program has saved it.  ValueError has the rest of a sentence about the text."""
+    name = " ".join(unicodedata.normalize("NFC", text).replace("\u2019", "'").split())
     if not 0 < len(name) <= _MAX_CHARACTERS:
         raise ValueError(f"does not have 1 to {_MAX_CHARACTERS} characters")
     for each in name:

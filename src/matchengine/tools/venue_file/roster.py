@@ -14,11 +14,12 @@ from typing import Final
 from matchengine.errors import InputError, RefusedError
 from matchengine.gateways.web.names import parse_name
 from matchengine.gateways.web.profit import traded
-from matchengine.tools.replay.table_reader import TableReader, optional
+from matchengine.tools.replay.table_reader import TableReader, column_key, optional
 from matchengine.tools.venue_file.model import Roster
 from matchengine.util.user_files import read_bytes
 from matchengine.venue.client.reader import ExchangeReader
 
+_MAX_BYTES: Final = 1_000_000
 #: The columns that make a name, in the order in which they are looked for.
 _HEADERS: Final = (
     *(
@@ -31,6 +32,7 @@ _HEADERS: Final = (
     ("name",),
     ("student",),
 )
+_NO_NAMES: Final = ("", "total")
 #: Not the space, which names contain.
 _SEPARATORS: Final = ",;\t|"
 
@@ -42,8 +44,9 @@ def read_roster(path: Path, accounts: range) -> Roster:
     people: dict[str, int | None] = {}
     lines: dict[str | int, int] = {}
     for *parts, account in table.rows(parsers, judge=lambda *_: None):
-        if not (name := " ".join(filter(None, parts))):
-            raise table.error("this row has no name; add one, or delete the row")
+        name = " ".join(filter(None, parts))
+        if column_key(name) in _NO_NAMES:
+            raise table.error("this row has no name of a person; add one, or delete the row")
         if (line := lines.setdefault(name.casefold(), table.line)) != table.line:
             raise table.error(f"{name} is also in line {line}; if they are two people, add an initial to one name")
         if account is not None and (line := lines.setdefault(account, table.line)) != table.line:
@@ -57,7 +60,7 @@ def read_roster(path: Path, accounts: range) -> Roster:
 
 
 def _table_of(path: Path) -> tuple[TableReader, tuple[str, ...]]:
-    content = read_bytes(path)
+    content = read_bytes(path, _MAX_BYTES)
     for columns in _HEADERS:
         with suppress(InputError):
             return TableReader(path, columns, content, _SEPARATORS), columns
@@ -96,7 +99,7 @@ async def assign_accounts(roster: Roster, names: Mapping[int, str], reader: Exch
     if waiting:
         raise RefusedError(
             f"{roster.path}: no unused account is left for {waiting[0]}; raise count and the ranking, or give the "
-            "number of the account that this person has used in a column account"
+            "account that this person has used in a column account. A name must be spelled as on the page"
         )
     return assigned
 

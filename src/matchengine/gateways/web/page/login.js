@@ -23,7 +23,7 @@ export function offerLogin(onLogin) {
     if (hasLoggedIn) return "";
     hasLoggedIn = true;
     sessionStorage.setItem(STORED, JSON.stringify({ key, secret }));
-    signer.onRefused = ({ message }) => logOut({ why: `Logged out: ${message}` });
+    signer.onRefused = () => logOut({ why: "Logged out: this key is no longer valid. Ask for a new one." });
     form.form.reset();
     byId("name").textContent = name;
     byId("role").textContent = role === "trader" ? `account ${account}` : role;
