@@ -24,9 +24,8 @@ from matchengine import BUY, SELL, InputError, RefusedError
 from matchengine.gateways.fix.gateway import FixGateway
 from matchengine.testing import Venue
 from matchengine.tools.up.embedded import EmbeddedVenue
-from missing import require_packages
 
-WITH_CCXT, WITH_A_FILE = run_by(__file__, "docs/test-venue.md")
+(WITHOUT_PYTEST,) = run_by(__file__, "docs/test-venue.md")
 BUY_ONE = {"symbol": "BTCUSDT", "side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": 1, "price": 100}
 FOR_UP = """
 venue = { nodes = 3, engine = "hashicorp", port = 1, web = "127.0.0.1:2", directory = "unused", ranking = "7" }
@@ -44,16 +43,9 @@ def buy_one(venue):
     return get(signed_request("POST", "/api/v3/order", venue.keys["alice"], **BUY_ONE)(venue.url))
 
 
-@pytest.mark.ci
-def test_the_manuals_test_with_ccxt_passes(tmp_path):
-    require_packages("ccxt")
-    (tmp_path / "test_bot.py").write_text(WITH_CCXT.text)
-    subprocess.run([sys.executable, "-m", "pytest", "-q"], cwd=tmp_path, check=True)
-
-
-def test_the_manuals_program_buys_from_simulated_traders(capsys):
-    exec(WITH_A_FILE.text, {})
-    assert capsys.readouterr().out == WITH_A_FILE.output
+def test_the_manuals_program_buys_at_the_price_that_it_has_set(capsys):
+    exec(WITHOUT_PYTEST.text, {})
+    assert capsys.readouterr().out == WITHOUT_PYTEST.output
 
 
 def test_orders_by_fix_rest_and_client_meet_in_one_book(caplog):

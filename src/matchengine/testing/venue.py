@@ -10,21 +10,36 @@ import logging
 import os
 import tempfile
 import threading
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from concurrent.futures import Future
 from contextlib import ExitStack, suppress
+from datetime import datetime
+from decimal import Decimal
+from importlib import import_module
 from pathlib import Path
-from typing import Final, Self
+from typing import Any, Final, Self, TypeAlias, TypeVar
+from urllib.parse import urlsplit
+
+from msgspec.structs import replace
 
 from matchengine import sync
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.signatures import ApiKey
+from matchengine.testing.records import Balance, Fill, OpenOrder
+from matchengine.tools.up.controls import ResumedPhase
 from matchengine.tools.up.embedded import EmbeddedVenue, embed_venue
 from matchengine.tools.up.events import VenueEvent
+from matchengine.tools.venue_file.model import MAX_CLOCK_SPEED, clock_time_ns
 from matchengine.tools.venue_file.reading import read_venue
 from matchengine.util.user_files import expand_home
+from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 logger = logging.getLogger(__name__)
+
+T = TypeVar("T")
+Number: TypeAlias = str | int | Decimal
+Levels: TypeAlias = Sequence[tuple[Number, Number]]
 
 _DEFAULT_FILE: Final = """
 assets = { USDT.decimals = 8, BTC.decimals = 8 }
@@ -38,22 +53,43 @@ operators.admin = {}
 class Venue:
     """One node and both gateways on free loopback ports, in this process.  Use it with ``with`` or ``async with``.
 
-    ``file`` is the text of a venue file, or its :class:`~pathlib.Path`.  Paths in a text are relative to the current
-    directory.  Of the table ``[venue]`` only the ranking counts, so the file of ``matchengine up`` can be used as it
-    is.  By default there are an empty book of BTCUSDT without fees, the operator ``admin``, and the accounts ``alice``
-    and ``bob``.  Each account has 100,000 USDT, 10 BTC, a key, and a FIX session with its name in capitals.
+    ``file`` is the text of a venue file, or its path.  Paths in a text are relative to the current directory.  The
+    file's nodes, addresses, directory and TLS do not count, so that of ``matchengine up`` can be used as it is.  By
+    default there are an empty book of BTCUSDT with Binance's filters and without fees, the operator ``admin``, and the
+    accounts ``alice`` and ``bob``.  Each account has 100,000 USDT, 10 BTC, a key, and a FIX session with its name in
+    capitals.
+
+    ``clock_start`` and ``clock_speed`` override those of the file.  By default the clock stands at a midnight in UTC.
 
     The data is temporary, unless a ``directory`` is given.  A later venue there continues with the same books,
     balances, keys and ports.
 
     Raises InputError for a mistake in the file.  Addresses, keys and clients raise RefusedError while the venue is not
-    open.
+    open.  The controls return when their effects are visible on every route.  They raise ValueError for a bad argument,
+    and RefusedError if the state of the market is in the way.
     """
 
+    _loop: asyncio.AbstractEventLoop
+
     def __init__(
-        self, file: str | os.PathLike[str] = _DEFAULT_FILE, *, directory: str | os.PathLike[str] | None = None
+        self,
+        file: str | os.PathLike[str] = _DEFAULT_FILE,
+        *,
+        directory: str | os.PathLike[str] | None = None,
+        clock_start: datetime | str | None = None,
+        clock_speed: float | None = None,
     ) -> None:
-        self._file = read_venue("<venue>", file) if isinstance(file, str) else read_venue(Path(file))
+        # No venue file has such a text.
+        is_text = isinstance(file, str) and not (file.endswith(".toml") and "\n" not in file)
+        self._file = read_venue("<venue>", str(file)) if is_text else read_venue(Path(file))
+        up = self._file.up
+        if clock_start is not None:
+            up = replace(up, clock_start=clock_time_ns("clock_start", clock_start))
+        if clock_speed is not None:
+            if not 0 <= clock_speed <= MAX_CLOCK_SPEED:
+                raise ValueError(f"clock_speed: {clock_speed} is not from 0 to {MAX_CLOCK_SPEED}")
+            up = replace(up, clock_speed=clock_speed)
+        self._file = replace(self._file, up=up)
         self._directory = directory
         self._thread = threading.Thread(target=self._run, name="matchengine-venue", daemon=True)
         self._opened: Future[EmbeddedVenue] = Future()
@@ -122,6 +158,135 @@ class Venue:
         if account not in numbers:
             raise ValueError(f"account: {account!r} is not in the venue file, which has {', '.join(numbers) or 'none'}")
         return numbers[account]
+
+    # --- ccxt ------------------------------------------------------------------------------
+
+    def ccxt(self, name: str, kind: Callable[[dict[str, Any]], Any] | None = None, **config: Any) -> Any:
+        """A client of ccxt with the key of the account ``name``, all of whose addresses lead to this venue.
+
+        ``kind`` is ``ccxt.binance`` by default, and ``config`` adds to its settings.  The venue closes that client.
+        The test closes one of another kind, such as ``ccxt.pro.binance`` or ``ccxt.async_support.binance``.
+        """
+        if name not in self.keys:
+            raise ValueError(f"name: {name!r} has no key in the venue file; keys have {', '.join(self.keys) or 'none'}")
+        key = self.keys[name]
+        # ccxt's own limit would make a test sleep between its requests.
+        settings = {"apiKey": key.key, "secret": key.secret, "enableRateLimit": False, **config}
+        exchange = (kind or import_module("ccxt").binance)(settings)
+        # Also those of the testnet and the demo, to which a bot may switch.
+        for network in {"api", "test", "demo"} & exchange.urls.keys():
+            exchange.urls[network] = self._redirected(exchange.urls[network])
+        if kind is None:
+            self._clients.callback(exchange.close)
+        return exchange
+
+    def _redirected(self, urls: Any) -> Any:
+        if isinstance(urls, dict):
+            return {name: self._redirected(url) for name, url in urls.items()}
+        scheme, _, path, *_ = urlsplit(urls)
+        if scheme.startswith("http"):
+            return self.url + path
+        # ccxt takes an address for that of a spot market only if "/stream" is in it.
+        return self.ws_url + ("/stream/ws" if urls.startswith(("wss://stream.", "wss://demo-stream.")) else path)
+
+    # --- controls --------------------------------------------------------------------------
+
+    def set_book(self, symbol: str, bids: Levels = (), asks: Levels = ()) -> None:
+        """Replace the venue's own orders by these pairs of price and quantity.
+
+        Users' orders stay, and trade if the new orders cross them.  Otherwise the last price does not change.
+        """
+        self._call(self._venue.controls.set_book(symbol, _texts(bids), _texts(asks)))
+
+    def move_price(self, symbol: str, price: Number, *, gap: bool = False) -> None:
+        """Trade up or down to ``price``, and place the venue's own orders around it.
+
+        Limit orders on the way are filled.  Stops are filled at their stop prices, or in a ``gap`` at the new price.
+        """
+        self._call(self._venue.controls.move_price(symbol, _texts(price), gap=gap))
+
+    def fill(self, order_id: int | str, quantity: Number | None = None) -> None:
+        """Move the price to a resting order, and trade ``quantity`` of it; by default all that is left.
+
+        ``order_id`` is the exchange's, as in ccxt's ``order["id"]``.  Orders that are ahead of it are filled first.
+        """
+        if isinstance(order_id, str):
+            if not order_id.isdecimal():
+                raise ValueError(f"order_id: {order_id[:40]!r} is not the number that the exchange has given an order")
+            order_id = int(order_id)
+        self._call(self._venue.controls.fill(order_id, _texts(quantity)))
+
+    def halt(self, symbol: str) -> None:
+        """Halt trading.  New orders are rejected, and open ones stay and can be cancelled."""
+        self._call(self._venue.controls.halt(symbol))
+
+    def resume(self, symbol: str, phase: ResumedPhase = "continuous") -> None:
+        """End a halt or a volatility auction, and begin ``phase``."""
+        self._call(self._venue.controls.resume(symbol, phase))
+
+    def now(self) -> datetime:
+        """The time of the market, in UTC."""
+        return self._call(self._venue.controls.now())
+
+    def advance(
+        self, *, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0, to: datetime | None = None
+    ) -> datetime:
+        """Move the market's clock forward by a duration, or ``to`` a time (by default in UTC), and return its time.
+
+        Candles end, orders expire, phases begin and flows trade in the order of their times.
+        """
+        return self._call(self._venue.controls.advance(days=days, hours=hours, minutes=minutes, seconds=seconds, to=to))
+
+    def inject(self, fault: str, *, seconds: float | None = None, error: bool = False) -> None:
+        """Begin a fault of the drill, such as ``"lost-answer"``, in the place of the fault before it.
+
+        ``seconds`` is how late answers are, how long a rate limit lasts, or how far the clock is off.  With ``error``,
+        status 503 replaces a lost answer; otherwise its connection is cut.
+        """
+        self._call(self._venue.controls.inject(fault, seconds=seconds, error=error))
+
+    def recover(self) -> None:
+        """End the fault, if there is one."""
+        self._call(self._venue.controls.recover())
+
+    def _call(self, work: Coroutine[Any, Any, T]) -> T:
+        """Run it in the venue's thread."""
+        return asyncio.run_coroutine_threadsafe(work, self._loop).result()
+
+    # --- what a test asserts ---------------------------------------------------------------
+
+    def fills(self, account: str | int) -> list[Fill]:
+        """The trades of the account's orders, oldest first, without those that were busted."""
+
+        async def read(reader: ExchangeReader) -> list[pb.Report]:
+            pages = reader.pages(reader.past_reports, executions=True)
+            return [report async for page in pages for report in page.reports]
+
+        return [
+            Fill.from_report(each) for each in self._read(account, read) if each.exec_type == "F" and not each.busted
+        ]
+
+    def open_orders(self, account: str | int) -> list[OpenOrder]:
+        """The account's open orders, oldest first."""
+        return [*map(OpenOrder.from_response, self._read(account, ExchangeReader.open_orders))]
+
+    def balances(self, account: str | int) -> dict[str, Balance]:
+        """The account's balance of each asset of the venue, by its symbol."""
+        balances = {
+            asset.symbol: Balance(Decimal(0), Decimal(0)) for asset in self._read(account, ExchangeReader.assets)
+        }
+        for each in self._read(account, ExchangeReader.balances).balances:
+            balances[each.asset] = Balance(Decimal(each.free), Decimal(each.locked))
+        return balances
+
+    def _read(self, account: str | int, read: Callable[[ExchangeReader], Awaitable[T]]) -> T:
+        address, number = self.address, self._number(account)
+
+        async def with_a_reader() -> T:
+            async with ExchangeReader(address, account=number) as reader:
+                return await read(reader)
+
+        return self._call(with_a_reader())
 
     # --- opening and closing ---------------------------------------------------------------
 
@@ -202,12 +367,20 @@ class Venue:
     async def _serve(self, directory: Path) -> None:
         task = asyncio.current_task()
         assert task is not None
+        self._loop = task.get_loop()
         asyncio.wrap_future(self._lease).add_done_callback(lambda _: task.cancel())
         async with embed_venue(self._file, directory, _log) as venue:
             self._opened.set_result(venue)
             with suppress(asyncio.CancelledError):
                 await asyncio.Event().wait()
             task.uncancel()
+
+
+def _texts(value: Any) -> Any:
+    """Integers and Decimals as decimal strings, also in lists.  The controls name anything else that is no string."""
+    if isinstance(value, int | Decimal):
+        return format(Decimal(value), "f")
+    return [*map(_texts, value)] if isinstance(value, list | tuple) else value
 
 
 def _log(event: VenueEvent) -> None:

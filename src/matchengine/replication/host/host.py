@@ -137,10 +137,13 @@ class Host:
 
     # --- stop ------------------------------------------------------------------------------
 
-    async def stop(self) -> None:
-        """Hand leadership over if possible, then stop; does nothing if the node does not run."""
+    async def stop(self, *, has_clients: bool = True) -> None:
+        """Hand leadership over if possible, then stop; does nothing if the node does not run.
+
+        Without ``has_clients``, it does not take the tenth of a second in which it sends clients to other nodes.
+        """
         if self.group.has_opened:
-            await asyncio.shield(self._begin_to_stop())
+            await asyncio.shield(self._begin_to_stop(0 if has_clients else None))
 
     async def shutdown(self, linger_s: float) -> None:
         """Like :meth:`stop`, but the services run for another ``linger_s``; returns when Raft has ended."""
@@ -170,11 +173,11 @@ class Host:
         if self.group.has_opened:
             self._begin_to_stop()
 
-    def _begin_to_stop(self, linger_s: float = 0) -> asyncio.Task[None]:
+    def _begin_to_stop(self, linger_s: float | None = 0) -> asyncio.Task[None]:
         self._closing = self._closing or asyncio.create_task(self._close(linger_s))
         return self._closing
 
-    async def _close(self, linger_s: float) -> None:
+    async def _close(self, linger_s: float | None) -> None:
         if self.group.is_leader and self._failure is None:
             with contextlib.suppress(MatchEngineError, TimeoutError):
                 timeout_s = 2 * self._config.timing.election_timeout_ms / 1000
@@ -182,7 +185,8 @@ class Host:
         self._cancel_tasks()
         self.group.leave()
         self._left.set()
-        await asyncio.sleep(max(linger_s, _FAREWELL_S))
+        if linger_s is not None:
+            await asyncio.sleep(max(linger_s, _FAREWELL_S))
         for endpoint in self._endpoints:
             await self._release(endpoint.stop())
         await self._release(self._server.stop(grace=0.5))

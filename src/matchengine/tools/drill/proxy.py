@@ -5,8 +5,11 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
+import ssl
 import time
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections import deque
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
+from functools import partial
 from itertools import count
 from typing import Any, Final
 from urllib.parse import parse_qsl
@@ -24,6 +27,8 @@ from matchengine.tools.drill.traffic import USER_DATA, request_of
 
 #: Headers about one connection, which a proxy does not pass on.
 _OF_ONE_HOP: Final = frozenset(("connection", "content-length", "expect", "keep-alive", "transfer-encoding", "upgrade"))
+#: How the paths of Binance's requests and WebSockets begin.  No other path meets a fault.
+_OF_BINANCE: Final = ("/api/", "/sapi/", "/fapi/", "/dapi/", "/ws", "/stream")
 _API_PATH: Final = "/ws-api/"
 #: Methods about the connection itself.  Libraries send them when they reconnect, and events must not overtake them.
 _UNTOUCHED: Final = ("session.", "userDataStream.")
@@ -34,19 +39,41 @@ _STOP_TIMEOUT_S: Final = 60
 
 
 @contextlib.asynccontextmanager
-async def proxying(listening: socket.socket, gateway: str, interference: Interference) -> AsyncIterator[None]:
-    """Stand before the gateway at host:port during the block.  At its end, requests in flight are finished."""
+async def proxying(
+    listening: socket.socket, gateway: str, interference: Interference, certificate: ssl.SSLContext | None = None
+) -> AsyncIterator[Callable[[], Awaitable[None]]]:
+    """Stand before the gateway at host:port during the block.  At its end, requests in flight are finished.
+
+    The block gets a function that waits until the proxy has passed on what the gateway has sent on WebSockets.
+    """
     connections: dict[HttpConnection, BotConnection] = {}
+    relays = set[_Relay]()
+    # For the page and the operator, who must be able to end a fault.
+    spared = Interference(is_recording=False)
 
     async def answer(request: web.BaseRequest, http: HttpConnection) -> web.StreamResponse:
         is_socket = request.headers.get("Upgrade", "").lower() == "websocket"
         if http not in connections:
             connections[http] = BotConnection(http.transport)
-            http.on_lost = lambda: interference.closed(connections.pop(http))
-        interference.opened(connection := connections[http], is_socket=is_socket)
-        if is_socket:
-            return await _Relay(request, connection, interference).run(session)
-        return await _RestCall(request, session).run(connection, interference)
+            http.on_lost = partial(forget, http)
+        connection = connections[http]
+        acting, other = (interference, spared) if request.path.startswith(_OF_BINANCE) else (spared, interference)
+        other.connections.discard(connection)
+        acting.opened(connection, is_socket=is_socket)
+        if not is_socket:
+            return await _RestCall(request, session).run(connection, acting)
+        relays.add(relay := _Relay(request, connection, acting))
+        try:
+            return await relay.run(session)
+        finally:
+            relays.remove(relay)
+
+    def forget(http: HttpConnection) -> None:
+        spared.connections.discard(connections[http])
+        interference.closed(connections.pop(http))
+
+    async def flush() -> None:
+        await asyncio.gather(*(relay.flush() for relay in relays))
 
     # Each request has a connection of its own to the gateway, which a fault may have restarted since the last one.
     session = aiohttp.ClientSession(
@@ -54,11 +81,12 @@ async def proxying(listening: socket.socket, gateway: str, interference: Interfe
         connector=aiohttp.TCPConnector(force_close=True, limit=0),
         timeout=aiohttp.ClientTimeout(),
     )
-    async with session, serving_http(listening, answer, _STOP_TIMEOUT_S):
+    async with session, serving_http(listening, answer, _STOP_TIMEOUT_S, certificate=certificate):
         try:
-            yield
+            yield flush
         finally:
             interference.cut_all()
+            spared.cut_all()
 
 
 def _decoded(text: bytes | str) -> Any:
@@ -129,6 +157,9 @@ class _Relay:
         self._waiting: dict[str, asyncio.Future[Any]] = {}
         #: All that is no answer, in order; None when the gateway has closed.
         self._events: asyncio.Queue[str | None] = asyncio.Queue()
+        #: One for each ping of :meth:`flush`; None unless the gateway's messages are being read.
+        self._pongs: deque[asyncio.Event] | None = None
+        self._last_message: aiohttp.WSMessage | None = None
 
     async def run(self, session: aiohttp.ClientSession) -> web.StreamResponse:
         try:
@@ -183,22 +214,43 @@ class _Relay:
             if "@" in name:  # ccxt ends its addresses with a number
                 self._interference.subscribed(self._connection, name)
 
+    async def flush(self) -> None:
+        """Wait for the pong of the gateway, which follows all that it has sent."""
+        if self._pongs is not None:
+            self._pongs.append(pong := asyncio.Event())
+            with contextlib.suppress(ConnectionError):
+                await self._upstream.ping()
+                await pong.wait()
+
     async def _read_gateway(self) -> None:
-        with contextlib.suppress(ConnectionError):
-            while (message := await self._upstream.receive()).type in _MESSAGES:
-                if message.type is WSMsgType.PING:
-                    await self._upstream.pong(message.data)
-                    if not self._connection.closed_s:  # some bots tell by pings that a quiet stream is alive
-                        await self._socket.ping(message.data)
-                    continue
-                match _decoded(message.data) if self._is_api else None:
-                    case {"id": str(name), **answer} if name in self._waiting:
-                        self._waiting.pop(name).set_result(answer)
-                    case _:
-                        self._events.put_nowait(message.data)
+        pongs = self._pongs = deque[asyncio.Event]()
+        try:
+            with contextlib.suppress(ConnectionError):
+                while (message := await self._upstream.receive()).type in _MESSAGES:
+                    if message.type is WSMsgType.PONG:
+                        pongs.popleft().set()
+                    else:
+                        await self._take_from_gateway(message)
+                self._last_message = message
+        finally:
+            self._pongs = None
+            for pong in pongs:
+                pong.set()
         self._events.put_nowait(None)
         for waiting in self._waiting.values():
             waiting.set_exception(ConnectionError())
+
+    async def _take_from_gateway(self, message: aiohttp.WSMessage) -> None:
+        if message.type is WSMsgType.PING:
+            await self._upstream.pong(message.data)
+            if not self._connection.closed_s:  # some bots tell by pings that a quiet stream is alive
+                await self._socket.ping(message.data)
+            return
+        match _decoded(message.data) if self._is_api else None:
+            case {"id": str(name), **answer} if name in self._waiting:
+                self._waiting.pop(name).set_result(answer)
+            case _:
+                self._events.put_nowait(message.data)
 
     async def _send_events(self) -> None:
         while (text := await self._events.get()) is not None:
@@ -208,8 +260,11 @@ class _Relay:
                 case {"result": {"subscriptionId": _}}:
                     self._interference.subscribed(self._connection, USER_DATA)
             await self.tell(text)
-        if not self._connection.closed_s:  # a silent connection does not even close
-            self._interference.cut(self._connection)
+        if self._connection.closed_s:  # a silent connection does not even close
+            return
+        if (last := self._last_message) and last.type is WSMsgType.CLOSE:
+            await self._socket.close(code=last.data, message=(last.extra or "").encode())
+        self._interference.cut(self._connection)
 
     async def ask(self, request: Mapping[str, object]) -> Any:
         """The gateway's answer, without an id."""

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import ssl
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from datetime import UTC, datetime
 from functools import partial
@@ -30,7 +31,10 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.settings import FAST
 from matchengine.replication.server.sessions import sessions_of
 from matchengine.replication.storage.data_dir import is_used
+from matchengine.tools.drill.interference import Interference
+from matchengine.tools.drill.proxy import proxying
 from matchengine.tools.up.clock import ExchangeTimer, StoredTime, VenueClock
+from matchengine.tools.up.controls import Controls
 from matchengine.tools.up.declared import DeclaredVenue
 from matchengine.tools.up.directory import VenueAddresses, locked, settle_addresses
 from matchengine.tools.up.events import OnEvent
@@ -81,6 +85,7 @@ class EmbeddedVenue(DeclaredVenue):
     """What :func:`open_test_venue` gives."""
 
     gateway: WebGateway
+    _flush_proxy: Callable[[], Awaitable[None]]
 
     def __init__(self, file: VenueFile, addresses: VenueAddresses, on_event: OnEvent) -> None:
         super().__init__(file, addresses, on_event)
@@ -91,6 +96,8 @@ class EmbeddedVenue(DeclaredVenue):
         self.clock = _clock_of(file)
         self.clock.stamp(self.node)
         self.fix_gateway: FixGateway | None = None
+        interference = self._interference = Interference(is_recording=False)
+        self.controls = Controls(self.address, self.clock, self._flows, interference, self.settle, self.advance_to)
         self._stored_time = StoredTime(self.directory / "clock", self.clock)
 
     # --- for the controls ------------------------------------------------------------------
@@ -108,6 +115,7 @@ class EmbeddedVenue(DeclaredVenue):
         """Return when all that the exchange has done is in every response, and is sent on every stream."""
         self.check_tasks()
         await self.gateway.settle()
+        await self._flush_proxy()
 
     # --- start -----------------------------------------------------------------------------
 
@@ -118,7 +126,7 @@ class EmbeddedVenue(DeclaredVenue):
         if is_used(Path(node.config.data_dir)):
             await clock.advance_to(self._stored_time.read_ns())
         await self._trade_the_past(node.config, clock.now_ns())
-        stack.push_async_callback(node.stop)
+        stack.push_async_callback(node.stop, has_clients=False)
         await node.start()
         stack.callback(self._stored_time.store)
         stack.push_async_callback(self._end_tasks)
@@ -137,8 +145,7 @@ class EmbeddedVenue(DeclaredVenue):
             ranking_asset=up.ranking_asset,
             clock=MovableClock(clock.now_ns),
         )
-        listening = stack.enter_context(listen(self.web))
-        self.gateway = await stack.enter_async_context(serving(settings, listening, certificate))
+        await self._serve_web(stack, settings, certificate)
         if self.fix:
             fix = self.fix_gateway = FixGateway(
                 GatewayConfig(self.fix, DEFAULT_COMP_ID, self.file.sessions, self.address)
@@ -147,6 +154,14 @@ class EmbeddedVenue(DeclaredVenue):
             await self._until("the FIX gateway listens", lambda: fix.is_serving)
         await self._start_clock(stack)
         await self._until("orders flow", self._has_flow)
+
+    async def _serve_web(self, stack: AsyncExitStack, settings: Settings, certificate: ssl.SSLContext | None) -> None:
+        """The drill's proxy has the venue's address, so that a fault meets the connections that a bot has already."""
+        outer = stack.enter_context(listen(self.web))
+        inner = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        proxy = proxying(outer, f"127.0.0.1:{inner.getsockname()[1]}", self._interference, certificate)
+        self._flush_proxy = await stack.enter_async_context(proxy)
+        self.gateway = await stack.enter_async_context(serving(settings, inner))
 
     async def _start_clock(self, stack: AsyncExitStack) -> None:
         """Do what is due at the start, and let the clock run if it has a speed."""

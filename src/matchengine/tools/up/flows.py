@@ -18,6 +18,8 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.types import Reason
 from matchengine.tools.demo.agents import AGENTS, Agents, MarketSettings
@@ -122,6 +124,11 @@ class SimulatedTraders(InstrumentFlow):
     def jump(self, factor: float) -> None:
         """Multiply the price at the next turn."""
         self._jump *= factor
+
+    def continue_from(self, price: str) -> None:
+        """Start afresh at the next turn, with this value."""
+        self._flow, self._instrument = replace(self._flow, price=price), pb.Instrument()
+        self._bookmark.write_text(price)
 
     def _enter(self, status: pb.InstrumentStatusResponse) -> None:
         flow, listed = self._flow, self._instrument

@@ -107,7 +107,7 @@ class PriceMover:
                 return
             batch = await self._new_batch()
 
-    async def fill(self, order: pb.OrderResponse, quantity: str = "") -> None:
+    async def fill(self, order: pb.OrderResponse, quantity: str | None = None) -> None:
         """Move the price to that of a resting order, and trade ``quantity`` of it; by default all that is left.
 
         Users' orders that are ahead of it in the book are filled first.
@@ -120,7 +120,7 @@ class PriceMover:
         batch = await self._new_batch()
         rules = batch.rules
         price, leaves = rules.ticks(order.price), rules.lots(order.leaves_qty)
-        lots = rules.parse_quantity("quantity", quantity) if quantity else leaves
+        lots = leaves if quantity is None else rules.parse_quantity("quantity", quantity)
         if lots > leaves:
             raise ValueError(f"quantity: {quantity} is more than the {order.leaves_qty} that are left of {name}")
         if lots < leaves:

@@ -22,6 +22,7 @@ from matchengine.venue.client.arguments import time_ns
 FIRST_FLOW_ACCOUNT: Final = 1_000_000_000
 #: Those which the clock of a test venue can show.
 CLOCK_YEARS: Final = range(1980, 2200)
+MAX_CLOCK_SPEED: Final = 1_000_000
 
 #: On loopback only the user's own bots call, all from one address.  They do not reach this request weight a second.
 _OWN_WEIGHT: Final = 50_000

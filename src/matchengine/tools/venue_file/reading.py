@@ -26,6 +26,7 @@ from matchengine.tools.demo.agents import MIN_COMMANDS
 from matchengine.tools.replay.replay import RecordingFormat
 from matchengine.tools.venue_file.model import (
     FIRST_FLOW_ACCOUNT,
+    MAX_CLOCK_SPEED,
     AccountEntry,
     InstrumentEntry,
     RecordedFlow,
@@ -355,7 +356,7 @@ def _test_settings(table: TomlTable, nodes: int, engine: ClusterEngine) -> tuple
         if key in table and not is_test:
             raise table.mistake(key, "only a test venue has a clock of its own; add test = true")
     start = table.time_ns("clock_start") if "clock_start" in table else None
-    speed = table.real("clock_speed", 0, 1_000_000, 1) if "clock_speed" in table else None
+    speed = table.real("clock_speed", 0, MAX_CLOCK_SPEED, 1) if "clock_speed" in table else None
     return start, speed
 
 

@@ -146,7 +146,7 @@ def explain_rejection(command: pb.Command, reason: str, facts: RejectionFacts) -
     """Why the exchange has rejected ``command`` with ``reason``; empty for a reason that this program does not know."""
     rejected = _Rejected(command, facts)
     if reason == "UNKNOWN_INSTRUMENT":
-        return _unknown_symbol(rejected.symbol, facts.instruments)
+        return unknown_symbol(rejected.symbol, facts.instruments)
     if reason in _OF_LEVELS and facts.level is not None:
         for what, level in rejected.features():
             if level > facts.level:
@@ -174,7 +174,8 @@ def _symbol_of(command: pb.Command) -> str:
     return command.new_order.symbol or command.cancel_all.symbol or command.symbol
 
 
-def _unknown_symbol(symbol: str, instruments: Sequence[pb.Instrument]) -> str:
+def unknown_symbol(symbol: str, instruments: Sequence[pb.Instrument]) -> str:
+    """That ``symbol`` is not among the ``instruments``, and which one may be meant."""
     listed = [each.symbol for each in instruments if not each.delisted]
     folded = {each.casefold(): each for each in listed}
     text = f"symbol {_shown(symbol)} is not listed"

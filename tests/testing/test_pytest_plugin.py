@@ -1,0 +1,56 @@
+"""The fixture ``venue``, as a project that has installed the package uses it."""
+
+import os
+import shutil
+import subprocess
+import sys
+import tomllib
+
+import pytest
+from tests.docs.page_blocks import ROOT, blocks_of, run_by
+
+from missing import require_packages
+
+pytestmark = pytest.mark.ci
+
+PAGE = "docs/test-venue.md"
+ENTRY_POINTS = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["entry-points"]
+
+
+def run_pytest(directory, **files):
+    """Its output, with this plugin and no other one."""
+    for name, text in files.items():
+        (directory / f"{name}.py").write_text(text)
+    command = [sys.executable, "-m", "pytest", "-q", "-W", "error", "-p", ENTRY_POINTS["pytest11"]["matchengine"]]
+    environment = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, timeout=600, check=False)
+    return done.stdout.decode()
+
+
+def test_the_manual_shows_the_example_whole_and_all_its_tests_pass(tmp_path):
+    require_packages("ccxt")
+    quoted = {block.mark: block.text for block in blocks_of(ROOT / PAGE)}
+    for name in ("stop_bot.py", "test_stop_bot.py"):
+        assert quoted[f"quoted from examples/{name}"] == (ROOT / "examples" / name).read_text()
+        shutil.copy(ROOT / "examples" / name, tmp_path)
+    with_streams, with_a_file = run_by(__file__, "docs/test-venue.md")
+    output = run_pytest(tmp_path, test_streams=with_streams.text, test_file=with_a_file.text)
+    assert "13 passed in" in output, output
+
+
+def test_a_project_with_its_own_fixture_imports_nothing_of_the_package(tmp_path):
+    conftest = "import pytest\n@pytest.fixture\ndef venue():\n    return 'a hall'"
+    test = """
+import sys
+def test_it(venue):
+    assert venue == "a hall"
+    assert {"pytest_matchengine", "matchengine", "msgspec", "grpc"} & set(sys.modules) == {"pytest_matchengine"}
+"""
+    dots, summary = run_pytest(tmp_path, conftest=conftest, test_it=test).splitlines()
+    assert (dots.split()[0], summary.split()[:2]) == (".", ["1", "passed"])
+
+
+def test_the_fixture_names_the_extra_that_is_missing(tmp_path):
+    output = run_pytest(tmp_path, test_it="import sys\nsys.modules['aiohttp'] = None\ndef test_it(venue): ...")
+    assert "the fixture venue needs the extra web: install matchengine[web]" in output
+    assert "Traceback" not in output
