@@ -1,8 +1,11 @@
 """This web gateway with a node of release 0.3.0, and the gateway of that release with this node at its newest level."""
 
 import asyncio
+import json
+import re
 import sys
 from contextlib import asynccontextmanager, contextmanager
+from decimal import Decimal
 
 import pytest
 from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, A, bot_day, code_of, essence, open_market, sign
@@ -43,6 +46,13 @@ async def old_gateway(release, trader):
         yield old
 
 
+def by_value(answer):
+    """The answer without the zeros at the ends of its numbers: the release has fewer than eight decimals."""
+    return json.loads(
+        re.sub(r'"(-?\d+\.\d+)"', lambda found: f'"{Decimal(found[1]).normalize():f}"', json.dumps(answer))
+    )
+
+
 async def books_come_from_the_feed(trader, monkeypatch):
     """The feed of an old node names no log entries, so the first request after an order is a read, but no other."""
     reads, depth = [], ExchangeReader.depth
@@ -53,14 +63,14 @@ async def books_come_from_the_feed(trader, monkeypatch):
     # A stream keeps the feed running, however slow the requests are.
     async with asyncio.timeout(120), connect(f"ws://{trader.address}/ws/acme@depth"):
         trades = len(await trader.ask("trades"))
-        for count, price in enumerate(("91.00", "92.00", "93.00"), trades + 1):
+        for count, price in enumerate(("91.00000000", "92.00000000", "93.00000000"), trades + 1):
             await sign(trader, "POST order", **BID | {"price": price})()
             reads.clear()
-            assert [(await trader.ask("depth"))["bids"][0] for _ in range(3)] == [[price, "5"]] * 3
+            assert [(await trader.ask("depth"))["bids"][0] for _ in range(3)] == [[price, "5.00000000"]] * 3
             assert len(reads) == 1
             await sign(trader, "POST order", **BID | {"price": price, "side": "SELL", "quantity": 2})()
             assert len(await trader.ask("trades")) == count
-            assert (await trader.ask("ticker/bookTicker"))["bidQty"] == "3"
+            assert (await trader.ask("ticker/bookTicker"))["bidQty"] == "3.00000000"
             assert (await trader.ask("ticker/price"))["price"] == price
 
 
@@ -68,7 +78,7 @@ async def test_a_bot_gets_the_same_answers(release, tmp_path, monkeypatch):
     async with acme_trader() as trader:
         expected = await bot_day(trader)
     async with acme_trader() as trader, old_gateway(release, trader) as old:
-        assert await bot_day(old) == expected
+        assert by_value(await bot_day(old)) == by_value(expected)
         first_ms = (await old.ask("trades"))[0]["time"] // 1000 * 1000
         seconds = {"interval": "1s", "startTime": first_ms, "endTime": (await old.ask("trades"))[-1]["time"]}
         for path, values in (
@@ -77,8 +87,10 @@ async def test_a_bot_gets_the_same_answers(release, tmp_path, monkeypatch):
             ("ticker/24hr", {"type": "MINI"}),
             ("klines", seconds),
         ):
-            assert essence(await trader.ask(path, **values)) == essence(await old.ask(path, **values)), path
-        assert (await trader.ask("exchangeInfo"))["symbols"] == (await old.ask("exchangeInfo"))["symbols"]
+            ours, theirs = [by_value(essence(await each.ask(path, **values))) for each in (trader, old)]
+            assert ours == theirs, path
+        (ours,), (theirs,) = [by_value((await each.ask("exchangeInfo"))["symbols"]) for each in (trader, old)]
+        assert ours == theirs
     with old_node(release, tmp_path) as node:
         async with ExchangeClient(node) as operator, another_gateway(tmp_path, node) as trader:
             await operator.add_instrument("ACME", "0.01", "1")
@@ -106,6 +118,6 @@ async def test_a_request_that_is_repeated_at_the_other_version_takes_effect_once
                 assert (code_of(answer), await sign(new, "GET allOrders", **ACME)()) == (None, orders)
                 if route == REPLACE and second is old:
                     # It looks for the new order only in the answer to the second step, which is empty.
-                    assert again["data"]["cancelResponse"] == answer["cancelResponse"]
+                    assert by_value(again["data"]["cancelResponse"]) == by_value(answer["cancelResponse"])
                 else:
-                    assert again == answer, route
+                    assert by_value(again) == by_value(answer), route

@@ -14,6 +14,7 @@ from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Address
 from matchengine.gateways.probes import answering_probes
 from matchengine.gateways.web.keys import KeyFile, read_keys
 from matchengine.gateways.web.limits import CLIENT_SHARE, DEFAULT_LIMITS, WebLimits
+from matchengine.gateways.web.strict import StrictRules
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.config import check_address, is_loopback
 from matchengine.venue.client.arguments import ranked_accounts
@@ -31,6 +32,7 @@ def web(
     quote: str = "USD",
     ranking: str = "",
     ranking_asset: str = "",
+    strict: str = "",
     tls: Tls = "",
     https: str = "",
     insecure: Annotated[bool, Parameter(negative="")] = False,
@@ -58,6 +60,8 @@ def web(
         Show everybody the names and profits of these accounts, such as `1-30` or `7,9,20-29`.
     ranking_asset
         The asset of those profits. The default is the quote asset of the first instrument.
+    strict
+        A venue file with `strict` in its table `[venue]`. The gateway then refuses what Binance refuses.
     https
         Directory with `tls.crt` and `tls.key` for encrypted connections of clients.
     insecure
@@ -89,6 +93,7 @@ def web(
     if not (https or insecure or is_loopback(address)):
         complain(f"{address} can be reached from other machines: give --https DIR, or --insecure behind an HTTPS proxy")
         return Exit.USAGE
+    rules = _strict_rules(strict) if strict else None
     certificate = certificate_in(https) if https else None
     log_to_stderr(log_level, log)
     read_keys(keys)
@@ -99,9 +104,17 @@ def web(
 
     async def listen_and_serve() -> None:
         # In the event loop, which takes SIGTERM: a supervisor may send it as soon as the port is open.
-        settings = Settings(nodes, KeyFile(keys), tls, quote, limits, ranked, ranking_asset)
+        settings = Settings(nodes, KeyFile(keys), tls, quote, limits, ranked, ranking_asset, rules)
         async with answering_probes(probes, addresses, tls):
             await serve(settings, listen(address), certificate)
 
     run(listen_and_serve())
     return Exit.OK
+
+
+def _strict_rules(path: str) -> StrictRules:
+    from matchengine.tools.venue_file.reading import read_venue  # noqa: PLC0415 - it loads the engine
+
+    if rules := read_venue(path).up.strict:
+        return rules
+    raise ValueError(f"--strict {path}: the file is not strict; add strict = true to its table [venue]")

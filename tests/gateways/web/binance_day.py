@@ -46,7 +46,7 @@ async def trade(client: AsyncClient, accident) -> None:
     assert await refusal(client.order_limit_buy(**terms, price="59000.1")) == -1013
 
     taken = await client.order_market_buy(symbol="BTCUSD", quantity="0.2")
-    assert (taken["status"], taken["cummulativeQuoteQty"]) == ("FILLED", "12000.00000")
+    assert (taken["status"], taken["cummulativeQuoteQty"]) == ("FILLED", "12000.00000000")
     stop = await client.create_order(
         **terms, side="BUY", type="STOP_LOSS_LIMIT", timeInForce="GTC", stopPrice="61000.0", price="61500.0"
     )
@@ -63,12 +63,12 @@ async def trade(client: AsyncClient, accident) -> None:
     orders = {order["orderId"]: order for order in await client.get_open_orders(symbol="BTCUSD")}
     assert orders.keys() == {order["orderId"] for order in (ask, bid, stop, late)}
     assert orders[ask["orderId"]]["status"] == "PARTIALLY_FILLED"
-    assert orders[stop["orderId"]]["stopPrice"] == "61000.0"
-    assert (await client.cancel_order(symbol="BTCUSD", origClientOrderId="my-ask"))["executedQty"] == "0.2000"
+    assert orders[stop["orderId"]]["stopPrice"] == "61000.00000000"
+    assert (await client.cancel_order(symbol="BTCUSD", origClientOrderId="my-ask"))["executedQty"] == "0.20000000"
     assert await refusal(client.cancel_order(symbol="BTCUSD", orderId=ask["orderId"])) == -2011
 
     book = await client.get_order_book(symbol="BTCUSD")
-    assert (book["bids"], book["asks"]) == ([["59000.0", "0.5000"], ["100.0", "0.1000"]], [])
+    assert (book["bids"], book["asks"]) == ([["59000.00000000", "0.50000000"], ["100.00000000", "0.10000000"]], [])
     assert len(await client.get_my_trades(symbol="BTCUSD")) == 2
 
 
@@ -98,13 +98,13 @@ async def main(base: str, key: str, secret: str) -> None:
         ):
             await trade(client, accident)
             async with asyncio.timeout(30):
-                assert (await next_of(trades, "trade", lambda _: True))["p"] == "60000.0"
+                assert (await next_of(trades, "trade", lambda _: True))["p"] == "60000.00000000"
                 await next_of(user, "executionReport", lambda event: event["x"] == "TRADE")
                 # The rest happened after the death of the leader.
                 cache = await book.recv()
                 while (cache.get_bids(), cache.get_asks()) != ([[59000, 0.5], [100, 0.1]], []):
                     cache = await book.recv()
-                while float((top := await best.recv())["a"]) or top["b"] != "59000.0":
+                while float((top := await best.recv())["a"]) or top["b"] != "59000.00000000":
                     pass
                 await next_of(user, "executionReport", lambda event: event["x"] == "CANCELED")
         async with manager.miniticker_socket() as tickers, asyncio.timeout(60):

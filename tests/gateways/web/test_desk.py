@@ -157,7 +157,7 @@ def test_a_mistake_is_named_and_leaves_nothing_behind(desk):
     desk.order(1, "OTHER", BUY, "1", "1")
     assert "ORDERS_ARE_OPEN" in desk.do("instrument", **other, **FEES)["msg"]
     (fees,) = desk.signed("GET", "/sapi/v1/asset/tradeFee", desk.key(1), symbol="OTHER")
-    assert (fees["makerCommission"], fees["takerCommission"]) == ("0", "0")
+    assert (fees["makerCommission"], fees["takerCommission"]) == ("0.00000000", "0.00000000")
 
 
 def test_the_trades_of_an_account_are_found_page_by_page_with_names(desk):

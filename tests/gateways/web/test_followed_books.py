@@ -54,19 +54,19 @@ async def test_a_bot_sees_its_orders_and_trades_without_a_read(reads):
     async with acme_trader() as trader:
         await start_feed(trader, reads)
         reads.clear()
-        assert (await trader.ask("ticker/price"))["price"] == "0"
+        assert (await trader.ask("ticker/price"))["price"] == "0.00000000"
         for price in range(90, 95):
             order = await sign(trader, "POST order", **BID | {"price": price})()
-            assert await prices_of_bids(trader) == [f"{price}.00"]
+            assert await prices_of_bids(trader) == [f"{price:.8f}"]
             await sign(trader, "DELETE order", **ACME, orderId=order["orderId"])()
-            assert (await trader.ask("ticker/bookTicker"))["bidPrice"] == "0"
+            assert (await trader.ask("ticker/bookTicker"))["bidPrice"] == "0.00000000"
         # Neither of these shows in the book, and no request may wait for it.
         await sign(trader, "POST order", **STOP, stopPrice=80)()
-        await sign(trader, "POST order", **BID | {"price": "0.001"})()
+        await sign(trader, "POST order", **BID | {"price": "0"})()
         assert await prices_of_bids(trader) == []
         for side in ("BUY", "SELL"):
             await sign(trader, "POST order", **BID | {"side": side})()
-        assert ((await trader.ask("ticker/price"))["price"], reads) == ("90.00", [])
+        assert ((await trader.ask("ticker/price"))["price"], reads) == ("90.00000000", [])
 
 
 @pytest.mark.usefixtures("patient")
@@ -84,7 +84,7 @@ async def test_a_book_includes_what_a_bot_was_told_although_its_feed_hangs(monke
         else:
             await client.new_order("ACME", BUY, "5", "90", cl_ord_id=1)
             assert await (events.recv() if told_by == "stream" else trader.ask(told_by))
-        assert await prices_of_bids(trader) == ["90.00"]
+        assert await prices_of_bids(trader) == ["90.00000000"]
 
 
 @pytest.mark.usefixtures("patient")
@@ -168,7 +168,7 @@ async def test_a_bot_sees_its_orders_through_a_failover(tmp_path):
             while "orderId" not in (answer := await order()):
                 assert answer["code"] in (-1001, -1007)
             book = await trader.ask("depth")
-            assert book["bids"][0] == [f"{price}.00", "5"]
+            assert book["bids"][0] == [f"{price:.8f}", "5.00000000"]
             update_ids.append(book["lastUpdateId"])
         assert update_ids == sorted(set(update_ids))
 

@@ -4,8 +4,9 @@ import pytest
 
 from matchengine.gateways.web.api_errors import ApiError, rejection
 from matchengine.gateways.web.commissions import fee_row
-from matchengine.gateways.web.market_answers import best_prices
-from matchengine.gateways.web.markets import market_of, symbol_row
+from matchengine.gateways.web.filters import of_market
+from matchengine.gateways.web.market_answers import best_prices, pairs
+from matchengine.gateways.web.markets import market_of
 from matchengine.gateways.web.stream_names import names_in, parse_stream
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -31,17 +32,23 @@ def test_a_market_has_two_assets(symbol, assets):
 
 def filters_of(market, last_price="", **rules):
     status = pb.InstrumentStatusResponse(instrument=market, rules=pb.InstrumentRules(**rules), last_price=last_price)
-    return {each.pop("filterType"): each for each in symbol_row(market_of(status, "USD"))["filters"]}
+    return {each.pop("filterType"): each for each in of_market(status, None)}
 
 
 def test_filters_are_the_rules_of_the_instrument_within_the_numbers_of_clients():
     filters = filters_of(market("ACME", lot="7"), low_price="1.000")
-    assert filters["PRICE_FILTER"] == {"minPrice": "1.000", "maxPrice": "9000000000.000", "tickSize": "0.005"}
-    assert filters["LOT_SIZE"] == {"minQty": "7", "maxQty": "8999999995", "stepSize": "7"}
-    assert filters["NOTIONAL"].items() >= {"minNotional": "0", "maxNotional": "9000000000"}.items()
+    assert filters["PRICE_FILTER"] == {
+        "minPrice": "1.00000000",
+        "maxPrice": "9000000000.00000000",
+        "tickSize": "0.00500000",
+    }
+    assert filters["LOT_SIZE"] == {"minQty": "7.00000000", "maxQty": "8999999995.00000000", "stepSize": "7.00000000"}
+    assert filters["NOTIONAL"].items() >= {"minNotional": "0.00000000", "maxNotional": "9000000000.00000000"}.items()
     filters = filters_of(market("ACME"), min_amount="50", max_amount="1" + "0" * 15, max_quantity="20000000000")
-    assert filters["NOTIONAL"].items() >= {"minNotional": "50", "maxNotional": "9000000000000"}.items()
-    assert filters["LOT_SIZE"]["maxQty"] == "20000000000"
+    assert (
+        filters["NOTIONAL"].items() >= {"minNotional": "50.00000000", "maxNotional": "9000000000000.00000000"}.items()
+    )
+    assert filters["LOT_SIZE"]["maxQty"] == "20000000000.00000000"
     assert filters_of(market("FINE", lot="0." + "0" * 17 + "1"))["LOT_SIZE"]["maxQty"] == "9.223372036854775807"
 
 
@@ -57,19 +64,24 @@ def test_filters_are_the_rules_of_the_instrument_within_the_numbers_of_clients()
     ],
 )
 def test_of_a_tick_table_the_filter_has_the_step_at_the_last_price(rules, last_price, wanted):
-    assert " ".join(filters_of(market("ACME", "0.01"), last_price, **rules)["PRICE_FILTER"].values()) == wanted
+    found = filters_of(market("ACME", "0.01"), last_price, **rules)["PRICE_FILTER"]
+    assert [*found.values()] == [price + "000000" for price in wanted.split()]
 
 
 def test_fees_are_those_that_a_market_charges():
     def rates(**status):
         return [*fee_row(pb.InstrumentStatusResponse(**status)).values()][1:]
 
-    assert rates(rules={"taker_fee": 1000}) == ["0", "0"], "it books no positions"
-    assert rates(rules={"taker_fee": 1000, "maker_rebate": 1}, instrument={"assets": {}}) == ["-0.000001", "0.001"]
+    assert rates(rules={"taker_fee": 1000}) == ["0.00000000", "0.00000000"], "it books no positions"
+    assert rates(rules={"taker_fee": 1000, "maker_rebate": 1}, instrument={"assets": {}}) == [
+        "-0.00000100",
+        "0.00100000",
+    ]
 
 
 def test_an_empty_side_has_the_decimals_of_the_other():
-    assert [*best_prices("A", [], [("9.50", "1.000")]).values()] == ["A", "0.00", "0.000", "9.50", "1.000"]
+    asks = pairs([pb.Level(price="9.5", quantity="1")])
+    assert [*best_prices("A", [], asks).values()] == ["A", "0.00000000", "0.00000000", "9.50000000", "1.00000000"]
 
 
 def test_a_symbol_in_an_address_may_have_any_character():

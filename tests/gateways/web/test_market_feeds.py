@@ -69,7 +69,7 @@ async def test_candles_and_tickers_count_each_trade_once(nodes):
     for number, step_ms in enumerate((0, 300, 1000, 9000, 61_000, 0, 1000), 1):
         nodes.trade(now_ms := now_ms + step_ms, quantity=str(number))
         await feed._tell_sums(now_ms)
-        volume = str(sum(int(trade.quantity) for trade in nodes.trades))
+        volume = f"{sum(int(trade.quantity) for trade in nodes.trades):.8f}"
         assert (candles[-1]["k"]["v"], days[-1]["v"], days[-1]["n"]) == (volume, volume, number)
 
 
@@ -80,7 +80,11 @@ async def test_a_complete_candle_has_the_trades_that_the_feed_has_not_sent_yet(n
     await feed._tell_sums(START_MS)
     nodes.trade(START_MS + 59_999, "130")
     await feed._tell_sums(START_MS + 60_001)
-    assert [(event["k"]["c"], event["k"]["x"]) for event in events] == [("100", False), ("130", True), ("130", False)]
+    assert [(event["k"]["c"], event["k"]["x"]) for event in events] == [
+        ("100.00000000", False),
+        ("130.00000000", True),
+        ("130.00000000", False),
+    ]
 
 
 async def test_a_stream_of_candles_is_interrupted_when_the_present_one_is_no_longer_kept_whole(nodes):
@@ -100,10 +104,10 @@ async def test_tickers_have_the_best_prices_and_lose_the_trades_of_yesterday(nod
     for now_ms in (START_MS + 86_400_000, START_MS + 86_400_001):
         await feed._tell_sums(now_ms)
     assert [(event["b"], event["o"], event["Q"], event["v"]) for event in whole] == [
-        ("99", "90", "2", "7"),
-        ("99", "100", "2", "2"),
+        ("99.00000000", "90.00000000", "2.00000000", "7.00000000"),
+        ("99.00000000", "100.00000000", "2.00000000", "2.00000000"),
     ]
-    assert short[1]["c"] == "100"
+    assert short[1]["c"] == "100.00000000"
 
 
 async def test_each_candle_is_told_as_complete_and_a_quiet_market_needs_no_further_sums(nodes):
@@ -149,7 +153,10 @@ async def test_the_best_prices_are_those_of_a_whole_book(monkeypatch):
         nodes.next.set()
     await turns()
     await feed.stop()
-    assert [(event["b"], event["B"], event["a"]) for event in events] == [("99", "1", "101"), ("99", "7", "101")]
+    assert [(event["b"], event["B"], event["a"]) for event in events] == [
+        ("99.00000000", "1.00000000", "101.00000000"),
+        ("99.00000000", "7.00000000", "101.00000000"),
+    ]
 
 
 async def test_levels_that_a_whole_book_lacks_are_told_as_empty():
@@ -163,7 +170,10 @@ async def test_levels_that_a_whole_book_lacks_are_told_as_empty():
     async with aclosing(aiter(LiveBook(Nodes(), "ACME"))) as books:
         await anext(books)
         changes = (await anext(books)).changes
-    assert [*map(pairs, changes)] == [[("99", "0"), ("98", "7")], [("101", "0"), ("102", "1")]]
+    assert [*map(pairs, changes)] == [
+        [("99.00000000", "0.00000000"), ("98.00000000", "7.00000000")],
+        [("101.00000000", "0.00000000"), ("102.00000000", "1.00000000")],
+    ]
 
 
 async def test_the_best_levels_are_told_before_they_change():
@@ -177,7 +187,13 @@ async def test_the_best_levels_are_told_before_they_change():
     feed = BookFeed(SimpleNamespace(follow=lambda symbol: LiveBook(Nodes(), symbol)), MACHINE_CLOCK, "ACME")
     following = asyncio.create_task(feed.follow())
     await turns()
-    assert followed(feed, "depth5") == [{"lastUpdateId": 3, "bids": [["99", "1"], ["98", "1"]], "asks": [["101", "1"]]}]
+    assert followed(feed, "depth5") == [
+        {
+            "lastUpdateId": 3,
+            "bids": [["99.00000000", "1.00000000"], ["98.00000000", "1.00000000"]],
+            "asks": [["101.00000000", "1.00000000"]],
+        }
+    ]
     assert followed(feed, "depth") == []
     following.cancel()
 

@@ -13,6 +13,7 @@ from matchengine.gateways.web.candles import INTERVALS, interval_start, next_sta
 from matchengine.gateways.web.clocks import MovableClock
 from matchengine.gateways.web.market_history import MarketHistory
 from matchengine.gateways.web.market_methods import average_price, candles, day
+from matchengine.gateways.web.numbers import fixed
 from matchengine.gateways.web.outcome import outcome_of
 from matchengine.gateways.web.parameters import Parameters
 
@@ -70,16 +71,22 @@ def test_candles_have_the_trades_of_their_intervals(market, interval):
         for row in rows:
             inside = [trade for time_ms, trade in trades if row[0] <= time_ms <= row[6]]
             prices = [each.price for each in inside] or [[t.price for time_ms, t in trades if time_ms < row[0]][-1]]
-            assert row[1:5] == [prices[0], max(prices, key=int), min(prices, key=int), prices[-1]]
+            assert row[1:5] == [*map(fixed, (prices[0], max(prices, key=int), min(prices, key=int), prices[-1]))]
             bought = sum(trade.trade_id % 2 for trade in inside)
-            assert (row[5], row[8], row[9]) == (str(5 * len(inside)), len(inside), str(5 * bought))
+            assert (row[5], row[8], row[9]) == (f"{5 * len(inside):.8f}", len(inside), f"{5 * bought:.8f}")
 
 
 def test_candles_begin_with_the_first_trade_and_end_now(market):
     assert market.minutes() == []
     market.trade(START_MS, "10"), market.trade(START_MS + 3 * MINUTE, "12")
     market.now_ms += 4 * MINUTE
-    everything = [(0, "10", 1), (1, "10", 0), (2, "10", 0), (3, "12", 1), (4, "12", 0)]
+    everything = [
+        (0, "10.00000000", 1),
+        (1, "10.00000000", 0),
+        (2, "10.00000000", 0),
+        (3, "12.00000000", 1),
+        (4, "12.00000000", 0),
+    ]
     assert market.minutes() == market.minutes(startTime=1) == market.minutes(endTime=2**63 - 1) == everything
     assert market.minutes(startTime=0, limit=1) == everything[:1]
     assert market.minutes(startTime=START_MS + 1, limit=2) == everything[1:3]
@@ -89,16 +96,16 @@ def test_candles_begin_with_the_first_trade_and_end_now(market):
 def test_a_first_trade_from_a_clock_that_was_ahead_hides_no_later_candles(market):
     market.trade(START_MS + 5 * MINUTE, "9"), market.trade(START_MS + MINUTE, "7")
     market.now_ms += MINUTE
-    assert market.minutes() == [(1, "7", 1)]
+    assert market.minutes() == [(1, "7.00000000", 1)]
 
 
 def test_a_quiet_market_has_its_last_price(market):
-    assert (market.ask(day)["lastPrice"], market.ask(average_price)["price"]) == ("0", "0")
+    assert (market.ask(day)["lastPrice"], market.ask(average_price)["price"]) == ("0.00000000", "0.00000000")
     market.trade(START_MS, "90"), market.trade(START_MS, "91", "15")
-    assert (market.ask(day)["lastQty"], market.ask(average_price)["price"]) == ("15", "90.75000000")
+    assert (market.ask(day)["lastQty"], market.ask(average_price)["price"]) == ("15.00000000", "90.75000000")
     market.now_ms += 25 * HOUR
-    assert [market.ask(day)[name] for name in ("lastPrice", "volume", "count")] == ["91", "0", 0]
-    assert market.ask(average_price)["price"] == "91"
+    assert [market.ask(day)[name] for name in ("lastPrice", "volume", "count")] == ["91.00000000", "0.00000000", 0]
+    assert market.ask(average_price)["price"] == "91.00000000"
 
 
 async def test_pollers_share_their_sums_and_still_see_each_trade(market):
@@ -158,19 +165,23 @@ def test_what_is_beyond_the_retention_is_named_and_the_rest_is_told(market):
         market.trade(START_MS + int(minute * MINUTE), price)
     market.now_ms += 4 * MINUTE
     market.complete_since = (kept_ms := START_MS + 90_000) * 1_000_000
-    kept = [(2, "11", 0), (3, "12", 1), (4, "12", 0)]
+    kept = [(2, "11.00000000", 0), (3, "12.00000000", 1), (4, "12.00000000", 0)]
     assert market.minutes() == market.minutes(startTime=0) == market.minutes(startTime=kept_ms) == kept
     for values in ({"startTime": START_MS}, {"endTime": START_MS}, {"interval": "1h"}):
         refusal = market.ask(candles, **{"interval": "1m", **values})
         assert (refusal["code"], refusal["data"]) == (-1127, {"completeSince": kept_ms})
         assert refusal["msg"].endswith("no longer kept, complete since 2027-01-15T08:01:30Z")
-    assert [market.ask(day)[name] for name in ("openTime", "openPrice", "count")] == [kept_ms, "11", 2]
+    assert [market.ask(day)[name] for name in ("openTime", "openPrice", "count")] == [kept_ms, "11.00000000", 2]
 
 
 def test_a_market_without_a_kept_trade_has_its_last_price(market):
     market.trade(START_MS, "10")
     market.now_ms += 2 * MINUTE
     market.complete_since = (START_MS + MINUTE) * 1_000_000
-    assert market.minutes() == [(1, "10", 0), (2, "10", 0)]
+    assert market.minutes() == [(1, "10.00000000", 0), (2, "10.00000000", 0)]
     assert market.ask(candles, interval="1m", startTime=START_MS)["code"] == -1127
-    assert [market.ask(day)[name] for name in ("openTime", "lastPrice", "count")] == [START_MS + MINUTE, "10", 0]
+    assert [market.ask(day)[name] for name in ("openTime", "lastPrice", "count")] == [
+        START_MS + MINUTE,
+        "10.00000000",
+        0,
+    ]

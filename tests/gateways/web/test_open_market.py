@@ -35,7 +35,7 @@ def test_the_market_is_open_to_a_funded_visitor_until_it_is_interrupted(tmp_path
             query += f"&signature={hmac.digest(secret.encode(), query.encode(), 'sha256').hex()}"
             order = urllib.request.Request(f"http://{address}/api/v3/order?{query}", b"", {"X-MBX-APIKEY": key})
             with urllib.request.urlopen(order, timeout=60) as response:
-                assert json.load(response)["origQty"] == "100"
+                assert json.load(response)["origQty"] == "100.00000000"
         market.send_signal(signal.SIGINT)
         market.stdout.read()
         assert market.wait(60) == 0

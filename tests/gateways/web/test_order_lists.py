@@ -55,8 +55,8 @@ async def place(trader, socket, **terms):
     assert told(events) == ["EXEC_STARTED list", "NEW NEW loss ", "NEW NEW profit "]
     assert {event["g"] for event in events} == {placed["orderListId"]}
     assert [(event["w"], "W" in event, event["P"]) for event in events[1:]] == [
-        (False, False, "90.00"),
-        (True, True, "0"),
+        (False, False, "90.00000000"),
+        (True, True, "0.00000000"),
     ]
     assert [order["clientOrderId"] for order in placed["orderReports"]] == ["loss", "profit"]
     del placed["orderReports"]
@@ -107,10 +107,10 @@ async def stop_loss(trader, other, socket):
     await other.new_order("ACME", SELL, "1", "90", cl_ord_id=4)
     events = await hear(socket, 4)
     assert told(events) == ["NEW NEW loss ", "EXPIRED EXPIRED profit ", "ALL_DONE list", "TRADE FILLED loss "]
-    assert [(event["o"], event["P"]) for event in events[::3]] == [("STOP_LOSS_LIMIT", "90.00")] * 2
+    assert [(event["o"], event["P"]) for event in events[::3]] == [("STOP_LOSS_LIMIT", "90.00000000")] * 2
     assert events[0]["I"] < events[1]["I"] < events[3]["I"]
     order = await ask(trader, "GET order", **ACME, orderId=list_id)
-    assert [order[name] for name in ("type", "stopPrice", "orderListId")] == ["STOP_LOSS_LIMIT", "90.00", list_id]
+    assert [order[name] for name in ("type", "stopPrice", "orderListId")] == ["STOP_LOSS_LIMIT", "90.00000000", list_id]
     return list_id
 
 
@@ -133,8 +133,8 @@ async def cancel_all(trader):
     terms = {"price": 110, "stopPrice": 80, "stopLimitPrice": 79, "stopLimitTimeInForce": "GTC"}
     placed = await ask(trader, "POST order/oco", **SALE, **terms)
     assert [(order["type"], order["price"]) for order in placed["orderReports"]] == [
-        ("STOP_LOSS_LIMIT", "79.00"),
-        ("LIMIT_MAKER", "110.00"),
+        ("STOP_LOSS_LIMIT", "79.00000000"),
+        ("LIMIT_MAKER", "110.00000000"),
     ]
     listed, alone = await ask(trader, "DELETE openOrders", **ACME)
     assert (listed["orders"], listed["listOrderStatus"]) == (placed["orders"], "ALL_DONE")

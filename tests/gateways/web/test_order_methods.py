@@ -12,6 +12,7 @@ from matchengine.gateways.web.account_methods import own_trades
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.order_answers import execution_report, queried
+from matchengine.gateways.web.order_counts import UnfilledOrders
 from matchengine.gateways.web.order_methods import amend, cancel, cancel_all, place
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
@@ -24,7 +25,8 @@ ORDER = {"side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": "10",
 class Gateway:
     """Gives these answers to its commands, and notes their kinds.  It is its own reader, which does not answer."""
 
-    settings, account, level = SimpleNamespace(quote="USD"), 7, NEWEST_LEVEL
+    settings, account, level = SimpleNamespace(quote="USD", strict=None), 7, NEWEST_LEVEL
+    unfilled = UnfilledOrders(None)
 
     def __init__(self, *answers):
         self.steps, self.orders, self._answers = [], self, iter(answers)
@@ -60,21 +62,21 @@ async def test_a_cancellation_is_told_without_the_journal_and_nothing_is_guessed
     answer = await use(method, Gateway([report("4", "0", "4")]), **values)
     found = answer[0] if method is cancel_all else answer
     names = ("status", "executedQty", "origQty", "cummulativeQuoteQty", "transactTime")
-    assert [found[name] for name in names] == ["CANCELED", "4", "-1", "-1", 8]
+    assert [found[name] for name in names] == ["CANCELED", "4.00000000", "-1.00000000", "-1.00000000", 8]
 
 
 async def test_an_amendment_does_not_wait_for_a_list_that_is_not_read_in_time():
     gateway = Gateway([report("5", "4", "4", order_qty="8", ord_type=pb.ORD_TYPE_STOP_LIMIT)])
-    assert (await use(amend, gateway, 0, orderId="3", newQty="8"))["amendedOrder"]["qty"] == "8"
+    assert (await use(amend, gateway, 0, orderId="3", newQty="8"))["amendedOrder"]["qty"] == "8.00000000"
 
 
 async def test_fills_whose_commission_is_not_known_are_left_out():
     own, others = (report("F", "6", "4", last_px="4.50", last_qty="4", trade_id=1, order_id=each) for each in (3, 2))
     found = await use(place, Gateway([report("0", "10", "0"), own, others]), **ORDER)
-    assert (found["executedQty"], "fills" in found) == ("4", False)
+    assert (found["executedQty"], "fills" in found) == ("4.00000000", False)
     own.fee, own.liquidity = "0.02", pb.LIQUIDITY_TAKER
     found = await use(place, Gateway([report("0", "10", "0"), own, others]), **ORDER)
-    assert [fill["commission"] for fill in found["fills"]] == ["0.02"]
+    assert [fill["commission"] for fill in found["fills"]] == ["0.02000000"]
 
 
 async def test_half_a_pair_that_has_traded_is_not_told_as_rejected():

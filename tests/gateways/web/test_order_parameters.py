@@ -108,10 +108,10 @@ async def try_out(trader, other):
         ({"quantity": "1.5"}, -1111),
         ({"quantity": 51}, -1013),
         ({"quantity": 1, "price": 19}, -1013),
-        ({"price": -1}, -1013),
+        ({"price": -1}, -1100),
         ({"price": 9}, -1013),
         ({"price": "80.25"}, -1013),
-        ({"icebergQty": 1, "timeInForce": "IOC"}, -1013),
+        ({"icebergQty": 1, "timeInForce": "IOC"}, -1014),
         ({"newClientOrderId": "x" * 37}, -1100),
         ({"symbol": "NONE"}, -1121),
         ({"strategyId": 1}, -1020),
@@ -146,10 +146,10 @@ async def rename(trader):
         assert code_of(await ask(trader, "PUT order/amend/keepPriority", **OPEN, **terms)) == -2038
     amended = await ask(trader, "PUT order/amend/keepPriority", **OPEN, newQty=3, newClientOrderId="new")
     assert [amended["amendedOrder"][name] for name in ("origClientOrderId", "clientOrderId")] == ["open", "new"]
-    assert (await ask(trader, "GET order", **ACME, origClientOrderId="new"))["origQty"] == "3"
+    assert (await ask(trader, "GET order", **ACME, origClientOrderId="new"))["origQty"] == "3.00000000"
     assert code_of(await ask(trader, "GET order", **OPEN)) == -2013
     (row,) = await ask(trader, "GET order/amendments", **ACME, orderId=order_id)
-    assert (row["origQty"], row["newQty"], row["executionId"]) == ("5", "3", amended["executionId"])
+    assert (row["origQty"], row["newQty"], row["executionId"]) == ("5.00000000", "3.00000000", amended["executionId"])
     later = {"orderId": order_id, "fromExecutionId": row["executionId"] + 1}
     assert await ask(trader, "GET order/amendments", **ACME, **later) == []
 
@@ -180,15 +180,15 @@ async def change(trader, other):
     await other.new_order("ACME", SELL, "1", "95", cl_ord_id=6)
     maker = await ask(trader, "POST order", **BID | {"type": "LIMIT_MAKER"})
     changed = await put(maker, price=92, quantity=7)
-    assert [changed[name] for name in ("type", "price", "origQty")] == ["LIMIT_MAKER", "92.00", "7"]
+    assert [changed[name] for name in ("type", "price", "origQty")] == ["LIMIT_MAKER", "92.00000000", "7.00000000"]
     stop = await ask(trader, "POST order", **SALE, type="STOP_LOSS", stopPrice=80)
-    assert (await put(stop, stopPrice=85))["stopPrice"] == "85.00"
+    assert (await put(stop, stopPrice=85))["stopPrice"] == "85.00000000"
     refused = [await put(maker, price=95), await put(stop, stopPrice=90), await put(stop)]
     assert [*map(code_of, refused)] == [-2010, -2010, -1102]
 
 
 async def tell_rates(trader):
-    rates = {"maker": "0.001", "taker": "0.002"}
+    rates = {"maker": "0.00100000", "taker": "0.00200000"}
     tried = await ask(trader, "POST order/test", **BID, computeCommissionRates="true")
     assert tried["standardCommissionForOrder"] == rates
     assert (await ask(trader, "GET account/commission", **ACME))["standardCommission"].items() >= rates.items()

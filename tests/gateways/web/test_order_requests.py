@@ -69,7 +69,7 @@ def test_terms_are_translated(text, terms):
         ("type=MARKET&price=1", -1106),
         ("type=MARKET&timeInForce=GTX", -1115),
         ("type=STOP_LOSS&trailingAmount=1&trailingDelta=5", -1128),
-        ("type=STOP_LOSS&trailingAmount=1%25", -1102),
+        ("type=STOP_LOSS&trailingAmount=1%25", -1100),
         (f"{LIMIT}&pegFloating=true", -1104),
         ("type=MARKET&quoteOrderQty=5", -1106),
         ("type=STOP_LOSS", -1128),

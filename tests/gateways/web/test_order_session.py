@@ -10,6 +10,7 @@ from matchengine.gateways.web import order_session
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.clocks import MACHINE_CLOCK
+from matchengine.gateways.web.order_counts import UnfilledOrders
 from matchengine.gateways.web.order_methods import cancel_all
 from matchengine.gateways.web.order_session import OrderSession
 from matchengine.gateways.web.parameters import Parameters
@@ -70,6 +71,7 @@ async def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
         return pb.SubmitResponse(reports=reports)
 
     gateway = SimpleNamespace(orders=SimpleNamespace(send=send), note_changes=lambda _reports: None)
+    gateway.unfilled = UnfilledOrders(None)
     with pytest.raises(ApiError) as caught:
         await cancel_all(gateway, Call(Parameters({"symbol": "ACME"}), 7))
     assert caught.value.code == code

@@ -71,12 +71,18 @@ async def test_each_kind_of_request_takes_effect_once():
 async def buy(trader, other):
     order = trader.sign("POST", "order", **MARKET, newClientOrderId="mine")
     first, *others = await asyncio.gather(order(), order(other), order())
-    assert (first["status"], [*others, await order(other)], await trader.held()) == ("FILLED", [first] * 3, "3")
+    assert (first["status"], [*others, await order(other)], await trader.held()) == (
+        "FILLED",
+        [first] * 3,
+        "3.00000000",
+    )
     again = await trader.sign("POST", "order", **MARKET, newClientOrderId="mine")()
-    assert (again["orderId"], await trader.held()) == (first["orderId"] + 1, "6"), "a new request with a free id"
+    assert (again["orderId"], await trader.held()) == (first["orderId"] + 1, "6.00000000"), (
+        "a new request with a free id"
+    )
     nameless = trader.sign("POST", "order", **MARKET)
     await asyncio.gather(nameless(), nameless())
-    assert await trader.held() == "12", "a bot may mean two equal orders in one millisecond"
+    assert await trader.held() == "12.00000000", "a bot may mean two equal orders in one millisecond"
 
 
 async def buy_by_websocket(trader, other):
@@ -89,7 +95,7 @@ async def buy_by_websocket(trader, other):
             for _ in range(2):
                 await api.send(json.dumps({"id": 1, "method": "order.place", "params": values}))
             answers += [json.dumps(json.loads(await api.recv())["result"]) for _ in range(2)]
-    assert (len(set(answers)), await trader.held()) == (1, "15")
+    assert (len(set(answers)), await trader.held()) == (1, "15.00000000")
 
 
 async def change(trader, other):
@@ -122,7 +128,7 @@ async def change(trader, other):
     await trader.sign("POST", "order", **named)()
     for request, first in sent:
         assert without_detail(await request()) == without_detail(first)
-    assert (await trader.open_orders(), await trader.held()) == ([("a", "3")], "21")
+    assert (await trader.open_orders(), await trader.held()) == ([("a", "3.00000000")], "21.00000000")
 
 
 def without_detail(answer):
@@ -217,7 +223,7 @@ async def test_the_first_answer_outlives_gateway_leader_and_log(tmp_path):
         for node in cluster.nodes:
             node.start()
         await cluster.until("the restored nodes answer", is_answered)
-        assert await trader.held() == "3"
+        assert await trader.held() == "3.00000000"
 
 
 @pytest.mark.ci
@@ -246,7 +252,7 @@ async def test_a_gateway_before_its_cluster_below_the_level_and_beside_another_c
 
 
 async def upgrade(trader, cluster):
-    for held, told in (("6", "`matchengine cluster upgrade`"), ("9", "the gateway keeps to cluster")):
+    for held, told in (("6.00000000", "`matchengine cluster upgrade`"), ("9.00000000", "the gateway keeps to cluster")):
         await cluster.until(f"the log has {told}", partial(has_logged, trader.gateway, told))
         order = trader.sign("POST", "order", **MARKET, newClientOrderId="mine")
         assert [(await order())["status"] for _ in range(2)] == ["FILLED"] * 2

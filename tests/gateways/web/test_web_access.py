@@ -94,7 +94,7 @@ def ask_by_rest(address, key, teacher):
     assert request(address, "GET", "rateLimit/order", key)[2] == [
         {"rateLimitType": "ORDERS", "interval": "SECOND", "intervalNum": 1, "limit": 50, "count": 1}
     ]
-    fees = {"symbol": "ACME", "makerCommission": "0.001", "takerCommission": "0.002"}
+    fees = {"symbol": "ACME", "makerCommission": "0.00100000", "takerCommission": "0.00200000"}
     assert request(address, "GET", "/sapi/v1/asset/tradeFee", key, symbol="ACME")[2] == [fees]
     assert request(address, "GET", "/sapi/v1/system/status")[2]["status"] == 0
     assert "a key of operator teacher" in request(address, "POST", "order", teacher, **ORDER)[2]["detail"]
@@ -123,11 +123,13 @@ def choose_markets(address):
         assert {row["symbol"]: row["status"] for row in get("exchangeInfo", **values)["symbols"]} == wanted
     assert get("exchangeInfo", symbol="ACME", showPermissionSets="false")["symbols"][0]["permissionSets"] == []
     (short,) = get("ticker/24hr", type="MINI", symbolStatus="TRADING")
-    assert (len(short), short["volume"], "bidPrice" in short) == (12, "10", False)
+    assert (len(short), short["volume"], "bidPrice" in short) == (12, "10.00000000", False)
     (row,) = get("aggTrades", symbol="ACME")
     assert get("aggTrades", symbol="ACME", startTime=row["T"] * 1000, endTime=row["T"] * 1000) == [row]
     second = {"startTime": (row["T"] - 999) * 1000, "endTime": row["T"] * 1000}
-    assert [candle[5] for candle in get("klines", symbol="ACME", interval="1s", timeZone="0", **second)] == ["10"]
+    assert [candle[5] for candle in get("klines", symbol="ACME", interval="1s", timeZone="0", **second)] == [
+        "10.00000000"
+    ]
     for path, values, code in (
         ("exchangeInfo", {"symbol": "ACME", "symbolStatus": "TRADING"}, -1128),
         ("ticker/price", {"symbol": "ACME", "symbols": '["ACME"]'}, -1128),
@@ -168,7 +170,7 @@ async def log_on(first, second, key, with_secret, teacher):
     assert [await second.ask("v3/order.place", dict(reversed(order.items()))), second.has_limits] == [placed, False]
     assert await second.ask("order.place", stamped(**ORDER, newClientOrderId="once")) == -2010, "this is another one"
     assert await second.ask("userDataStream.subscribe") == {"subscriptionId": 0}
-    assert (await second.ask("depth", signed(key, symbol="ACME")))["bids"] == [["5.00", "2"]]
+    assert (await second.ask("depth", signed(key, symbol="ACME")))["bids"] == [["5.00000000", "2.00000000"]]
 
     # The answer to a subscription comes behind all earlier events of the account.
     assert await first.ask("userDataStream.subscribe.signature", signed(key)) == -2035

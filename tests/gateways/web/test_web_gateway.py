@@ -24,8 +24,8 @@ async def test_a_gateway_keeps_its_rules_and_nothing_else():
         await lose_the_session(gateway)
         async with another_gateway(gateway.directory, gateway.node) as other:
             (order,) = await other.ask("openOrders")
-            assert (order["price"], order["origQty"]) == ("92.00", "5")
-            assert (await other.ask("ticker/24hr"))["volume"] == "40"
+            assert (order["price"], order["origQty"]) == ("92.00000000", "5.00000000")
+            assert (await other.ask("ticker/24hr"))["volume"] == "40.00000000"
 
 
 def refuse(gateway):
@@ -47,7 +47,7 @@ def change(gateway):
     placed = gateway.signed("POST", "/api/v3/order", key, **LIMIT, side="BUY", price="90.00")
     target = {"symbol": "ACME", "orderId": placed["orderId"]}
     amended = gateway.signed("PUT", "/api/v3/order/amend/keepPriority", key, **target, newQty="3")
-    assert amended["amendedOrder"]["qty"] == "3"
+    assert amended["amendedOrder"]["qty"] == "3.00000000"
     assert gateway.signed("PUT", "/api/v3/order/amend/keepPriority", key, **target, newQty="4")["code"] == -2038
 
     replacement = {**LIMIT, "side": "BUY", "price": "91.00", "cancelReplaceMode": "STOP_ON_FAILURE"}
@@ -60,9 +60,12 @@ def change(gateway):
     other = gateway.key(8)
     assert gateway.signed("DELETE", "/api/v3/order", other, **target)["code"] == -2011, "it belongs to account 7"
     canceled = gateway.signed("DELETE", "/api/v3/openOrders", key, symbol="ACME")
-    assert [(order["price"], order["status"]) for order in canceled] == [("91.00", "CANCELED"), ("90.00", "CANCELED")]
+    assert [(order["price"], order["status"]) for order in canceled] == [
+        ("91.00000000", "CANCELED"),
+        ("90.00000000", "CANCELED"),
+    ]
     known = gateway.signed("GET", "/api/v3/allOrders", key, symbol="ACME")
-    assert [order["origQty"] for order in known] == ["3", "5"]
+    assert [order["origQty"] for order in known] == ["3.00000000", "5.00000000"]
 
 
 async def count_down(gateway):
@@ -74,14 +77,16 @@ async def count_down(gateway):
 
     assert post("order", **LIMIT | {"timeInForce": "DAY"}, side="BUY", price="90")["status"] == "NEW"
     assert post("order", **LIMIT, side="BUY", price="90", minQty="2")["status"] == "EXPIRED"
-    assert post("order", **LIMIT, side="BUY", pegPriceType="PRIMARY_PEG", pegOffsetAmount="-0.5")["price"] == "89.50"
+    assert (
+        post("order", **LIMIT, side="BUY", pegPriceType="PRIMARY_PEG", pegOffsetAmount="-0.5")["price"] == "89.50000000"
+    )
     assert post("order", **LIMIT, side="BUY", pegPriceType="MIDPOINT_PEG", pegFloating="true")["status"] == "NEW"
     assert post("countdownCancelAll", countdownTime=1, symbol="ACME")["code"] == -1104
     assert post("countdownCancelAll", countdownTime=60_000) == {"countdownTime": "60000"}
-    until = {"timeInForce": "GTD", "goodTillDate": 7_000_000_000_000, "icebergQty": "1"}
-    assert post("order", **LIMIT | until, side="BUY", price="80")["icebergQty"] == "1"
+    until = {"timeInForce": "GTD", "goodTillDate": 7_000_000_000_000, "icebergQty": "1.00000000"}
+    assert post("order", **LIMIT | until, side="BUY", price="80")["icebergQty"] == "1.00000000"
     day, _, _, iceberg = gateway.signed("GET", "/api/v3/openOrders", key)
-    assert (day["timeInForce"], day["icebergQty"]) == ("DAY", "0")
+    assert (day["timeInForce"], day["icebergQty"]) == ("DAY", "0.00000000")
     assert {name: iceberg[name] for name in until} == until
     post("countdownCancelAll", countdownTime=1)
     while gateway.signed("GET", "/api/v3/openOrders", key):  # noqa: ASYNC110
@@ -105,11 +110,11 @@ async def follow(gateway):
         key = gateway.key(7)
         await asyncio.to_thread(gateway.signed, "POST", "/api/v3/order", key, **LIMIT, side="BUY", price="92.00")
         events = {(event := json.loads(await streams.recv()))["stream"]: event["data"] for _ in range(2)}
-        assert events["acme@depth"]["b"] == [["92.00", "5"]]
-        assert events["acme@bookTicker"]["b"] == "92.00"
+        assert events["acme@depth"]["b"] == [["92.00000000", "5.00000000"]]
+        assert events["acme@bookTicker"]["b"] == "92.00000000"
         await api.send(json.dumps({"id": "b", "method": "depth", "params": {"symbol": "ACME", "limit": 5}}))
         book = json.loads(await api.recv())["result"]
-        assert (book["lastUpdateId"], book["bids"]) == (events["acme@depth"]["u"], [["92.00", "5"]])
+        assert (book["lastUpdateId"], book["bids"]) == (events["acme@depth"]["u"], [["92.00000000", "5.00000000"]])
 
 
 async def trade(node):

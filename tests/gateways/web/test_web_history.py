@@ -33,12 +33,15 @@ async def test_a_new_gateway_pages_through_all_that_has_happened_before_it():
             order = await trader.ask("order", origClientOrderId="at-12")
             assert [order[name] for name in ("status", "origQty", "cummulativeQuoteQty")] == [
                 "FILLED",
-                "10",
-                "120.00",
+                "10.00000000",
+                "120.00000000",
             ]
             assert [row["id"] for row in await trader.ask("myTrades", orderId=order["orderId"])] == [2]
             assert (await trader.ask("order", origClientOrderId="never"))["code"] == -2013
-            assert [(await trader.ask("ticker/24hr"))[name] for name in ("volume", "lastPrice")] == ["50", "15.00"]
+            assert [(await trader.ask("ticker/24hr"))[name] for name in ("volume", "lastPrice")] == [
+                "50.00000000",
+                "15.00000000",
+            ]
             for interval in ("1s", "1M"):
                 assert sum(row[8] for row in await trader.ask("klines", interval=interval, startTime=1)) == 5
 
@@ -62,7 +65,7 @@ async def page(trader, path, start, name):
 
 
 async def test_answers_events_and_queries_have_the_terms_and_fees_of_an_order():
-    terms = {"type": "STOP_LOSS_LIMIT", "timeInForce": "DAY", "stopPrice": "150.00", "price": "151.00"}
+    terms = {"type": "STOP_LOSS_LIMIT", "timeInForce": "DAY", "stopPrice": "150.00000000", "price": "151.00000000"}
 
     async with acme_trader() as trader, trader.events() as socket, ExchangeClient(trader.node, account=8) as other:
         await other.new_order("ACME", SELL, "10", "100", cl_ord_id=1)
@@ -71,20 +74,20 @@ async def test_answers_events_and_queries_have_the_terms_and_fees_of_an_order():
         target = {"orderId": placed["orderId"]}
         amended = (await trader.ask("order/amend/keepPriority", "PUT", **target, newQty=30))["amendedOrder"]
         canceled = await trader.ask("order", "DELETE", **target)
-        assert [(fill["commission"], fill["commissionAsset"]) for fill in placed["fills"]] == [("2.00", "USD")]
+        assert [(fill["commission"], fill["commissionAsset"]) for fill in placed["fills"]] == [("2.00000000", "USD")]
         assert [(row["commission"], row["isMaker"]) for row in await trader.ask("myTrades")] == [
-            ("2.00", False),
-            ("1.00", True),
+            ("2.00000000", False),
+            ("1.00000000", True),
         ]
-        assert (amended["qty"], amended["cumulativeQuoteQty"]) == ("30", "2000.00")
-        assert (canceled["origQty"], canceled["cummulativeQuoteQty"]) == ("30", "2000.00")
+        assert (amended["qty"], amended["cumulativeQuoteQty"]) == ("30.00000000", "2000.00000000")
+        assert (canceled["origQty"], canceled["cummulativeQuoteQty"]) == ("30.00000000", "2000.00000000")
         events = [json.loads(await socket.recv())["event"] for _ in range(5)]
         assert [tuple(event[name] for name in "xqZnm") for event in events] == [
-            ("NEW", "40", "0", "0", False),
-            ("TRADE", "40", "1000.00", "2.00", False),
-            ("TRADE", "40", "2000.00", "1.00", True),
-            ("REPLACED", "30", "2000.00", "0", False),
-            ("CANCELED", "30", "2000.00", "0", False),
+            ("NEW", "40.00000000", "0.00000000", "0.00000000", False),
+            ("TRADE", "40.00000000", "1000.00000000", "2.00000000", False),
+            ("TRADE", "40.00000000", "2000.00000000", "1.00000000", True),
+            ("REPLACED", "30.00000000", "2000.00000000", "0.00000000", False),
+            ("CANCELED", "30.00000000", "2000.00000000", "0.00000000", False),
         ]
 
         await trader.ask("order", "POST", **terms, side="BUY", quantity=1)
@@ -120,15 +123,15 @@ async def test_beyond_the_retention_every_route_says_since_when_the_record_is_co
             refusal = await trader.ask(path, **values)
             assert (refusal["code"], "no longer kept, complete since 2" in refusal["msg"]) == (-1127, True), path
         (still,) = await trader.ask("openOrders")
-        assert (still["time"], still["origQty"]) == (resting["transactTime"], "5")
+        assert (still["time"], still["origQty"]) == (resting["transactTime"], "5.00000000")
         await trade(address, 12)
         refusal = await trader.ask("myTrades", fromId=0)
         for values in ({}, {"startTime": refusal["data"]["completeSince"]}):
-            assert [row["price"] for row in await trader.ask("myTrades", **values)] == ["12.00"]
+            assert [row["price"] for row in await trader.ask("myTrades", **values)] == ["12.00000000"]
         await trade(address, 13, symbol="YOUNG")
         await trader.ask("exchangeInfo")
         assert len(await trader.ask("aggTrades", symbol="YOUNG", startTime=1)) == 1
-        assert (await trader.ask("klines", symbol="YOUNG", interval="1d", startTime=1))[0][4] == "13"
+        assert (await trader.ask("klines", symbol="YOUNG", interval="1d", startTime=1))[0][4] == "13.00000000"
 
 
 @asynccontextmanager
@@ -162,7 +165,7 @@ async def test_a_gateway_goes_on_with_a_restored_cluster(tmp_path, caplog, monke
             await command("backup", backup, "--addresses", address)
             await trade(address, 21, 22)
             await trader.ask("order", "POST", **LIMIT, side="BUY", quantity=5, price=1)
-            assert (await trader.ask("ticker/24hr"))["highPrice"] == "22.00"
+            assert (await trader.ask("ticker/24hr"))["highPrice"] == "22.00000000"
             sockets = [await streams.enter_async_context(trader.events())]
             sockets.append(await streams.enter_async_context(connect(f"ws://{trader.address}/ws/acme@depth5")))
             await sockets[1].recv()
@@ -174,8 +177,8 @@ async def test_a_gateway_goes_on_with_a_restored_cluster(tmp_path, caplog, monke
                 assert (socket.close_code, socket.close_reason) == (1013, "the nodes answer for another cluster")
             while "code" in (fills := await trader.ask("myTrades")):
                 assert fills["code"] == -1001
-            assert [row["price"] for row in fills if row["id"] > 1] == ["13.00", "14.00"]
-            assert (await trader.ask("ticker/24hr"))["lastPrice"] == "14.00"
+            assert [row["price"] for row in fills if row["id"] > 1] == ["13.00000000", "14.00000000"]
+            assert (await trader.ask("ticker/24hr"))["lastPrice"] == "14.00000000"
             async with trader.events() as socket:
                 placed = await trader.ask("order", "POST", **LIMIT, side="BUY", quantity=5, price=2)
                 assert json.loads(await socket.recv())["event"]["i"] == placed["orderId"]

@@ -49,32 +49,32 @@ async def test_answers_and_events_follow_the_money():
 
         placed = await trader.ask("order", "POST", **ETH, **LIMIT, quantity=3, price=100)
         fee = {"commission": "0.00200000", "commissionAsset": "ETH"}
-        assert placed["fills"] == [{"price": "100.00", "qty": "2.00", **fee, "tradeId": 1}]
+        assert placed["fills"] == [{"price": "100.00000000", "qty": "2.00000000", **fee, "tradeId": 1}]
         assert (await trader.ask("myTrades", symbol="COIN"))[0].items() >= fee.items()
-        bought = {"EUR": ("700.0000", "100.0000"), "ETH": ("1.99800000", "0.00000000")}
+        bought = {"EUR": ("700.00000000", "100.00000000"), "ETH": ("1.99800000", "0.00000000")}
         assert await owned(trader) == bought
         assert await hear(socket, 4) == [
-            "NEW NEW 3.00 0 None",
-            {"EUR": ("700.0000", "300.0000")},
-            "TRADE PARTIALLY_FILLED 3.00 0.00200000 ETH",
+            "NEW NEW 3.00000000 0.00000000 None",
+            {"EUR": ("700.00000000", "300.00000000")},
+            "TRADE PARTIALLY_FILLED 3.00000000 0.00200000 ETH",
             bought,
         ]
 
         await other.bust(1)
         await other.withdraw(7, "EUR", "900", source="bank", number=1)
-        assert await owned(trader, omitZeroBalances="true") == {"EUR": ("0.0000", "1000.0000")}
+        assert await owned(trader, omitZeroBalances="true") == {"EUR": ("0.00000000", "1000.00000000")}
         await other.post_withdrawal("bank", 1)
         await other.deposit(7, "EUR", "5")
         assert await hear(socket, 6) == [
-            {"EUR": ("900.0000", "100.0000"), "ETH": ("0.00000000", "0.00000000")},
-            {"EUR": ("0.0000", "1000.0000")},
-            "EUR -900.0000",
-            {"EUR": ("0.0000", "100.0000")},
-            "EUR 5.0000",
-            {"EUR": ("5.0000", "100.0000")},
+            {"EUR": ("900.00000000", "100.00000000"), "ETH": ("0.00000000", "0.00000000")},
+            {"EUR": ("0.00000000", "1000.00000000")},
+            "EUR -900.00000000",
+            {"EUR": ("0.00000000", "100.00000000")},
+            "EUR 5.00000000",
+            {"EUR": ("5.00000000", "100.00000000")},
         ]
         order = await trader.ask("order", symbol="COIN", orderId=placed["orderId"])
-        assert (order["status"], order["executedQty"]) == ("PARTIALLY_FILLED", "2.00")
+        assert (order["status"], order["executedQty"]) == ("PARTIALLY_FILLED", "2.00000000")
         assert [row["isBusted"] for row in await trader.ask("myTrades", symbol="COIN")] == [True]
 
 
@@ -84,10 +84,10 @@ async def test_a_position_is_a_balance_only_under_a_name_that_no_asset_has():
         await trader.ask("order", "POST", **ETH, type="MARKET", quantity=1)
         await trade(address, 11)
         assert {asset: free for asset, (free, _) in (await owned(trader)).items()} == {
-            "ACME": "-10", "USD": "109.89", "ETH": "0.99900000", "EUR": "900.0000",
+            "ACME": "-10.00000000", "USD": "109.89000000", "ETH": "0.99900000", "EUR": "900.00000000",
         }  # fmt: skip
         await other.add_asset("USD", 2)
-        assert (await owned(trader))["USD"] == ("0", "0")
+        assert (await owned(trader))["USD"] == ("0.00000000", "0.00000000")
 
 
 async def test_a_market_order_ends_with_its_amount_or_with_the_funds():
@@ -95,11 +95,14 @@ async def test_a_market_order_ends_with_its_amount_or_with_the_funds():
         await other.new_order("COIN", SELL, "5", "500", cl_ord_id=2)
         names = ("status", "origQty", "executedQty", "cummulativeQuoteQty", "origQuoteOrderQty")
         spent = await trader.ask("order", "POST", **ETH, type="MARKET", quoteOrderQty="204")
-        assert [spent[name] for name in names] == ["FILLED", "2.00", "2.00", "200.0000", "204"]
-        assert (await hear(socket, 4))[::2] == ["NEW NEW 2.00 0 None", "TRADE FILLED 2.00 0.00200000 ETH"]
+        assert [spent[name] for name in names] == ["FILLED", "2.00000000", "2.00000000", "200.00000000", "204.00000000"]
+        assert (await hear(socket, 4))[::2] == [
+            "NEW NEW 2.00000000 0.00000000 None",
+            "TRADE FILLED 2.00000000 0.00200000 ETH",
+        ]
         await other.new_order("COIN", SELL, "1", "100", cl_ord_id=3)
         cut = await trader.ask("order", "POST", **ETH, type="MARKET", quantity=5)
-        assert [cut[name] for name in names] == ["EXPIRED", "5.00", "2.40", "800.0000", "0"]
+        assert [cut[name] for name in names] == ["EXPIRED", "5.00000000", "2.40000000", "800.00000000", "0.00000000"]
 
 
 async def test_a_take_profit_order_keeps_its_type_and_its_price():
@@ -107,9 +110,9 @@ async def test_a_take_profit_order_keeps_its_type_and_its_price():
         await trade(address, 100)
         sale = {"side": "SELL", "quantity": 1, "newOrderRespType": "RESULT"}
         for terms in (
-            {"type": "TAKE_PROFIT", "stopPrice": "110.00"},
-            {"type": "TAKE_PROFIT_LIMIT", "stopPrice": "110.00", "price": "109.00", "timeInForce": "GTC"},
-            {"type": "TAKE_PROFIT", "stopPrice": "120.00", "trailingDelta": 100},
+            {"type": "TAKE_PROFIT", "stopPrice": "110.00000000"},
+            {"type": "TAKE_PROFIT_LIMIT", "stopPrice": "110.00000000", "price": "109.00000000", "timeInForce": "GTC"},
+            {"type": "TAKE_PROFIT", "stopPrice": "120.00000000", "trailingDelta": 100},
         ):
             placed = await trader.ask("order", "POST", **sale, **terms)
             found = await trader.ask("order", orderId=placed["orderId"])

@@ -176,7 +176,7 @@ async def test_a_key_works_while_its_trader_has_the_account_and_tells_of_no_othe
         assert {name: (code_of(each), secrets_in(each)) for name, each in granted.items()} == {
             name: (0, set()) for name in granted
         }
-        assert granted["order.place"]["executedQty"] == "1"
+        assert granted["order.place"]["executedQty"] == "1.00000000"
         assert code_of(await way(web, "order.status", toms, ACME | {"orderId": 1})) == -2013
 
         await market.ada.revoke("tom")

@@ -84,7 +84,7 @@ async def drop(bot, interference):
         await connect(f"ws://{bot.address}/nowhere")
     async with connect(f"ws://{bot.address}/ws/acme@trade") as stream, connect(f"ws://{bot.address}/ws-api/v3") as api:
         await trade(bot.node, 11)
-        assert json.loads(await stream.recv())["p"] == "11.00"
+        assert json.loads(await stream.recv())["p"] == "11.00000000"
         with interference.doing(DrillFault(DrillFaultKind.SLOW_ANSWERS, 0)):
             await place(api, bot)
             await interference.until(lambda: interference.struck_s)

@@ -35,6 +35,18 @@ def missing(name: str, detail: str = "") -> ApiError:
     return ApiError(-1102, f"Mandatory parameter '{name}' was not sent, was empty/null, or malformed.", detail=detail)
 
 
+def illegal(name: str, pattern: str, detail: str) -> ApiError:
+    """The error for a parameter that does not have its form."""
+    return ApiError(
+        -1100, f"Illegal characters found in parameter '{name[:40]}'; legal range is '{pattern}'.", detail=detail
+    )
+
+
+def filter_failure(name: str, detail: str) -> ApiError:
+    """The error for an order that fails a filter."""
+    return ApiError(-1013, f"Filter failure: {name}", detail=detail)
+
+
 def not_listed(symbol: str) -> ApiError:
     """The error for a symbol that no market has."""
     return ApiError(*_BAD_SYMBOL, detail=wrong("symbol", symbol, "is not listed"))
@@ -80,15 +92,14 @@ _REJECTIONS: Final[dict[str, tuple[int, str] | tuple[int, str, int]]] = {
     "INVALID_EXPIRE_TIME": (-1115, "Invalid goodTillDate."),
     "NOT_IN_THIS_PHASE": (-1013, "Market is closed."),
     "NO_PRICE_FOR_PEG": (-1112, "No orders on book for symbol."),
-    "PRICE_MALFORMED": (-1100, "Illegal characters found in parameter 'price'."),
-    "PRICE_TOO_PRECISE": (-1111, "Parameter 'price' has too much precision."),
+    "PRICE_MALFORMED": (-1100, "Illegal characters found in parameter 'pegOffsetAmount'."),
+    "PRICE_TOO_PRECISE": _PRICE_FILTER,
     "PRICE_OFF_TICK": _PRICE_FILTER,
     "PRICE_ZERO": _PRICE_FILTER,
     "PRICE_NEGATIVE": _PRICE_FILTER,
     "PRICE_OVERFLOW": _PRICE_FILTER,
     "PRICE_OUT_OF_LIMITS": _PRICE_FILTER,
-    "QUANTITY_MALFORMED": (-1100, "Illegal characters found in parameter 'quantity'."),
-    "QUANTITY_TOO_PRECISE": (-1111, "Parameter 'quantity' has too much precision."),
+    "QUANTITY_TOO_PRECISE": _LOT_SIZE,
     "QUANTITY_OFF_LOT": _LOT_SIZE,
     "QUANTITY_ZERO": _LOT_SIZE,
     "QUANTITY_NEGATIVE": _LOT_SIZE,
@@ -96,7 +107,7 @@ _REJECTIONS: Final[dict[str, tuple[int, str] | tuple[int, str, int]]] = {
     "QUANTITY_OUT_OF_LIMITS": _LOT_SIZE,
     "AMOUNT_OUT_OF_LIMITS": (-1013, "Filter failure: NOTIONAL"),
     "POSITION_OUT_OF_LIMITS": (-1013, "Filter failure: MAX_POSITION"),
-    "TOO_MANY_ORDERS": (-1013, "Filter failure: MAX_NUM_ORDERS"),
+    "TOO_MANY_ORDERS": (-1013, "Filter failure: EXCHANGE_MAX_NUM_ORDERS"),
     "ACCOUNT_BLOCKED": (-2010, "This action is disabled on this account."),
     "ACCOUNT_NOT_GRANTED": NOT_PERMITTED,
     "TOO_FAST": (-1015, "Too many new orders.", 429),

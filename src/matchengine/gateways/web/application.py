@@ -138,7 +138,8 @@ async def _operate(gateway: WebGateway, operation: ApiOperation, request: web.Ba
         nonlocal call
         # The signature is that of the query as it was sent.
         query, body = request.rel_url.raw_query_string, await _body_of(request) if request.body_exists else ""
-        values = parse_form(query, body)
+        # Binance does not read the body of a GET.
+        values = parse_form(query, "" if gateway.settings.strict and operation.method == "GET" else body)
         require_milliseconds("X-MBX-TIME-UNIT", request.headers.get("x-mbx-time-unit", ""))
         if operation.is_signed:
             key = request.headers.get("x-mbx-apikey", "")
@@ -154,6 +155,8 @@ async def _operate(gateway: WebGateway, operation: ApiOperation, request: web.Ba
     headers["X-MBX-USED-WEIGHT"] = headers["X-MBX-USED-WEIGHT-1M"] = str(weight)
     if call and call.key and not call.key.operator and operation.method != "GET":
         headers["X-MBX-ORDER-COUNT-1S"] = str(gateway.orders.counts.present()[call.account])
+        for row in gateway.unfilled.rate_limits(call.account):
+            headers[f"X-MBX-ORDER-COUNT-{row['intervalNum']}{row['interval'][0]}"] = str(row["count"])
     return response
 
 

@@ -8,7 +8,7 @@ from decimal import Decimal
 from typing import Any, Final
 
 from matchengine.gateways.web.markets import assets_of
-from matchengine.gateways.web.numbers import ZERO, milliseconds, plain, total
+from matchengine.gateways.web.numbers import ZERO, fixed, milliseconds, plain, total
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_checks import unless_refused
 from matchengine.venue.client.reader import ExchangeReader
@@ -34,7 +34,9 @@ async def read_account(reader: ExchangeReader, quote: str) -> tuple[pb.AccountRe
     funded = {each.symbol for each in listed.instruments if each.HasField("assets")}
     # A position never adds to a true balance: a bot would spend what the account does not have.
     found = _traded([each for each in account.positions if each.symbol not in funded], quote) | owned
-    return account, [{"asset": asset, "free": free, "locked": locked} for asset, (free, locked) in found.items()]
+    return account, [
+        {"asset": asset, "free": fixed(free), "locked": fixed(locked)} for asset, (free, locked) in found.items()
+    ]
 
 
 def _traded(positions: Iterable[pb.Position], quote: str) -> dict[str, tuple[str, str]]:
@@ -55,6 +57,12 @@ def balance_events(report: AnyReport, now_ms: int) -> Iterator[dict[str, Any]]:
     change, time_ms = report.change, milliseconds(report.exchange_time)
     # Clients add this to what is free, also if it was locked, so it comes before the event that sets both.
     if report.exec_type == ReportType.MOVEMENT and change is not None and change.kind not in _WITHIN_THE_ACCOUNT:
-        yield {"e": "balanceUpdate", "E": now_ms, "a": report.balances[0].asset, "d": change.amount, "T": time_ms}
-    rows = [{"a": each.asset, "f": each.free, "l": each.locked} for each in report.balances]
+        yield {
+            "e": "balanceUpdate",
+            "E": now_ms,
+            "a": report.balances[0].asset,
+            "d": fixed(change.amount),
+            "T": time_ms,
+        }
+    rows = [{"a": each.asset, "f": fixed(each.free), "l": fixed(each.locked)} for each in report.balances]
     yield {"e": "outboundAccountPosition", "E": now_ms, "u": time_ms, "B": rows}

@@ -6,12 +6,17 @@ from collections.abc import Iterable
 from decimal import Decimal
 from typing import Any, Final
 
-from matchengine.gateways.web.numbers import ZERO, plain
+from matchengine.gateways.web.numbers import ZERO, fixed
 from matchengine.v1 import exchange_pb2 as pb
 
-_NO_RATES: Final = {"maker": "0", "taker": "0"}
-_BY_SIDE: Final = {"buyer": "0", "seller": "0"}
-_NO_DISCOUNT: Final = {"enabledForAccount": False, "enabledForSymbol": False, "discountAsset": "BNB", "discount": "0"}
+_NO_RATES: Final = {"maker": fixed(ZERO), "taker": fixed(ZERO)}
+_BY_SIDE: Final = {"buyer": fixed(ZERO), "seller": fixed(ZERO)}
+_NO_DISCOUNT: Final = {
+    "enabledForAccount": False,
+    "enabledForSymbol": False,
+    "discountAsset": "BNB",
+    "discount": fixed(ZERO),
+}
 
 
 def rates(market: pb.InstrumentStatusResponse) -> dict[str, str]:
@@ -20,7 +25,7 @@ def rates(market: pb.InstrumentStatusResponse) -> dict[str, str]:
     if not (rules.positions or market.instrument.HasField("assets")):
         return _NO_RATES
     millionths = {"maker": rules.maker_fee - rules.maker_rebate, "taker": rules.taker_fee}
-    return {role: plain(Decimal(rate) / 1_000_000) for role, rate in millionths.items()}
+    return {role: fixed(Decimal(rate) / 1_000_000) for role, rate in millionths.items()}
 
 
 def fee_row(market: pb.InstrumentStatusResponse) -> dict[str, str]:
@@ -49,5 +54,5 @@ def of_account(markets: Iterable[pb.InstrumentStatusResponse]) -> dict[str, Any]
         **{f"{role}Commission": round(rate * 10_000) for role, rate in highest.items()},
         "buyerCommission": 0,
         "sellerCommission": 0,
-        "commissionRates": {role: plain(rate) for role, rate in highest.items()} | _BY_SIDE,
+        "commissionRates": {role: fixed(rate) for role, rate in highest.items()} | _BY_SIDE,
     }

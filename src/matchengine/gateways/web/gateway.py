@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
@@ -22,9 +23,11 @@ from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.limits import DEFAULT_LIMITS, RequestLimiter, WebLimits
 from matchengine.gateways.web.market_feeds import CONFIRMED_S, BookFeed, TradeFeed
 from matchengine.gateways.web.market_history import LastTrade, MarketHistory
+from matchengine.gateways.web.order_counts import UnfilledOrders
 from matchengine.gateways.web.order_session import OrderSession
 from matchengine.gateways.web.profit import Contest
 from matchengine.gateways.web.shared_feed import ANOTHER_CLUSTER, SharedFeed, SharedFeeds
+from matchengine.gateways.web.strict import StrictRules
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
@@ -55,7 +58,8 @@ T = TypeVar("T")
 class Settings(NamedTuple):
     """The settings of a gateway.  ``quote`` is the asset of prices where a symbol does not name one.
 
-    The profits of the accounts in ``ranking`` are public; see :class:`profit.Contest`.
+    The profits of the accounts in ``ranking`` are public; see :class:`profit.Contest`.  With ``strict`` rules, it
+    refuses what Binance refuses.
     """
 
     addresses: Sequence[str]
@@ -65,6 +69,7 @@ class Settings(NamedTuple):
     limits: WebLimits = DEFAULT_LIMITS
     ranking: Sequence[int] = ()
     ranking_asset: str = ""
+    strict: StrictRules | None = None
     clock: GatewayClock = MACHINE_CLOCK
 
 
@@ -97,6 +102,9 @@ class WebGateway:
         #: Each is called when an operator has revoked a key.
         self.on_revoked: set[Callable[[], None]] = set()
         self.limiter = RequestLimiter(settings.limits)
+        self.unfilled = UnfilledOrders(settings.strict)
+        #: By account; a strict gateway holds it during a request that changes something.
+        self.turns = defaultdict[int, asyncio.Lock](asyncio.Lock)
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
         self._symbols: list[str] = []
         self._looked_s = -_LOOK_AGAIN_S
@@ -152,6 +160,7 @@ class WebGateway:
                 self._identity.id = successor
                 self._symbols, self._looked_s = [], -_LOOK_AGAIN_S
                 self.history.forget()
+                self.unfilled = UnfilledOrders(self.settings.strict)
 
     async def _check_journal(self) -> None:
         """Log an error as soon as nodes answer, if one has no journal."""

@@ -9,7 +9,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from matchengine.gateways.web.candles import next_start
-from matchengine.gateways.web.numbers import NS_IN_MS, amount, milliseconds, milliseconds_up, plain, ratio, total
+from matchengine.gateways.web.numbers import NS_IN_MS, amount, fixed, milliseconds, milliseconds_up, ratio, total
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Candle
 from matchengine.venue.typed_records import TradeRow
@@ -21,14 +21,12 @@ DayFields = list[tuple[str, str, Any]]
 #: Of a feed, or of a query.
 AnyTrade: TypeAlias = TradeRow | pb.Trade
 
-#: The quantity of a level that is gone.  python-binance keeps a level in its book unless it has exactly this text.
-_GONE: Final = "0.00000000"
 _BEST_LETTERS: Final = {"symbol": "s", "bidPrice": "b", "bidQty": "B", "askPrice": "a", "askQty": "A"}
 
 
 def pairs(levels: Iterable[pb.Level]) -> Pairs:
     """The levels of one side."""
-    return [(level.price, level.quantity) for level in levels]
+    return [(fixed(level.price), fixed(level.quantity)) for level in levels]
 
 
 def best_levels(sequence: int, bids: Iterable[pb.Level], asks: Iterable[pb.Level]) -> dict[str, Any]:
@@ -38,14 +36,13 @@ def best_levels(sequence: int, bids: Iterable[pb.Level], asks: Iterable[pb.Level
 
 def book_change(symbol: str, first: int, last: int, changes: tuple[Pairs, Pairs], now_ms: int) -> dict[str, Any]:
     """The levels that lead from update ``first`` to ``last``."""
-    bids, asks = ([(price, left if left.strip("0.") else _GONE) for price, left in side] for side in changes)
+    bids, asks = changes
     return {"e": "depthUpdate", "E": now_ms, "s": symbol, "U": first, "u": last, "b": bids, "a": asks}
 
 
 def best_prices(symbol: str, bids: Pairs, asks: Pairs) -> dict[str, Any]:
     """A row of ``ticker/bookTicker``; a side without orders has 0."""
-    # With the decimals of the other side: nautilus_trader refuses a quote whose sides differ in them.
-    none = [plain(Decimal(text) * 0) for text in (bids or asks or [("0", "0")])[0]]
+    none = fixed("0"), fixed("0")
     (bid, bid_quantity), (ask, ask_quantity) = bids[0] if bids else none, asks[0] if asks else none
     return {"symbol": symbol, "bidPrice": bid, "bidQty": bid_quantity, "askPrice": ask, "askQty": ask_quantity}
 
@@ -64,9 +61,9 @@ def trade_row(trade: AnyTrade) -> dict[str, Any]:
     """A row of ``trades``."""
     return {
         "id": trade.trade_id,
-        "price": trade.price,
-        "qty": trade.quantity,
-        "quoteQty": plain(amount(trade.price, trade.quantity)),
+        "price": fixed(trade.price),
+        "qty": fixed(trade.quantity),
+        "quoteQty": fixed(amount(trade.price, trade.quantity)),
         "time": milliseconds(trade.exchange_time),
         "isBuyerMaker": buyer_made(trade),
         "isBestMatch": True,
@@ -77,8 +74,8 @@ def aggregate_row(trade: AnyTrade) -> dict[str, Any]:
     """A row of ``aggTrades``; each has one trade."""
     return {
         "a": trade.trade_id,
-        "p": trade.price,
-        "q": trade.quantity,
+        "p": fixed(trade.price),
+        "q": fixed(trade.quantity),
         "f": trade.trade_id,
         "l": trade.trade_id,
         "T": milliseconds(trade.exchange_time),
@@ -105,7 +102,15 @@ def trade_events(symbol: str, trades: Iterable[TradeRow], now_ms: int) -> Iterat
     buy = pb.SIDE_BUY
     # Without calls of milliseconds and buyer_made, which would take as long as the rest.
     return (
-        TradeEvent(now_ms, symbol, t.trade_id, t.price, t.quantity, t.exchange_time // NS_IN_MS, t.taker_side != buy)
+        TradeEvent(
+            now_ms,
+            symbol,
+            t.trade_id,
+            fixed(t.price),
+            fixed(t.quantity),
+            t.exchange_time // NS_IN_MS,
+            t.taker_side != buy,
+        )
         for t in trades
     )
 
@@ -125,16 +130,16 @@ def candle_row(candle: Candle, interval: str) -> list[Any]:
     """A row of ``klines``."""
     return [
         milliseconds(candle.time),
-        candle.open,
-        candle.high,
-        candle.low,
-        candle.close,
-        candle.volume,
+        fixed(candle.open),
+        fixed(candle.high),
+        fixed(candle.low),
+        fixed(candle.close),
+        fixed(candle.volume),
         next_start(interval, milliseconds(candle.time)) - 1,
-        candle.notional,
+        fixed(candle.notional),
         candle.trades,
-        candle.taker_buy_volume,
-        candle.taker_buy_notional,
+        fixed(candle.taker_buy_volume),
+        fixed(candle.taker_buy_notional),
         "0",
     ]
 
@@ -149,16 +154,16 @@ def candle_event(symbol: str, candle: Candle, interval: str, now_ms: int) -> dic
         "i": interval,
         "f": candle.first_trade_id or -1,
         "L": candle.last_trade_id or -1,
-        "o": candle.open,
-        "c": candle.close,
-        "h": candle.high,
-        "l": candle.low,
-        "v": candle.volume,
+        "o": fixed(candle.open),
+        "c": fixed(candle.close),
+        "h": fixed(candle.high),
+        "l": fixed(candle.low),
+        "v": fixed(candle.volume),
         "n": candle.trades,
         "x": end_ms <= now_ms,
-        "q": candle.notional,
-        "V": candle.taker_buy_volume,
-        "Q": candle.taker_buy_notional,
+        "q": fixed(candle.notional),
+        "V": fixed(candle.taker_buy_volume),
+        "Q": fixed(candle.taker_buy_notional),
         "B": "0",
     }
     return {"e": "kline", "E": min(now_ms, end_ms), "s": symbol, "k": content}
@@ -170,17 +175,17 @@ def day_fields(symbol: str, day: Candle, last: pb.Trade, book: pb.DepthResponse,
     change = total(Decimal(day.close), -Decimal(day.open))
     return [
         *((name, _BEST_LETTERS[name], value) for name, value in best.items()),
-        ("priceChange", "p", plain(change)),
+        ("priceChange", "p", fixed(change)),
         ("priceChangePercent", "P", ratio(change * 100, Decimal(day.open), 3)),
         ("weightedAvgPrice", "w", average(day)),
-        ("prevClosePrice", "x", day.open),
-        ("lastPrice", "c", day.close),
-        ("lastQty", "Q", last.quantity if day.trades else "0"),
-        ("openPrice", "o", day.open),
-        ("highPrice", "h", day.high),
-        ("lowPrice", "l", day.low),
-        ("volume", "v", day.volume),
-        ("quoteVolume", "q", day.notional),
+        ("prevClosePrice", "x", fixed(day.open)),
+        ("lastPrice", "c", fixed(day.close)),
+        ("lastQty", "Q", fixed(last.quantity if day.trades else "0")),
+        ("openPrice", "o", fixed(day.open)),
+        ("highPrice", "h", fixed(day.high)),
+        ("lowPrice", "l", fixed(day.low)),
+        ("volume", "v", fixed(day.volume)),
+        ("quoteVolume", "q", fixed(day.notional)),
         ("openTime", "O", milliseconds(day.time)),
         ("closeTime", "C", now_ms),
         ("firstId", "F", day.first_trade_id or -1),

@@ -11,14 +11,14 @@ from typing import Any, Final
 import msgspec
 
 from matchengine.errors import MatchEngineError
-from matchengine.gateways.web import commissions, markets
+from matchengine.gateways.web import commissions, filters, markets
 from matchengine.gateways.web import market_answers as answers
 from matchengine.gateways.web import market_tickers as tickers
 from matchengine.gateways.web.api_errors import ApiError, missing, unsupported, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.candles import DAY_MS, INTERVALS, interval_start, start_of_latest
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.numbers import milliseconds
+from matchengine.gateways.web.numbers import fixed, milliseconds
 from matchengine.gateways.web.order_session import TIMEOUT_S
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period, read_rows
 from matchengine.gateways.web.parameters import Parameters
@@ -64,7 +64,10 @@ async def _chosen(gateway: WebGateway, call: Call, weigh: Callable[[list[str]], 
     if parameters.has("symbol"):
         return await _with_status(gateway, parameters, [await gateway.listed(parameters.text("symbol"))])
     if parameters.has("symbols"):
-        chosen = [await gateway.listed(name) for name in dict.fromkeys(_list(parameters, "symbols"))]
+        names = _list(parameters, "symbols")
+        if gateway.settings.strict and len(set(names)) < len(names):
+            raise ApiError(-1151, "Symbol is present multiple times in the list.")
+        chosen = [await gateway.listed(name) for name in dict.fromkeys(names)]
     else:
         chosen = await gateway.symbols()
     gateway.limiter.charge(call.client, weigh(chosen))
@@ -109,10 +112,15 @@ async def exchange_info(gateway: WebGateway, call: Call) -> dict[str, Any]:
     permission = parameters.optional("permissions") or "SPOT"
     permissions = _list(parameters, "permissions") if permission.startswith("[") else [permission]
     found = [markets.market_of(status, gateway.settings.quote) for status in await _statuses(gateway, call)]
-    rows = [markets.symbol_row(market) for market in found if "SPOT" in permissions]
+    strict = gateway.settings.strict
+    rows = [
+        markets.symbol_row(market, filters.of_market(market.status, strict), is_strict=strict is not None)
+        for market in found
+        if "SPOT" in permissions
+    ]
     if not parameters.flag("showPermissionSets", default=True):
         rows = [row | {"permissionSets": []} for row in rows]
-    limits = gateway.limiter.rate_limits()
+    limits = gateway.limiter.rate_limits() + gateway.unfilled.rate_limits()
     return {
         "timezone": "UTC",
         "serverTime": gateway.clock.server_time_ms(),
@@ -129,10 +137,20 @@ async def trade_fees(gateway: WebGateway, call: Call) -> list[dict[str, str]]:
 
 
 async def order_rate(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
-    """The account's limit of orders in a second, if it has one, and how many have passed this gateway in this one."""
-    limit = (await gateway.reader_of(call).account_status()).limits.max_rate
+    """The account's limits of orders, and what it has used of them at this gateway."""
+    reader = gateway.reader_of(call)
+    account, _ = await asyncio.gather(reader.account_status(), gateway.unfilled.read_fills(reader))
+    limit = account.limits.max_rate
     row = {"rateLimitType": "ORDERS", "interval": "SECOND", "intervalNum": 1, "limit": limit}
-    return [row | {"count": gateway.orders.counts.present()[call.account]}] if limit else []
+    own = [row | {"count": gateway.orders.counts.present()[call.account]}] if limit else []
+    return own + gateway.unfilled.rate_limits(call.account)
+
+
+async def own_filters(gateway: WebGateway, call: Call) -> dict[str, Any]:
+    """The filters of a market, with the limits of the account."""
+    reader, symbol = gateway.reader_of(call), await gateway.listed(call.parameters.text("symbol"))
+    status, account = await asyncio.gather(reader.instrument_status(symbol), reader.account_status())
+    return filters.of_account(markets.market_of(status, gateway.settings.quote), gateway.settings.strict, account)
 
 
 async def depth(gateway: WebGateway, call: Call) -> dict[str, Any]:
@@ -277,7 +295,7 @@ async def last_price(gateway: WebGateway, call: Call) -> Any:
     async def read(symbol: str) -> dict[str, str]:
         # The books of older nodes lack the price.
         price = (await gateway.depth(symbol)).last_price or (await gateway.reader.instrument_status(symbol)).last_price
-        return {"symbol": symbol, "price": price or "0"}
+        return {"symbol": symbol, "price": fixed(price)}
 
     return await _tickers(gateway, call, read)
 

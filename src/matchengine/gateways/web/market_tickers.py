@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 from matchengine.gateways.web import market_answers as answers
 from matchengine.gateways.web.candles import DAY_MS, INTERVALS, first_start, interval_start, start_of_latest
 from matchengine.gateways.web.market_history import LastTrade, MarketHistory
-from matchengine.gateways.web.numbers import milliseconds
+from matchengine.gateways.web.numbers import fixed, milliseconds
 from matchengine.v1 import exchange_pb2 as pb
 
 AVERAGE_MINUTES: Final = 5
@@ -58,7 +58,7 @@ TICKERS: Final = {
 async def average_price(history: MarketHistory, last: LastTrade, now_ms: int) -> tuple[str, int]:
     """The mean price of the last minutes, or the last price if they had no trade, and the time of the last trade."""
     window = await history.window(last, start_of_latest("1m", now_ms, AVERAGE_MINUTES))
-    return answers.average(window) if window.trades else window.close, milliseconds(last.trade.exchange_time)
+    return answers.average(window) if window.trades else fixed(window.close), milliseconds(last.trade.exchange_time)
 
 
 async def average_event(history: MarketHistory, last: LastTrade, now_ms: int) -> dict[str, Any]:

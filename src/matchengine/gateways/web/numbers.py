@@ -1,4 +1,4 @@
-"""Sums of decimal strings, and the times of Binance's interface."""
+"""Sums of decimal strings, and the numbers and times of Binance's interface."""
 
 from __future__ import annotations
 
@@ -33,6 +33,16 @@ def total(*values: Decimal) -> Decimal:
 def plain(value: Decimal) -> str:
     """The number as text, without an exponent."""
     return format(value, "f")
+
+
+@lru_cache(maxsize=8192)
+def fixed(value: str | Decimal) -> str:
+    """A number with Binance's eight decimals, and more only if they are not zeros; an empty text is 0.
+
+    Programs depend on this form: they compare such texts, and find a precision by the place of a digit.
+    """
+    whole, _, fraction = (value if isinstance(value, str) else plain(value)).partition(".")
+    return f"{whole or 0}.{fraction.rstrip('0'):0<8}"
 
 
 def ratio(dividend: Decimal, divisor: Decimal, decimals: int) -> str:

@@ -22,6 +22,7 @@ from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.order_session import TIMEOUT_S
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import ApiKey, authenticate, require_recent
+from matchengine.gateways.web.strict import check_parameters
 
 #: The weight of a method that answers with up to 1,000 rows.
 _LIST: Final = 5
@@ -50,11 +51,19 @@ class ApiOperation(NamedTuple):
         """Handle a call, if the limits admit it."""
         call.require_role(is_operator=self.is_for_operators)
         with gateway.limiter.admitted(call.client, self.weight, is_signed=self.is_signed):
-            answer = await self.handle(gateway, call)
+            answer = await (self._handle_strictly if gateway.settings.strict else self.handle)(gateway, call)
         # A method that changes something has to ask this before it does.
         if self.method == "GET" and self.path not in _PROBES:
             call.parameters.require_all_read()
         return answer
+
+    async def _handle_strictly(self, gateway: WebGateway, call: Call) -> Any:
+        check_parameters(self.path, call.parameters)
+        if self.method == "GET" or self.is_for_operators:
+            return await self.handle(gateway, call)
+        # Otherwise orders that are sent together would all be checked against the same counts.
+        async with gateway.turns[call.account]:
+            return await self.handle(gateway, call)
 
 
 OPERATIONS: Final = (
@@ -85,6 +94,7 @@ OPERATIONS: Final = (
     ApiOperation("POST", "/sapi/v3/asset/getUserAsset", "", wallet.owned_assets, is_signed=True, weight=_LIST),
     ApiOperation("POST", "/sapi/v1/asset/get-funding-asset", "", wallet.funding_assets, is_signed=True),
     ApiOperation("GET", "rateLimit/order", "account.rateLimits.orders", market.order_rate, is_signed=True),
+    ApiOperation("GET", "myFilters", "myFilters", market.own_filters, is_signed=True),
     ApiOperation("POST", "order", "order.place", order.place, is_signed=True),
     ApiOperation("POST", "order/test", "order.test", order.try_out, is_signed=True),
     ApiOperation("GET", "order", "order.status", account.status, is_signed=True),

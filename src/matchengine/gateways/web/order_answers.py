@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.markets import assets_of
-from matchengine.gateways.web.numbers import amount, milliseconds, plain, total
+from matchengine.gateways.web.numbers import amount, fixed, milliseconds, total
 from matchengine.gateways.web.order_requests import ORDER_TYPES, PEGS, SELF_TRADES, TIMES_IN_FORCE, WITH_STOP
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_records import AnyReport, ReportStatus, ReportType, client_id, is_open
@@ -46,6 +46,7 @@ _EXECUTIONS: Final[dict[str, str]] = {
 }
 #: Binance's clients take a sum below 0 for one that is not known, as with nodes that have no journal.
 _UNKNOWN: Final = "-1"
+_ZERO: Final = fixed("0")
 #: What events call the fields that only some orders have.
 _LETTERS: Final = {
     "trailingDelta": "d", "trailingTime": "D", "pegPriceType": "gP", "peggedPrice": "gp", "expiryReason": "eR",
@@ -85,8 +86,8 @@ class OrderList(NamedTuple):
 
 def _quantity(order: AnyReport) -> str:
     if order.order_qty or not is_open(order):
-        return order.order_qty or _UNKNOWN
-    return plain(total(Decimal(order.leaves_qty), Decimal(order.cum_qty or 0)))
+        return fixed(order.order_qty or _UNKNOWN)
+    return fixed(total(Decimal(order.leaves_qty), Decimal(order.cum_qty or 0)))
 
 
 def _status(order: AnyReport, listed: OrderList | None = None) -> str:
@@ -145,7 +146,7 @@ def _time_in_force(order: AnyReport) -> str:
 
 
 def _paid(order: AnyReport) -> str:
-    return order.cum_notional or (_UNKNOWN if order.cum_qty.strip("0.") else "0")
+    return fixed(order.cum_notional or (_UNKNOWN if order.cum_qty.strip("0.") else "0"))
 
 
 def _is_maker(fill: AnyReport) -> bool:
@@ -164,10 +165,10 @@ def _body(order: AnyReport, listed: OrderList | None) -> dict[str, Any]:
         "orderId": order.order_id,
         "orderListId": _list_id(listed),
         "clientOrderId": client_id(order),
-        "price": order.price or "0",
+        "price": fixed(order.price),
         "origQty": _quantity(order),
-        "executedQty": order.cum_qty or "0",
-        "origQuoteOrderQty": "0",
+        "executedQty": fixed(order.cum_qty),
+        "origQuoteOrderQty": _ZERO,
         "cummulativeQuoteQty": _paid(order),
         "status": (status := _status(order, listed)),
         "timeInForce": _time_in_force(order),
@@ -183,21 +184,21 @@ def _terms(order: AnyReport, status: str) -> dict[str, Any]:
     """The fields that only some orders have."""
     terms: dict[str, Any] = {}
     if stop_price := _stop_price(order):
-        terms["stopPrice"] = stop_price
+        terms["stopPrice"] = fixed(stop_price)
     if order.display_quantity:
-        terms["icebergQty"] = order.display_quantity
+        terms["icebergQty"] = fixed(order.display_quantity)
     if order.time_in_force == pb.TIME_IN_FORCE_GTD:
         terms["goodTillDate"] = milliseconds(order.expire_time)
     if order.trail.endswith("%"):
         terms["trailingDelta"] = int(Decimal(order.trail[:-1]) * 100)
     elif order.trail:
-        terms["trailingAmount"] = order.trail
+        terms["trailingAmount"] = fixed(order.trail)
     if order.trail and order.entry_time and not order.activation_price:
         terms["trailingTime"] = milliseconds(order.entry_time)
     if order.peg in _PEGS:
         terms["pegPriceType"] = _PEGS[order.peg]
         if order.price and not order.floating:
-            terms["peggedPrice"] = order.price
+            terms["peggedPrice"] = fixed(order.price)
     if status == "EXPIRED":
         terms["expiryReason"] = _EXPIRIES.get(order.reason, "EXCHANGE_CANCELED")
     return terms
@@ -206,7 +207,7 @@ def _terms(order: AnyReport, status: str) -> dict[str, Any]:
 def queried(order: AnyReport, listed: OrderList | None = None, stop_price: str = "") -> dict[str, Any]:
     """The answer to a query of an order; ``stop_price`` is that to which a trailing stop has moved."""
     body = _body(order, listed)
-    body["stopPrice"], body["icebergQty"] = _stop_price(order) or stop_price or "0", order.display_quantity or "0"
+    body["stopPrice"], body["icebergQty"] = fixed(_stop_price(order) or stop_price), fixed(order.display_quantity)
     body["time"], body["updateTime"] = milliseconds(order.entry_time), milliseconds(order.exchange_time)
     body["workingTime"], body["isWorking"] = _working_time(order), not order.waiting
     return body
@@ -216,7 +217,7 @@ def placed(order: AnyReport, response_type: str, quote_quantity: str) -> dict[st
     """A new order without its fills, in the short form ``ACK`` or whole; only its request has ``quote_quantity``."""
     body = _body(order, None)
     body["transactTime"], body["workingTime"] = milliseconds(order.entry_time), _working_time(order)
-    body["origQuoteOrderQty"] = quote_quantity or "0"
+    body["origQuoteOrderQty"] = fixed(quote_quantity)
     if response_type == "ACK":
         return {name: body[name] for name in ("symbol", "orderId", "orderListId", "clientOrderId", "transactTime")}
     return body
@@ -225,13 +226,18 @@ def placed(order: AnyReport, response_type: str, quote_quantity: str) -> dict[st
 def fills(reports: Iterable[AnyReport], quote: str) -> list[dict[str, Any]]:
     """The fills of a new order.  For ``quote``, see :func:`markets.market_of`."""
     return [
-        {"price": fill.last_px, "qty": fill.last_qty, **_commission(fill, quote), "tradeId": fill.trade_id}
+        {
+            "price": fixed(fill.last_px),
+            "qty": fixed(fill.last_qty),
+            **_commission(fill, quote),
+            "tradeId": fill.trade_id,
+        }
         for fill in reports
     ]
 
 
 def _commission(fill: AnyReport, quote: str) -> dict[str, str]:
-    return {"commission": fill.fee or "0", "commissionAsset": _fee_asset(fill, quote)}
+    return {"commission": fixed(fill.fee), "commissionAsset": _fee_asset(fill, quote)}
 
 
 def _fee_asset(fill: AnyReport, quote: str) -> str:
@@ -256,7 +262,7 @@ def amended(order: AnyReport, listed: OrderList | None) -> dict[str, Any]:
     return {
         "transactTime": milliseconds(order.exchange_time),
         "executionId": _execution_id(order),
-        "amendedOrder": body | {"preventedQty": "0", "quoteOrderQty": "0"},
+        "amendedOrder": body | {"preventedQty": _ZERO, "quoteOrderQty": _ZERO},
         **({"listStatus": order_list(listed)} if listed else {}),
     }
 
@@ -298,9 +304,9 @@ def own_trade(fill: AnyReport, listed: OrderList | None, quote: str) -> dict[str
         "id": fill.trade_id,
         "orderId": fill.order_id,
         "orderListId": _list_id(listed),
-        "price": fill.last_px,
-        "qty": fill.last_qty,
-        "quoteQty": plain(amount(fill.last_px, fill.last_qty)),
+        "price": fixed(fill.last_px),
+        "qty": fixed(fill.last_qty),
+        "quoteQty": fixed(amount(fill.last_px, fill.last_qty)),
         **_commission(fill, quote),
         "time": milliseconds(fill.exchange_time),
         "isBuyer": fill.side == pb.SIDE_BUY,
@@ -381,19 +387,19 @@ def execution_report(report: AnyReport, listed: OrderList | None, quote: str, no
         "o": _type(report),
         "f": _time_in_force(report),
         "q": _quantity(report),
-        "p": report.price or "0",
-        "P": _stop_price(report) or "0",
-        "F": report.display_quantity or "0",
+        "p": fixed(report.price),
+        "P": fixed(_stop_price(report)),
+        "F": fixed(report.display_quantity),
         "g": _list_id(listed),
         "C": named if execution in ("CANCELED", "REPLACED") else "",
         "x": execution,
         "X": status,
         "r": "NONE",
         "i": report.order_id,
-        "l": report.last_qty or "0",
-        "z": report.cum_qty or "0",
-        "L": report.last_px or "0",
-        "n": report.fee or "0",
+        "l": fixed(report.last_qty),
+        "z": fixed(report.cum_qty),
+        "L": fixed(report.last_px),
+        "n": fixed(report.fee),
         "N": _fee_asset(report, quote) if report.trade_id else None,
         "T": milliseconds(report.exchange_time),
         "t": report.trade_id or -1,
@@ -403,8 +409,8 @@ def execution_report(report: AnyReport, listed: OrderList | None, quote: str, no
         "M": False,
         "O": milliseconds(report.entry_time),
         "Z": _paid(report),
-        "Y": plain(amount(report.last_px, report.last_qty)) if report.last_qty else "0",
-        "Q": "0",
+        "Y": fixed(amount(report.last_px, report.last_qty)) if report.last_qty else _ZERO,
+        "Q": _ZERO,
         "V": _SELF_TRADES[report.self_trade],
         **({} if report.waiting else {"W": _working_time(report)}),
         **{_LETTERS[name]: value for name, value in _terms(report, status).items() if name in _LETTERS},

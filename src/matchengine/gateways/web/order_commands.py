@@ -19,10 +19,12 @@ from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.order_answers import OrderList, is_stop
 from matchengine.gateways.web.order_lists import read_lists
+from matchengine.gateways.web.order_refusals import IMPRECISE, error_of
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import older_levels
 from matchengine.venue.client.exchange import KeyedBatch
 from matchengine.venue.client.gateway_client import second_key
+from matchengine.venue.client.order_checks import read_status
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, known_text, read_facts
 from matchengine.venue.typed_records import REJECTIONS
 
@@ -46,8 +48,17 @@ async def first_answer(
         # from library level 5 on, and only if both batches have commands.
         second = KeyedBatch(commands, second_key(key, call.account))
         reports = (await gateway.orders.send(second, call.deadline_s)).reports
+    if commands and not reports and gateway.settings.strict:
+        raise rejection("REFUSED_BEFORE", "this request was refused when it first came; sign it with a new timestamp")
     gateway.note_changes(reports)
+    gateway.unfilled.note(call.account, reports)
     return reports
+
+
+async def refuse(gateway: WebGateway, call: Call, step: str, refusal: ApiError | None) -> None:
+    """Raise the ``refusal``, unless the step has been executed: a repetition may fail for its own first execution."""
+    if refusal and not await first_answer(gateway, call, step, []):
+        raise refusal
 
 
 async def _level(gateway: WebGateway, call: Call) -> int:
@@ -83,8 +94,10 @@ async def why(gateway: WebGateway, call: Call, command: pb.Command, rejected: pb
     """The error for a rejected command.  The figures of rules take several reads, for which bots should not wait."""
     if text := known_text(rejected):
         return rejection(rejected.reason, text)
-    facts = await read_facts(gateway.reader_of(call), command) if call.wants_figures else RejectionFacts()
-    return rejection(rejected.reason, explain_rejection(command, rejected.reason, facts))
+    reader, reason = gateway.reader_of(call), rejected.reason
+    facts = await read_facts(reader, command) if call.wants_figures else RejectionFacts()
+    status = await read_status(reader, call.parameters.text("symbol")) if reason in IMPRECISE else None
+    return error_of(gateway, call, reason, explain_rejection(command, reason, facts), status)
 
 
 async def lists_of(

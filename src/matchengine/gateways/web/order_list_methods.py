@@ -11,15 +11,16 @@ from typing import Any, Final
 
 from matchengine.errors import MatchEngineError
 from matchengine.gateways.web import order_answers as answers
+from matchengine.gateways.web import order_refusals as refusals
 from matchengine.gateways.web import order_requests as requests
 from matchengine.gateways.web.account_methods import not_known
 from matchengine.gateways.web.api_errors import UNKNOWN_ORDER, ApiError, rejection
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.order_answers import OrderList
-from matchengine.gateways.web.order_commands import execute, first_answer, send, why
+from matchengine.gateways.web.order_commands import execute, first_answer, refuse, send, why
 from matchengine.gateways.web.order_lists import read_lists, read_open_lists, read_order
-from matchengine.gateways.web.order_methods import cancel_command, canceled, filter_failure, placed
+from matchengine.gateways.web.order_methods import cancel_command, canceled, placed
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period
 from matchengine.v1 import exchange_pb2 as pb
@@ -43,7 +44,10 @@ async def place(gateway: WebGateway, call: Call, *, is_old_form: bool = False) -
     """A stop order and a limit order, of which one cancels the other.  The old form is that of ``order/oco``."""
     legs = (requests.legs_in_old_form if is_old_form else requests.legs)(call.parameters)
     call = call if any(map(call.parameters.has, _CLIENT_IDS)) else call.as_new()
-    stop, limit = sent = [requests.new_order(leg, call.client_id(leg.text("type"))) for leg in legs]
+    is_strict = gateway.settings.strict is not None
+    stop, limit = sent = [
+        requests.new_order(leg, call.client_id(leg.text("type")), is_strict=is_strict) for leg in legs
+    ]
     for leg in legs:
         leg.require_all_read()
     name = call.parameters.optional("listClientOrderId") or stop.text_id
@@ -66,10 +70,8 @@ async def _send_legs(
     if name != stop.text_id:
         renaming = pb.ReplaceOrder(orig_text_id=name, text_id=stop.text_id)
         commands.append(call.command(symbol=stop.symbol, replace=renaming, conditions=_LINKED))
-    refusal = await _refusal(gateway.reader_of(call), name, stop, limit)
-    # A repetition may be refused for the effect of its first execution.
-    if refusal and not await first_answer(gateway, call, "pair", []):
-        raise refusal
+    refusal = await refusals.of_orders(gateway, call, stop, limit) or await _refusal(gateway, call, name, stop, limit)
+    await refuse(gateway, call, "pair", refusal or gateway.unfilled.excess(call.account, 2))
     reports = await send(gateway, call, "pair", commands)
     rejected = next((report for report in reports if report.exec_type in REJECTIONS), None)
     if rejected is None:
@@ -80,13 +82,17 @@ async def _send_legs(
     raise await why(gateway, call, commands[rejected.command], rejected)
 
 
-async def _refusal(reader: ExchangeReader, name: str, stop: pb.NewOrder, limit: pb.NewOrder) -> ApiError | None:
+async def _refusal(
+    gateway: WebGateway, call: Call, name: str, stop: pb.NewOrder, limit: pb.NewOrder
+) -> ApiError | None:
     """What the exchange would find only after it has entered the stop, or not at all.  A usual list needs no read."""
+    reader = gateway.reader_of(call)
     is_usual = limit.time_in_force == pb.TIME_IN_FORCE_GTC and not (limit.display_quantity or limit.peg)
     if not (is_usual and has_valid_id(stop) and has_valid_id(limit)):
         market = await read_status(reader, stop.symbol)
-        if market and (failure := filter_failure(stop, market) or filter_failure(limit, market)):
-            return failure
+        for order in (stop, limit):
+            if market and (failure := refusals.broken_term(gateway, call, order, market)):
+                return failure
     namesake = (await _find_list(reader, Target("", 0, name)))[1] if name != stop.text_id else None
     if namesake and namesake.is_open:
         return rejection("DUPLICATE_CL_ORD_ID", f"client order id {name!r} is that of an open list")

@@ -7,18 +7,19 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from matchengine.gateways.web import order_answers as answers
+from matchengine.gateways.web import order_refusals as refusals
 from matchengine.gateways.web import order_requests as requests
 from matchengine.gateways.web.api_errors import UNKNOWN_ORDER, ApiError, not_listed, rejection, unsupported, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.commissions import for_order
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.order_answers import OrderList
-from matchengine.gateways.web.order_commands import execute, lists_of, send_replacement, why
+from matchengine.gateways.web.order_commands import execute, first_answer, lists_of, refuse, send, send_replacement, why
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.outcome import api_error_of
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.order_checks import broken_rule, is_reached, read_status
-from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, known_text
+from matchengine.venue.client.order_checks import is_reached, read_status
+from matchengine.venue.client.rejections import known_text
 from matchengine.venue.typed_records import REJECTIONS, ReportType
 
 _MOST_COUNTDOWN_MS: Final = 86_400_000
@@ -34,11 +35,17 @@ _ENTRIES: Final = (ReportType.NEW, ReportType.REJECTED)
 # --- new orders ----------------------------------------------------------------------------
 
 
+def _new_order(gateway: WebGateway, call: Call) -> pb.NewOrder:
+    return requests.new_order(call.parameters, call.client_id("order"), is_strict=gateway.settings.strict is not None)
+
+
 async def place(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """A new order."""
     call = call if call.parameters.has("newClientOrderId") else call.as_new()
-    request = requests.new_order(call.parameters, call.client_id("order"))
+    request = _new_order(gateway, call)
     response_type = requests.response_type(call.parameters)
+    refusal = await refusals.of_orders(gateway, call, request) or gateway.unfilled.excess(call.account, 1)
+    await refuse(gateway, call, "order", refusal)
     command = call.command(new_order=request)
     if request.stop_price or request.activation_price:
         command.conditions.reject_if_reached = True
@@ -47,7 +54,7 @@ async def place(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Check an order without sending it."""
-    request, reader = requests.new_order(call.parameters, call.client_id("order")), gateway.reader_of(call)
+    request, reader = _new_order(gateway, call), gateway.reader_of(call)
     requests.response_type(call.parameters)
     wants_rates = call.parameters.flag("computeCommissionRates")
     call.parameters.require_all_read()
@@ -55,19 +62,14 @@ async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
     _, market = await asyncio.gather(reader.last_report(), read_status(reader, request.symbol))
     if market is None:
         raise not_listed(request.symbol)
-    if failure := filter_failure(request, market):
+    if failure := await refusals.of_orders(gateway, call, request) or refusals.broken_term(
+        gateway, call, request, market
+    ):
         raise failure
     if is_reached(request, market.last_price):
         rule = f"has been reached: the last price is {market.last_price}"
         raise rejection("STOP_PRICE_REACHED", wrong("stopPrice", request.stop_price or request.activation_price, rule))
     return for_order(market) if wants_rates else {}
-
-
-def filter_failure(order: pb.NewOrder, market: pb.InstrumentStatusResponse) -> ApiError | None:
-    """The error with which the exchange would reject an order, whatever the book and the account have."""
-    if reason := broken_rule(order, market):
-        return rejection(reason, explain_rejection(pb.Command(new_order=order), reason, RejectionFacts(status=market)))
-    return None
 
 
 def placed(
@@ -147,6 +149,7 @@ async def _amend(
 ) -> tuple[pb.Report, OrderList | None]:
     conditions = pb.Conditions(order_id=target.number, only_lower=only_lower, reject_if_reached=True)
     changes = pb.ReplaceOrder(orig_text_id=target.client_id, keep_post_only=True, keep_self_trade=True, **terms)
+    await refuse(gateway, call, "amend", await refusals.of_amendment(gateway, call, target, changes))
     command = call.command(symbol=target.symbol, replace=changes, conditions=conditions)
     reports = await execute(gateway, call, "amend", command)
     return reports[0], (await lists_of(gateway, call, reports[:1], reports)).get(reports[0].order_id)
@@ -161,7 +164,8 @@ async def amend(gateway: WebGateway, call: Call) -> dict[str, Any]:
         return answers.amended(*await _amend(gateway, call, target, terms, only_lower=True))
     except ApiError as error:
         # The exchange has the same reasons against an amendment as against a new order.
-        raise ApiError(-2038, error.text, detail=error.detail) if error.code == -2010 else error from None
+        is_rejection = error.code == -2010 or error.text.endswith("MAX_NUM_ORDER_AMENDS")
+        raise ApiError(-2038, error.text, detail=error.detail) if is_rejection else error from None
 
 
 async def change(gateway: WebGateway, call: Call) -> dict[str, Any]:
@@ -174,22 +178,34 @@ async def cancel_and_place(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Cancel an order and place another one, unless that fails a filter."""
     parameters = call.parameters
     may_fail = parameters.choice("cancelReplaceMode", _REPLACE_MODES)
-    request, response_type = requests.new_order(parameters, call.client_id("order")), requests.response_type(parameters)
+    request, response_type = _new_order(gateway, call), requests.response_type(parameters)
     target = requests.target(parameters, "cancelOrderId", "cancelOrigClientOrderId")
     name = parameters.optional("cancelNewClientOrderId")
+    # Binance's default is DO_NOTHING.
+    must_cancel = (
+        parameters.choice(_RATE_MODE, _RATE_MODES) if parameters.has(_RATE_MODE) else not gateway.settings.strict
+    )
     conditions = pb.Conditions(
         cancel_first=pb.CancelOrder(orig_text_id=target.client_id),
         order_id=target.number,
         required_status=requests.required_status(parameters),
         allow_cancel_failure=may_fail,
-        cancel_if_too_fast=not parameters.has(_RATE_MODE) or parameters.choice(_RATE_MODE, _RATE_MODES),
+        cancel_if_too_fast=must_cancel,
         reject_if_reached=True,
     )
     command = call.command(new_order=request, conditions=conditions)
-    reports = await send_replacement(gateway, call, command)
+    refusal = await refusals.of_orders(gateway, call, request)
+    too_fast = gateway.unfilled.excess(call.account, 1)
+    await refuse(gateway, call, "cancel", refusal or (None if must_cancel else too_fast))
+    if too_fast:
+        # The response to a repetition has the new order too, in one of the two steps.
+        reports = [*await send(gateway, call, "cancel", [cancel_command(call, target, conditions.required_status)])]
+        reports += await first_answer(gateway, call, "order", [])
+    else:
+        reports = [*await send_replacement(gateway, call, command)]
     start = next((place for place, report in enumerate(reports) if report.exec_type in _ENTRIES), len(reports))
     if not start:
-        if reports[0].reason == "UNKNOWN_COMMAND" and not conditions.cancel_if_too_fast:
+        if reports[0].reason == "UNKNOWN_COMMAND" and not must_cancel:
             raise unsupported(wrong(_RATE_MODE, "DO_NOTHING", known_text(reports[0]).removeprefix("this ")))
         raise await why(gateway, call, command, reports[0])
 
@@ -198,7 +214,7 @@ async def cancel_and_place(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
     old = await failure(reports[0]) or await canceled(gateway, call, reports[:start], name)
     if start == len(reports):
-        return answers.replaced(old, None)
+        return answers.replaced(old, too_fast if may_fail or not isinstance(old, ApiError) else None)
     return answers.replaced(
         old, await failure(reports[start]) or placed(gateway, reports[start:], request, response_type)
     )

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from decimal import Decimal
 from typing import Final, NamedTuple
 
-from matchengine.gateways.web.api_errors import ApiError, missing, unsupported, wrong
+from matchengine.gateways.web.api_errors import ApiError, filter_failure, missing, unsupported, wrong
 from matchengine.gateways.web.numbers import plain
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
@@ -41,7 +42,7 @@ _UNSUPPORTED: Final = {
     **dict.fromkeys(("pegOffsetValue", "pegOffsetType"), "counts price levels; send a distance as pegOffsetAmount"),
 }
 #: Parameters that both legs of a list share, and those that each has behind ``above`` or ``below``.
-_OF_BOTH: Final = {name: name for name in ("symbol", "side", "quantity", "selfTradePreventionMode")}
+_OF_BOTH: Final = {name: name for name in ("symbol", "side", "quantity", "selfTradePreventionMode", "extended")}
 _OF_EACH: Final = {
     "ClientOrderId": "newClientOrderId",
     **{
@@ -71,14 +72,27 @@ ORDER_TYPES: Final = {
     "TAKE_PROFIT": pb.ORD_TYPE_STOP,
     "TAKE_PROFIT_LIMIT": pb.ORD_TYPE_STOP_LIMIT,
 }
-_WITH_PRICE: Final = (pb.ORD_TYPE_LIMIT, pb.ORD_TYPE_STOP_LIMIT)
+WITH_PRICE: Final = (pb.ORD_TYPE_LIMIT, pb.ORD_TYPE_STOP_LIMIT)
 WITH_STOP: Final = (pb.ORD_TYPE_STOP, pb.ORD_TYPE_STOP_LIMIT)
+#: In basis points: a trail is below 100 %.
+MAX_TRAILING_DELTA: Final = 9999
+#: What a strict gateway takes only with ``extended=true``.
+_EXTRA_PARAMETERS: Final = ("minQty", "trailingAmount", "pegOffsetAmount", "pegFloating")
+_EXTRA_VALUES: Final = {
+    "timeInForce": (("GTD", "DAY", "OPG", "CLS"), (-1115, "Invalid timeInForce.")),
+    "pegPriceType": (("MIDPOINT_PEG",), (-1210, "Invalid pegPriceType.")),
+}
 
 
 # --- new orders ----------------------------------------------------------------------------
 
 
-def new_order(parameters: Parameters, drawn_id: str) -> pb.NewOrder:
+def self_trade_modes(*, is_strict: bool) -> tuple[str, list[str]]:
+    """The default against self-trades, and the modes that are allowed."""
+    return "EXPIRE_MAKER" if is_strict else "NONE", [mode for mode in SELF_TRADES if mode != "NONE" or not is_strict]
+
+
+def new_order(parameters: Parameters, drawn_id: str, *, is_strict: bool = False) -> pb.NewOrder:
     """The order that is asked for; ``drawn_id`` is its client id if the caller has not chosen one."""
     if name := next(filter(parameters.has, _UNSUPPORTED), ""):
         raise unsupported(wrong(name, parameters.text(name), _UNSUPPORTED[name]))
@@ -88,16 +102,54 @@ def new_order(parameters: Parameters, drawn_id: str) -> pb.NewOrder:
         side=_side(parameters),
         text_id=parameters.optional("newClientOrderId") or drawn_id,
         post_only=parameters.text("type") == "LIMIT_MAKER",
-        display_quantity=parameters.optional("icebergQty"),
-        min_quantity=parameters.optional("minQty"),
+        min_quantity=parameters.decimal_text("minQty", ""),
     )
     _set_size(order, parameters)
     _set_time_in_force(order, parameters)
     _set_price(order, parameters)
     _set_stop(order, parameters)
-    if parameters.has("selfTradePreventionMode"):
-        order.self_trade = parameters.choice("selfTradePreventionMode", SELF_TRADES)
+    _set_iceberg(order, parameters)
+    _set_self_trade(order, parameters, *self_trade_modes(is_strict=is_strict))
+    is_extended = parameters.flag("extended")
+    if is_strict and not is_extended:
+        _require_terms_of_binance(order, parameters)
     return order
+
+
+def _require_terms_of_binance(order: pb.NewOrder, parameters: Parameters) -> None:
+    rule = "is not known to Binance; send extended=true with it"
+    if name := next(filter(parameters.has, _EXTRA_PARAMETERS), ""):
+        raise ApiError(-1104, "Not all sent parameters were read.", detail=wrong(name, parameters.text(name), rule))
+    if parameters.has("timeInForce") and (order.post_only or order.ord_type not in WITH_PRICE):
+        raise _not_allowed("timeInForce", parameters)
+    for name, (values, error) in _EXTRA_VALUES.items():
+        if parameters.optional(name) in values:
+            raise ApiError(*error, detail=wrong(name, parameters.text(name), rule))
+    if order.display_quantity and Decimal(order.display_quantity) > Decimal(order.quantity):
+        detail = wrong("icebergQty", order.display_quantity, f"is above the quantity {order.quantity}")
+        raise ApiError(-2010, "IcebergQty exceeds QTY.", detail=detail)
+
+
+def _set_self_trade(order: pb.NewOrder, parameters: Parameters, default: str, allowed: list[str]) -> None:
+    name = "selfTradePreventionMode"
+    order.self_trade = parameters.choice(name, SELF_TRADES) if parameters.has(name) else SELF_TRADES[default]
+    if (mode := parameters.optional(name)) and mode not in allowed:
+        detail = wrong(name, mode, f"is not one of {', '.join(allowed)}")
+        raise ApiError(-1013, "This symbol does not allow the specified self-trade prevention mode.", detail=detail)
+
+
+def _set_iceberg(order: pb.NewOrder, parameters: Parameters) -> None:
+    # With 0, an order is no iceberg.
+    if not Decimal(text := parameters.decimal_text("icebergQty", "0")):
+        return
+    if order.ord_type not in WITH_PRICE:
+        raise _not_allowed("icebergQty", parameters)
+    if order.time_in_force in (pb.TIME_IN_FORCE_IOC, pb.TIME_IN_FORCE_FOK):
+        detail = wrong(
+            "icebergQty", text, f"is given, but an order that is {parameters.text('timeInForce')} never rests"
+        )
+        raise ApiError(-1014, "Unsupported order combination.", detail=detail)
+    order.display_quantity = text
 
 
 def _side(parameters: Parameters) -> pb.Side:
@@ -106,19 +158,19 @@ def _side(parameters: Parameters) -> pb.Side:
 
 def _set_size(order: pb.NewOrder, parameters: Parameters) -> None:
     if not parameters.has("quoteOrderQty"):
-        order.quantity = parameters.text("quantity")
+        order.quantity = parameters.decimal_text("quantity")
     elif order.ord_type != pb.ORD_TYPE_MARKET:
         raise _not_allowed("quoteOrderQty", parameters)
     elif parameters.has("quantity"):
         raise _not_allowed("quoteOrderQty", parameters, "is given beside quantity")
     else:
-        order.amount = parameters.text("quoteOrderQty")
+        order.amount = parameters.decimal_text("quoteOrderQty")
 
 
 def _set_time_in_force(order: pb.NewOrder, parameters: Parameters) -> None:
     order.time_in_force = pb.TIME_IN_FORCE_IOC if order.ord_type == pb.ORD_TYPE_MARKET else pb.TIME_IN_FORCE_GTC
     # Clients send the usual one with every order.
-    if (order.post_only or order.ord_type not in _WITH_PRICE) and parameters.optional("timeInForce") in ("", "GTC"):
+    if (order.post_only or order.ord_type not in WITH_PRICE) and parameters.optional("timeInForce") in ("", "GTC"):
         return
     order.time_in_force = parameters.choice("timeInForce", TIMES_IN_FORCE, ApiError(-1115, "Invalid timeInForce."))
     if order.time_in_force == pb.TIME_IN_FORCE_GTD:
@@ -126,14 +178,14 @@ def _set_time_in_force(order: pb.NewOrder, parameters: Parameters) -> None:
 
 
 def _set_price(order: pb.NewOrder, parameters: Parameters) -> None:
-    order.price, has_price = parameters.optional("price"), order.ord_type in _WITH_PRICE
+    order.price, has_price = parameters.decimal_text("price", ""), order.ord_type in WITH_PRICE
     if parameters.has("pegPriceType"):
         if not has_price:
             raise _not_allowed("pegPriceType", parameters)
         order.peg = parameters.choice("pegPriceType", PEGS, ApiError(-1210, "Invalid pegPriceType."))
         order.peg_offset, order.floating = parameters.optional("pegOffsetAmount"), parameters.flag("pegFloating")
     elif has_price and not order.price:
-        raise missing("price", f"price is missing, and a {parameters.text('type')} order needs one")
+        raise missing(parameters.sent_as("price"), f"price is missing, and a {parameters.text('type')} order needs one")
     if order.price and not has_price:
         raise _not_allowed("price", parameters)
 
@@ -141,7 +193,7 @@ def _set_price(order: pb.NewOrder, parameters: Parameters) -> None:
 def _not_allowed(name: str, parameters: Parameters, rule: str = "") -> ApiError:
     """The error for a parameter that is not allowed beside the others, by default because of the order's type."""
     detail = wrong(name, parameters.text(name), rule or f"is given, but a {parameters.text('type')} order has none")
-    return ApiError(-1106, f"Parameter '{name}' sent when not required.", detail=detail)
+    return ApiError(-1106, f"Parameter '{parameters.sent_as(name)}' sent when not required.", detail=detail)
 
 
 def _set_stop(order: pb.NewOrder, parameters: Parameters) -> None:
@@ -151,16 +203,18 @@ def _set_stop(order: pb.NewOrder, parameters: Parameters) -> None:
         raise _not_allowed(sent[0], parameters)
     # With STOP_LOSS, Binance begins to trail after a loss.  The exchange does so only after a profit.
     if takes_profit and len(sent) == 2 and sent[0] == "stopPrice":
-        order.activation_price = parameters.text("stopPrice")
+        order.activation_price = parameters.decimal_text("stopPrice")
     elif has_stop and len(sent) != 1:
         text = "send one of 'stopPrice', 'trailingDelta' and 'trailingAmount'"
         detail = "only TAKE_PROFIT and TAKE_PROFIT_LIMIT can have a stopPrice at which they begin to trail"
         raise ApiError(-1128, f"Combination of optional parameters invalid: {text}.", detail=detail if sent else "")
     elif parameters.has("stopPrice"):
-        order.stop_price, order.take_profit = parameters.text("stopPrice"), takes_profit
+        order.stop_price, order.take_profit = parameters.decimal_text("stopPrice"), takes_profit
     if parameters.has("trailingAmount"):
         order.trail = f"{parameters.decimal('trailingAmount'):f}"
-    if points := parameters.number("trailingDelta", 0, low=1, high=10_000):
+    if parameters.has("trailingDelta"):
+        if not 0 < (points := parameters.number("trailingDelta", 0)) <= MAX_TRAILING_DELTA:
+            raise filter_failure("TRAILING_DELTA", f"trailingDelta {points} is not from 1 to {MAX_TRAILING_DELTA}")
         order.trail = f"{points // 100}.{points % 100:02}%"
 
 
@@ -203,7 +257,7 @@ def legs_in_old_form(parameters: Parameters) -> tuple[Parameters, Parameters]:
 def _leg(parameters: Parameters, kind: str, names: Mapping[str, str]) -> Parameters:
     """``names`` has the name that each parameter of the leg has in a single order."""
     values = {name: parameters.text(sent) for sent, name in {**_OF_BOTH, **names}.items() if parameters.has(sent)}
-    return Parameters({"type": kind, **values})
+    return Parameters({"type": kind, **values}, {name: sent for sent, name in names.items()})
 
 
 # --- orders that exist ---------------------------------------------------------------------

@@ -3,28 +3,41 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import ItemsView, Mapping
 from decimal import Decimal
 from typing import Final, TypeVar
 from urllib.parse import unquote_plus
 
-from matchengine.gateways.web.api_errors import ApiError, missing, wrong
+from matchengine.gateways.web.api_errors import ApiError, illegal, missing, wrong
 from matchengine.gateways.web.numbers import NS_IN_MS
 
 #: More than any method takes.
 _MOST: Final = 64
 _MOST_DIGITS: Final = 19
+_MAX_DECIMAL_LENGTH: Final = 64
 #: As microseconds this is in the year 1973, and as milliseconds in 5138.
 _FIRST_MICROSECOND: Final = 10**14
-_DECIMAL: Final = re.compile(r"[0-9]{1,40}(\.[0-9]{1,20})?")
+_DECIMAL: Final = re.compile(r"[0-9]+(\.[0-9]+)?")
+#: How Binance's errors spell a decimal number and a whole one.
+_DECIMAL_RANGE: Final = r"^([0-9]{1,20})(\.[0-9]{1,20})?$"
+_WHOLE_RANGE: Final = "^[0-9]{1,20}$"
+#: The parameters that have an error of their own if they are empty.
+_EMPTY: Final = {
+    "newClientOrderId": (-1118, "New client order ID was empty."),
+    "origClientOrderId": (-1119, "Original client order ID was empty."),
+}
 
 T = TypeVar("T")
 
 
 def parse_form(*texts: str) -> dict[str, str]:
-    """The parameters in a query and a body; ApiError if one comes twice, or if there are too many."""
-    found: dict[str, str] = {}
+    """The parameters in a query and a body; of one that is in both, that of the query counts.
+
+    ApiError if one of the two has a parameter twice, or too many.
+    """
+    values: dict[str, str] = {}
     for text in filter(None, texts):
+        found: dict[str, str] = {}
         if text.count("&") >= _MOST:
             raise ApiError(-1101, f"Too many parameters; expected at most {_MOST}.")
         # As parse_qsl reads it, but a part without escapes is not decoded.
@@ -33,45 +46,68 @@ def parse_form(*texts: str) -> dict[str, str]:
             if "%" in pair or "+" in pair:
                 name, value = unquote_plus(name), unquote_plus(value)
             if name in found:
-                raise ApiError(-1101, f"Duplicate values for parameter '{name[:40]}' detected.")
+                raise ApiError(
+                    -1101, "Duplicate values for a parameter detected.", detail=f"{name[:40]} is there twice"
+                )
             found[name] = value
-    return found
+        values = found | values
+    return values
+
+
+def _invalid(name: str, detail: str = "") -> ApiError:
+    return ApiError(-1130, f"Data sent for parameter '{name}' is not valid.", detail=detail)
 
 
 class Parameters:
-    """Texts by name; all methods raise :class:`ApiError` for what they cannot read."""
+    """Texts by name; all methods raise :class:`ApiError` for what they cannot read.
 
-    def __init__(self, values: Mapping[str, str]) -> None:
+    ``sent_as`` has the name in the request of each parameter that has another one here.
+    """
+
+    def __init__(self, values: Mapping[str, str], sent_as: Mapping[str, str] | None = None) -> None:
         self._values = values
+        self._sent_as = sent_as
         self._read: set[str] = set()
 
     def has(self, name: str) -> bool:
         """Whether the parameter was sent."""
         return name in self._values
 
+    def items(self) -> ItemsView[str, str]:
+        """All names with their texts; this does not count as reading them."""
+        return self._values.items()
+
+    def sent_as(self, name: str) -> str:
+        """The name of a parameter for an error."""
+        return self._sent_as.get(name, name) if self._sent_as else name
+
     def text(self, name: str) -> str:
         """The text of a required parameter."""
-        value = self.optional(name)
-        if not value:
-            raise missing(name, f"{name} is missing")
-        return value
+        self._read.add(name)
+        if value := self._values.get(name):
+            return value
+        raise missing(self.sent_as(name), f"{self.sent_as(name)} is {'missing' if value is None else 'empty'}")
 
     def optional(self, name: str) -> str:
         """A parameter, or ``""``."""
         self._read.add(name)
         value = self._values.get(name)
         if value == "":
-            raise ApiError(-1105, f"Parameter '{name}' was empty.")
+            raise ApiError(*_EMPTY.get(name, (-1105, f"Parameter '{name}' was empty.")))
         return value or ""
 
     def number(self, name: str, default: int | None = None, *, low: int = 0, high: int = 2**63 - 1) -> int:
         """A whole number; a missing one is ``default``, unless that is None."""
         if default is not None and name not in self._values:
             return default
-        text = self.text(name)
-        if not (text.isascii() and text.isdigit() and len(text) <= _MOST_DIGITS and low <= int(text) <= high):
-            raise missing(name, wrong(name, text, f"is not a whole number from {low} to {high}"))
-        return int(text)
+        text, name = self.text(name) if default is None else self.optional(name), self.sent_as(name)
+        is_whole = text.isascii() and text.isdigit()
+        if is_whole and len(text) <= _MOST_DIGITS and low <= int(text) <= high:
+            return int(text)
+        detail = wrong(name, text, f"is not a whole number from {low} to {high}")
+        if default is None:
+            raise missing(name, detail)
+        raise _invalid(name, detail) if is_whole else illegal(name, _WHOLE_RANGE, detail)
 
     def time_ns(self, name: str) -> int:
         """A required time, which is sent in milliseconds or in microseconds."""
@@ -80,10 +116,16 @@ class Parameters:
 
     def decimal(self, name: str) -> Decimal:
         """The value of a required parameter, a decimal number."""
-        text = self.text(name)
-        if not _DECIMAL.fullmatch(text):
-            raise missing(name, wrong(name, text, "is not a decimal number such as 1000 or 0.5"))
-        return Decimal(text)
+        return Decimal(self.decimal_text(name))
+
+    def decimal_text(self, name: str, default: str | None = None) -> str:
+        """A decimal number as it was sent; a missing one is ``default``, unless that is None."""
+        if default is not None and name not in self._values:
+            return default
+        text, name = self.text(name) if default is None else self.optional(name), self.sent_as(name)
+        if len(text) > _MAX_DECIMAL_LENGTH or not _DECIMAL.fullmatch(text):
+            raise illegal(name, _DECIMAL_RANGE, wrong(name, text, "is not a decimal number such as 1000 or 0.5"))
+        return text
 
     def flag(self, name: str, *, default: bool = False) -> bool:
         """A Boolean.  Clients in Python write ``True``."""
@@ -103,7 +145,7 @@ class Parameters:
         """The value that ``choices`` has for the text; raises ``error``, by default -1130, for any other text."""
         text = self.text(name)
         if text not in choices:
-            error = error or ApiError(-1130, f"Data sent for parameter '{name}' is not valid.")
+            error = error or _invalid(name)
             raise ApiError(error.code, error.text, detail=wrong(name, text, f"is not one of {', '.join(choices)}"))
         return choices[text]
 

@@ -101,9 +101,11 @@ class RequestConnection(WebConnection):
     async def _answer(self, text: str) -> None:
         name: object = None
         client, tells_limits = self.client, self._tells_limits
+        # The account of a request that changes something.
+        trader: int | None = None
 
         async def handle() -> Any:
-            nonlocal name, client, tells_limits
+            nonlocal name, client, tells_limits, trader
             request = parse_request(text)
             name, method = request.get("id"), str(request.get("method")).removeprefix("v3/")
             if not isinstance(values := request.get("params") or {}, dict):
@@ -114,6 +116,7 @@ class RequestConnection(WebConnection):
             call = self._call_of(method, values, texts)
             client = call.client
             if method in _OPERATIONS:
+                trader = None if _OPERATIONS[method].method == "GET" else call.account
                 return await _OPERATIONS[method].answer(self._gateway, call)
             call.require_role()
             with self._gateway.limiter.admitted(client, 1, is_signed=call.key is not None):
@@ -122,7 +125,8 @@ class RequestConnection(WebConnection):
                 return await self._own[method](call)
 
         status, body = await outcome_of(handle())
-        limits = {"rateLimits": self._gateway.limiter.rate_limits(client)} if tells_limits else {}
+        orders = [] if trader is None else self._gateway.unfilled.rate_limits(trader)
+        limits = {"rateLimits": orders + self._gateway.limiter.rate_limits(client)} if tells_limits else {}
         self.tell({"id": name, "status": status, "result" if status == 200 else "error": body, **limits})
 
     def _call_of(self, method: str, values: Mapping[str, Any], texts: dict[str, str]) -> Call:

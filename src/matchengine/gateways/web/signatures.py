@@ -139,9 +139,10 @@ def require_recent(parameters: Parameters, now_ms: int) -> None:
     """Raise ApiError unless the ``timestamp`` of a request is within its ``recvWindow``."""
     timestamp = Decimal(parameters.time_ns("timestamp")) / NS_IN_MS
     window = parameters.decimal("recvWindow") if parameters.has("recvWindow") else _DEFAULT_WINDOW_MS
-    if not 0 < window <= _MAX_WINDOW_MS or window * 1000 % 1:
-        rule = f"is not above 0 and up to {_MAX_WINDOW_MS} ms, with at most 3 decimals"
-        raise missing("recvWindow", wrong("recvWindow", str(window), rule))
+    if window > _MAX_WINDOW_MS:
+        raise ApiError(-1102, f"'recvWindow' contains unexpected value. Cannot be greater than {_MAX_WINDOW_MS}.")
+    if not window or window * 1000 % 1:
+        raise missing("recvWindow", wrong("recvWindow", str(window), "is not above 0, with at most 3 decimals"))
     if timestamp > now_ms + MAX_AHEAD_MS:
         detail = f"timestamp {timestamp} is {timestamp - now_ms} ms ahead of the gateway's clock, above {MAX_AHEAD_MS}"
         raise ApiError(-1021, "Timestamp for this request was 1000ms ahead of the server's time.", detail=detail)

@@ -13,14 +13,14 @@ from matchengine.gateways.web.balances import read_account
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.markets import Market, market_of
-from matchengine.gateways.web.numbers import ZERO, plain, total
+from matchengine.gateways.web.numbers import ZERO, fixed, total
 
 _NO_RIGHTS: Final = (
     *("enableWithdrawals", "enableInternalTransfer", "permitsUniversalTransfer", "enableFixApiTrade"),
     *("enableFixReadOnly", "enableMargin", "enableFutures", "enableVanillaOptions", "enablePortfolioMarginTrading"),
 )
 _NO_PRODUCTS: Final = ("isMarginEnabled", "isFutureEnabled", "isOptionsEnabled", "isPortfolioMarginRetailEnabled")
-_NOTHING: Final = plain(ZERO)
+_NOTHING: Final = fixed(ZERO)
 #: Money is only free or locked, and ``locked`` includes reserved withdrawals.
 _OTHER_STATES: Final = dict.fromkeys(("freeze", "withdrawing", "ipoable"), _NOTHING)
 

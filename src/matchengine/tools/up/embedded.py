@@ -143,6 +143,7 @@ class EmbeddedVenue(DeclaredVenue):
             limits=WebLimits(up.max_client_weight),
             ranking=ranked,
             ranking_asset=up.ranking_asset,
+            strict=up.strict,
             clock=MovableClock(clock.now_ns),
         )
         await self._serve_web(stack, settings, certificate)

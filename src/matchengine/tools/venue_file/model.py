@@ -15,6 +15,7 @@ from matchengine.cluster.local import ClusterEngine
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.web.limits import DEFAULT_LIMITS
 from matchengine.gateways.web.signatures import ApiKey
+from matchengine.gateways.web.strict import StrictRules
 from matchengine.tools.replay.replay import RecordingFormat
 from matchengine.venue.client.arguments import time_ns
 
@@ -64,6 +65,8 @@ class UpSettings(msgspec.Struct, frozen=True):
     journal_size: int | None = None
     journal_days: int | None = None
     feed_memory: int | None = None
+    #: It includes the key ``strict`` of each instrument.
+    strict: StrictRules | None = None
 
     @staticmethod
     def own_certificate(directory: Path) -> Path:

@@ -19,6 +19,7 @@ from matchengine.gateways.fix.settings import DEFAULT_COMP_ID, SessionSettings
 from matchengine.gateways.fix.settings_file import SESSION_KEYS, check_client, parse_session
 from matchengine.gateways.web.keys import check_key
 from matchengine.gateways.web.signatures import ApiKey, parse_public_key
+from matchengine.gateways.web.strict import StrictRules
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.config import check_address, is_loopback
 from matchengine.replication.raft.settings import PROFILES
@@ -37,6 +38,7 @@ from matchengine.tools.venue_file.model import (
 )
 from matchengine.tools.venue_file.rehearsal import Rehearsal
 from matchengine.tools.venue_file.roster import read_roster
+from matchengine.tools.venue_file.strictness import read_strict
 from matchengine.tools.venue_file.tables import TomlTable, read_table
 from matchengine.util.user_files import expand_home, read_text
 from matchengine.venue.client.arguments import (
@@ -117,7 +119,7 @@ class _Reader:
         for section, read in sections.items():
             for table in top.tables(section):
                 read(table)
-        up = _up_settings(top.table("venue"), self._path, self._assets)
+        up = _up_settings(top.table("venue"), self._path, self._assets, read_strict(top))
         entries = tuple(self._instruments.values()), tuple(self._accounts.values())
         return VenueFile(
             self._path,
@@ -148,7 +150,7 @@ class _Reader:
     # --- instruments -------------------------------------------------------------------------
 
     def _instrument(self, table: TomlTable) -> None:
-        table.allow("tick", "lot", *ASSET_OPTIONS, "calendar", *_RULES, "flow")
+        table.allow("tick", "lot", *ASSET_OPTIONS, "calendar", *_RULES, "flow", "strict")
         # In TOML, the header of a flow alone makes its instrument, in which orders would need no funds.
         if self._assets and [*table] == ["flow"]:
             remedy = "correct the symbol, or add base and quote, or a tick if orders are to need no funds"
@@ -226,7 +228,7 @@ class _Reader:
                 raise table.mistake("number", f"account {number} is that of {holder} already; choose another number")
             self._accounts[name] = AccountEntry(name, number, funds, limits)
             self._key(table, {"account": number, "trader": name}, is_usual=False)
-            if _is_wanted(table, "fix", is_usual=False):
+            if table.is_wanted("fix", is_usual=False):
                 self._session(table, name, number)
 
     def _funds(self, table: TomlTable) -> Iterator[tuple[str, str]]:
@@ -264,7 +266,7 @@ class _Reader:
         self._key(table, {"operator": table.name}, is_usual=True)
 
     def _key(self, owner: TomlTable, whose: dict[str, Any], *, is_usual: bool) -> None:
-        if not _is_wanted(owner, "key", is_usual=is_usual):
+        if not owner.is_wanted("key", is_usual=is_usual):
             return
         table = owner.options("key")
         table.allow("api_key", "secret", "public_key")
@@ -296,13 +298,6 @@ class _Reader:
         with table.checking():
             check_client("sender_comp_id: ", client, DEFAULT_COMP_ID)
             self._sessions[client] = parse_session("", settings | {"account": number})
-
-
-def _is_wanted(table: TomlTable, key: str, *, is_usual: bool) -> bool:
-    value = table.values.get(key, is_usual)
-    if not isinstance(value, bool | dict):
-        raise table.wrong(key, "is not true, false or a table")
-    return value is not False
 
 
 def _public_key(table: TomlTable) -> str:
@@ -360,7 +355,7 @@ def _test_settings(table: TomlTable, nodes: int, engine: ClusterEngine) -> tuple
     return start, speed
 
 
-def _up_settings(table: TomlTable, path: Path, assets: Collection[str]) -> UpSettings:
+def _up_settings(table: TomlTable, path: Path, assets: Collection[str], strict: StrictRules | None) -> UpSettings:
     table.allow(*UpSettings.__struct_fields__)
     is_test = table.flag("test", False)
     if (nodes := table.whole("nodes", 1, 3, 1 if is_test else 3)) == 2:
@@ -392,4 +387,6 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str]) -> UpSet
     test = is_test, *_test_settings(table, nodes, engine)
     profile = table.choice("profile", [*PROFILES]) if "profile" in table else None
     kept = {key: table.whole(key, low, high, unit=unit) for key, (low, high, unit) in _KEPT.items() if key in table}
-    return UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine, *test, profile, **kept)
+    return UpSettings(
+        nodes, directory, port, web, fix, ranking, asset, https, insecure, engine, *test, profile, **kept, strict=strict
+    )

@@ -123,6 +123,13 @@ class TomlTable:
             self._path, self._text, place, self._value(key, {}, (dict,), f"a table, as [{'.'.join(place)}]")
         )
 
+    def is_wanted(self, key: str, *, is_usual: bool) -> bool:
+        """Whether a key is ``true`` or a table of options, and not ``false``."""
+        value = self.values.get(key, is_usual)
+        if not isinstance(value, bool | dict):
+            raise self.wrong(key, "is not true, false or a table")
+        return value is not False
+
     def options(self, key: str) -> TomlTable:
         """The table at a key, or an empty one if ``true`` stands for it."""
         if self.values.get(key) is True:

@@ -17,6 +17,7 @@ const depth = (lastUpdateId, bid) => ({ lastUpdateId, bids: [[bid, "2"]], asks: 
 
 /** Show a market, and tell that its streams have begun. */
 async function show(market, symbol) {
+  market.book.terms = { tick: symbol === "ACME" ? "0.01" : "1", lot: "1" };
   market.show(symbol);
   const socket = sockets.at(-1);
   socket.onopen();
@@ -53,7 +54,7 @@ test("nothing of a market is shown below the name of another one", async () => {
 
 test("the trades are those of the latest event, the newest first", async () => {
   const socket = await show(market, "ACME");
-  socket.hear({ data: { e: "lastTrades", trades: [trade(1, "98.00"), trade(2, "97.00")] } });
+  socket.hear({ data: { e: "lastTrades", trades: [trade(1, "98.00"), trade(2, "97.00000000")] } });
   await answerAll("99.00");
   assert.equal(byId("last").textContent, "97.00");
   assert.equal(byId("trades").rows.length, 2);
@@ -62,9 +63,9 @@ test("the trades are those of the latest event, the newest first", async () => {
 test("the book is that of the latest event, however many levels have gone", async () => {
   const socket = await show(market, "ACME");
   await answerAll("99.00");
-  socket.hear({ data: { lastUpdateId: 9, bids: [["5.00", "1"]], asks: [["6.00", "1"]] } });
+  socket.hear({ data: { lastUpdateId: 9, bids: [["5.00000000", "1.00000000"]], asks: [["6.00", "1"]] } });
   await turns();
-  assert.match(byId("bids").textContent, /^5.00 1/);
+  assert.match(byId("bids").textContent, /^5.00 1 /);
   assert.equal(byId("spread").textContent, "spread 1.00");
 });
 

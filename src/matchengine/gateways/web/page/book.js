@@ -2,7 +2,7 @@
 
 import { Depth } from "./depth.js";
 import { byId, drawing, row } from "./dom.js";
-import { decimalsOf, grouped } from "./figures.js";
+import { decimalsOf, grouped, inSteps } from "./figures.js";
 
 /** Levels of each side in the ladder, and in the curve. */
 const SHOWN = 12;
@@ -13,6 +13,8 @@ export class Book {
   constructor() {
     this.begin();
     this.own = new Set();
+    /** The market's row of `/markets`. */
+    this.terms = null;
     // The rows stay, and only their texts change: a click needs the same element from its beginning to its end.
     this.rows = { bids: byId("bids"), asks: byId("asks") };
     for (const table of Object.values(this.rows)) {
@@ -37,7 +39,8 @@ export class Book {
   /** The best levels of a side, each with the total up to it. */
   best(side) {
     let total = 0;
-    return (this.found[side] ?? []).map(([price, quantity]) => {
+    return (this.found[side] ?? []).map((level) => {
+      const { price, qty: quantity } = inSteps({ price: level[0], qty: level[1] }, this.terms);
       total = Number((total + Number(quantity)).toPrecision(12));
       return { price, quantity, total };
     });

@@ -11,6 +11,21 @@ export const grouped = (text) => text?.replace(/\d+/, (whole) => whole.replace(/
 /** Grouped, and without zeros at the end of a fraction beyond its second digit. */
 export const trimmed = (text) => grouped(text?.replace(/(\.\d\d\d*?)0+$/, "$1"));
 
+/** Without the zeros at its end that `step` does not have. */
+function shortened(text, step) {
+  const [whole, fraction = ""] = text.split(".");
+  const kept = fraction.replace(/0+$/, "").padEnd(decimalsOf(step), "0");
+  return kept ? `${whole}.${kept}` : whole;
+}
+
+const STEPS = { price: "tick", stopPrice: "tick", qty: "lot", origQty: "lot", executedQty: "lot" };
+
+/** A row of Binance's API, which has eight decimals, with only those of the tick and the lot of its `market`. */
+export function inSteps(row, market) {
+  const names = Object.keys(STEPS).filter((name) => name in row);
+  return { ...row, ...Object.fromEntries(names.map((name) => [name, shortened(row[name], market[STEPS[name]])])) };
+}
+
 /** A float with all its meaningful digits, as on an axis. */
 export const { format: inFull } = new Intl.NumberFormat("en", { maximumSignificantDigits: 12 });
 

@@ -41,6 +41,7 @@ function show() {
   const named = location.hash.slice(1).replace(/%([0-9a-f]{2})/gi, (_, code) => String.fromCharCode(`0x${code}`));
   const chosen = markets.find(({ symbol }) => symbol === named) ?? markets[0];
   if (!chosen) return;
+  market.book.terms = chosen;
   if (chosen.symbol !== market.symbol) {
     symbols.value = chosen.symbol;
     choose(chosen.symbol);

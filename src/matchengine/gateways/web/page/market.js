@@ -4,7 +4,7 @@ import { NOT_KEPT, RequestError, Socket, get, noneKept } from "./api.js";
 import { Book, LEVELS, STREAM } from "./book.js";
 import { Chart, MOST } from "./chart.js";
 import { byId, drawing, element, inWords, row, setText, timeOf } from "./dom.js";
-import { grouped, trimmed } from "./figures.js";
+import { grouped, inSteps, trimmed } from "./figures.js";
 
 /** Names the request for streams. */
 const SUBSCRIBED = 1;
@@ -89,7 +89,7 @@ export class Market {
     else if (data.e === "kline") this.chart.take(data.k);
     else if (data.e === "24hrTicker") this.tellDay(data);
     else if (data.e === "lastTrades") {
-      this.trades = data.trades.reverse();
+      this.trades = data.trades.reverse().map((trade) => inSteps(trade, this.book.terms));
       this.completeSince = data.completeSince;
       this.draw();
     }
@@ -100,7 +100,7 @@ export class Market {
     byId("change").className = { 1: "buy", "-1": "sell" }[Math.sign(P)] ?? "";
     byId("high").textContent = trimmed(n ? h : null);
     byId("low").textContent = trimmed(n ? l : null);
-    byId("volume").textContent = grouped(n ? v : null);
+    byId("volume").textContent = grouped(n ? inSteps({ qty: v }, this.book.terms).qty : null);
   }
 
   render() {

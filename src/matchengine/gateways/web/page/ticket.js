@@ -2,7 +2,7 @@
 
 import { RequestError } from "./api.js";
 import { byId, element, setText } from "./dom.js";
-import { grouped, inFull, product, shareOf, trimmed } from "./figures.js";
+import { grouped, inFull, inSteps, product, shareOf, trimmed } from "./figures.js";
 import { Form, REPEATING, UnknownOutcome } from "./forms.js";
 
 const SHARES = [25, 50, 75, 100];
@@ -16,6 +16,8 @@ const TYPES = {
   STOP_LOSS: { prices: ["stopPrice"], times: RESTING },
   STOP_LOSS_LIMIT: { prices: ["price", "stopPrice"], times: RESTING },
 };
+/** Errors name the figures of their rules, and a strict gateway takes the times in force that Binance lacks. */
+const OPTIONS = { explain: true, extended: true };
 const TIMES = {
   GTC: "Till cancelled",
   DAY: "Day",
@@ -137,11 +139,11 @@ export class Ticket extends Form {
     if (values.goodTillDate) values.goodTillDate = Date.parse(values.goodTillDate);
     // A browser repeats a request by itself if its connection dies.  With an id, the order is executed once.
     const newClientOrderId = crypto.randomUUID();
-    const { symbol } = this.market;
-    const request = { ...values, symbol, newClientOrderId, newOrderRespType: "RESULT", explain: true };
+    const { market } = this;
+    const request = { ...values, symbol: market.symbol, newClientOrderId, newOrderRespType: "RESULT", ...OPTIONS };
     const order = await this.signer.change("POST", "/api/v3/order", request, () => tell(REPEATING));
     if (!order) throw new UnknownOutcome("The order may have been placed: look at your orders before you repeat it.");
-    return `Order ${order.orderId}: ${outcome(order)}.`;
+    return `Order ${order.orderId}: ${outcome(inSteps(order, market))}.`;
   }
 }
 

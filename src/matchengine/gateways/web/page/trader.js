@@ -2,7 +2,7 @@
 
 import { Socket, noneKept } from "./api.js";
 import { byId, inWords, timeOf } from "./dom.js";
-import { grouped, inFull, profitOf, trimmed } from "./figures.js";
+import { grouped, inFull, inSteps, profitOf, trimmed } from "./figures.js";
 import { Dialog, REPEATING, UnknownOutcome, attempt } from "./forms.js";
 import { Poll } from "./poll.js";
 import { Table } from "./table.js";
@@ -119,8 +119,9 @@ export class Trader {
     ]);
     if (symbol !== this.symbol) return;
     this.balances.show(balances);
-    this.orders.show(orders.sort((one, other) => other.orderId - one.orderId));
-    if (past) this[chosen].show(past.reverse());
+    const shown = (rows) => rows.map((row) => inSteps(row, this.ticket.market));
+    this.orders.show(shown(orders).sort((one, other) => other.orderId - one.orderId));
+    if (past) this[chosen].show(shown(past).reverse());
     byId("blocked").hidden = canTrade;
     byId("cancel-all").disabled = !orders.length;
     this.ticket.balances = balances;

@@ -1,0 +1,254 @@
+"""The filters of a market: what ``exchangeInfo`` announces, and what fails them.
+
+Rules of this file.  A check knows only the announced row of its filter, and each announced row has a check.  A strict
+gateway runs them all.  Any other gateway announces only the filters that the exchange itself enforces.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from decimal import Decimal
+from itertools import pairwise
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from matchengine.exchange.types import MAX_INT64, MAX_PARTS
+from matchengine.gateways.web.api_errors import ApiError, filter_failure
+from matchengine.gateways.web.market_tickers import AVERAGE_MINUTES
+from matchengine.gateways.web.markets import Market
+from matchengine.gateways.web.numbers import EXACT, ZERO, fixed, plain
+from matchengine.gateways.web.order_requests import MAX_TRAILING_DELTA, WITH_PRICE
+from matchengine.gateways.web.strict import MarketFilters, StrictRules
+from matchengine.v1 import exchange_pb2 as pb
+
+#: A filter as JSON.
+Row: TypeAlias = dict[str, Any]
+
+#: The maximum of a filter without a rule, and with one.  Clients with fixed-point numbers drop a market that has more:
+#: nautilus_trader from 9.2e9 on in its builds with 64 bits, and from 1.7e13 on in the others.
+_MOST_WITHOUT_RULE: Final = Decimal(9 * 10**9)
+_MOST_WITH_RULE: Final = Decimal(9 * 10**12)
+
+
+# --- what is announced ---------------------------------------------------------------------
+
+
+def of_market(status: pb.InstrumentStatusResponse, strict: StrictRules | None) -> list[Row]:
+    """The filters of a market."""
+    rules, listed, lot = status.rules, status.instrument, Decimal(status.instrument.lot_size)
+    most = _text(max(min(_units(_most(rules.max_quantity), lot), MAX_INT64), 1), lot)
+    found: dict[str, Row] = {
+        "PRICE_FILTER": _price_filter(Decimal(listed.tick_size), rules, status.last_price),
+        "LOT_SIZE": {"minQty": fixed(rules.min_quantity or lot), "maxQty": most, "stepSize": fixed(lot)},
+        "NOTIONAL": {
+            "minNotional": fixed(rules.min_amount),
+            "applyMinToMarket": strict is not None,
+            "maxNotional": fixed(_most(rules.max_amount)),
+            "applyMaxToMarket": bool(rules.max_amount),
+            "avgPriceMins": AVERAGE_MINUTES if strict else 0,
+        },
+        "ICEBERG_PARTS": {"limit": MAX_PARTS},
+        "TRAILING_DELTA": _trailing_delta(1, MAX_TRAILING_DELTA),
+    }
+    if strict:
+        found |= _strict_filters(strict.filters_of(listed.symbol), most)
+        # Programs find a filter by its position, so a strict gateway has Binance's order.
+        found = {name: found[name] for name in sorted(found, key=[*_CHECKS].index)}
+    return [{"filterType": name, **fields} for name, fields in found.items()]
+
+
+def of_account(market: Market, strict: StrictRules | None, account: pb.AccountResponse) -> Row:
+    """The response to ``myFilters``: the filters of a market, and the account's own limits in it."""
+    held = (each.limits for each in account.positions if each.symbol == market.symbol and not each.delisted)
+    limits, max_orders = next(held, pb.AccountLimits()), account.limits.max_orders
+    position = {"filterType": "MAX_POSITION", "maxPosition": fixed(limits.max_position)}
+    return {
+        "exchangeFilters": [{"filterType": "EXCHANGE_MAX_NUM_ORDERS", "maxNumOrders": max_orders}]
+        if max_orders
+        else [],
+        "symbolFilters": of_market(market.status, strict) + ([position] if limits.max_position else []),
+        "assetFilters": [
+            {"filterType": "MAX_ASSET", "asset": asset, "limit": fixed(limit)}
+            for asset, limit in ((market.base, limits.max_order_quantity), (market.quote, limits.max_order_amount))
+            if limit
+        ],
+    }
+
+
+def _strict_filters(given: MarketFilters, max_quantity: str) -> dict[str, Row]:
+    counts = {
+        "MAX_NUM_ORDERS": {"maxNumOrders": given.max_num_orders},
+        "MAX_NUM_ORDER_LISTS": {"maxNumOrderLists": given.max_num_order_lists},
+        "MAX_NUM_ALGO_ORDERS": {"maxNumAlgoOrders": given.max_num_algo_orders},
+        "MAX_NUM_ORDER_AMENDS": {"maxNumOrderAmends": given.max_num_order_amends},
+    }
+    most = fixed(given.market_max_quantity or max_quantity)
+    return {
+        # As at Binance, 0 leaves the minimum and the step to LOT_SIZE.
+        "MARKET_LOT_SIZE": {"minQty": fixed(ZERO), "maxQty": most, "stepSize": fixed(ZERO)},
+        "TRAILING_DELTA": _trailing_delta(given.min_trailing_delta, given.max_trailing_delta),
+        "PERCENT_PRICE_BY_SIDE": {
+            "bidMultiplierUp": given.multiplier_up,
+            "bidMultiplierDown": given.multiplier_down,
+            "askMultiplierUp": given.multiplier_up,
+            "askMultiplierDown": given.multiplier_down,
+            "avgPriceMins": AVERAGE_MINUTES,
+        },
+        **{name: fields for name, fields in counts.items() if any(fields.values())},
+    }
+
+
+def _trailing_delta(low: int, high: int) -> Row:
+    ends = ("min", low), ("max", high)
+    return {f"{end}Trailing{place}Delta": points for place in ("Above", "Below") for end, points in ends}
+
+
+def _price_filter(tick: Decimal, rules: pb.InstrumentRules, last_price: str) -> dict[str, str]:
+    """Every price that passes is valid.
+
+    Binance has one tick size for all prices.  Of a tick table this is the size at the last price, for the prices at
+    which its multiples are valid.
+    """
+    low = _units(Decimal(rules.low_price or tick), tick)
+    high = max(min(_units(_most(rules.high_price), tick), MAX_INT64), low)
+    price = min(max(_units(Decimal(last_price or rules.reference_price or 0), tick), low), high)
+    table = _tick_table(tick, rules)
+    step = next(size for start, size in reversed(table) if start <= price)
+    for (start, size), (end, _) in pairwise([*table, (high, 0)]):
+        if step % size:
+            low, high = (low, min(high, start)) if start > price else (max(low, end), high)
+    ends = {"minPrice": -(-low // step) * step, "maxPrice": high // step * step, "tickSize": step}
+    return {name: _text(ticks, tick) for name, ticks in ends.items()}
+
+
+def _tick_table(tick: Decimal, rules: pb.InstrumentRules) -> list[tuple[int, int]]:
+    """From which price on each step holds, both in ticks."""
+    if rules.price_steps:
+        entries = (entry.partition(":") for entry in rules.price_steps.split())
+        return [(0, 1), *((_units(Decimal(start), tick), _units(Decimal(step), tick)) for start, _, step in entries)]
+    zeros = range(1, len(str(MAX_INT64))) if rules.price_digits else ()
+    return [(0, 1), *((10 ** (rules.price_digits + each - 1), 10**each) for each in zeros)]
+
+
+def _most(rule: str) -> Decimal:
+    return min(Decimal(rule), _MOST_WITH_RULE) if rule else _MOST_WITHOUT_RULE
+
+
+def _units(value: Decimal, unit: Decimal) -> int:
+    return int(EXACT.divide_int(value, unit))
+
+
+def _text(units: int, unit: Decimal) -> str:
+    return fixed(EXACT.multiply(units, unit))
+
+
+# --- what fails ----------------------------------------------------------------------------
+
+
+class Proposal(NamedTuple):
+    """What a request would add: new ``orders``, or the changed terms of one.
+
+    ``price`` is the market's average price, or 0 if it has none.  ``counts`` has what the account would have then,
+    by the name of each filter whose count the request raises.
+    """
+
+    orders: Sequence[pb.NewOrder]
+    price: Decimal
+    counts: Mapping[str, int]
+
+
+def first_failure(rows: Sequence[Row], proposal: Proposal) -> ApiError | None:
+    """The error for the first of a market's filters that a proposal with well-formed numbers fails."""
+    for row in rows:
+        if detail := next(_CHECKS[row["filterType"]](row, proposal), ""):
+            return filter_failure(row["filterType"], detail)
+    return None
+
+
+def _outside(
+    name: str, value: str | Decimal, low: str | Decimal, high: str | Decimal, step: str = "0"
+) -> Iterator[str]:
+    """What is wrong with a value, if the order has one."""
+    if not value:
+        return
+    number = Decimal(value)
+    if not Decimal(low) <= number <= Decimal(high):
+        yield f"{name} {_short(number)} is not from {_short(low)} to {_short(high)}"
+    elif Decimal(step) and EXACT.remainder(number, Decimal(step)):
+        yield f"{name} {_short(number)} is not a multiple of {_short(step)}"
+
+
+def _short(value: str | Decimal) -> str:
+    return plain(Decimal(value).normalize(EXACT))
+
+
+def _check_prices(row: Row, proposal: Proposal) -> Iterator[str]:
+    for order in proposal.orders:
+        for name, price in ("price", order.price), ("stopPrice", order.stop_price or order.activation_price):
+            yield from _outside(name, price, row["minPrice"], row["maxPrice"], row["tickSize"])
+
+
+def _check_lots(row: Row, proposal: Proposal) -> Iterator[str]:
+    for order in proposal.orders:
+        for name, quantity in ("quantity", order.quantity), ("icebergQty", order.display_quantity):
+            yield from _outside(name, quantity, row["minQty"], row["maxQty"], row["stepSize"])
+
+
+def _check_parts(row: Row, proposal: Proposal) -> Iterator[str]:
+    for order in proposal.orders:
+        if order.display_quantity and Decimal(order.quantity) > Decimal(order.display_quantity) * row["limit"]:
+            yield f"quantity {order.quantity} is more than {row['limit']} times the icebergQty {order.display_quantity}"
+
+
+def _check_market_lots(row: Row, proposal: Proposal) -> Iterator[str]:
+    for order in proposal.orders:
+        if order.ord_type not in WITH_PRICE:
+            bought = Decimal(order.amount) / proposal.price if order.amount and proposal.price else ZERO
+            yield from _outside("quantity", order.quantity or bought, row["minQty"], row["maxQty"])
+
+
+def _check_trail(row: Row, proposal: Proposal) -> Iterator[str]:
+    for order in proposal.orders:
+        if order.trail.endswith("%"):
+            place = "Above" if (order.side == pb.SIDE_BUY) != bool(order.activation_price) else "Below"
+            ends = row[f"minTrailing{place}Delta"], row[f"maxTrailing{place}Delta"]
+            yield from _outside("trailingDelta", Decimal(order.trail[:-1]) * 100, *ends)
+
+
+def _check_percent(row: Row, proposal: Proposal) -> Iterator[str]:
+    for order in proposal.orders if proposal.price else ():
+        side = "bid" if order.side == pb.SIDE_BUY else "ask"
+        low, high = (EXACT.multiply(proposal.price, Decimal(row[f"{side}Multiplier{end}"])) for end in ("Down", "Up"))
+        for fault in _outside("price", order.price, low, high):
+            yield f"{fault}: the average price is {_short(proposal.price)}"
+
+
+def _check_notional(row: Row, proposal: Proposal) -> Iterator[str]:
+    for order in proposal.orders:
+        price = Decimal(order.price or order.stop_price or order.activation_price or proposal.price)
+        notional = Decimal(order.amount) if order.amount else EXACT.multiply(price, Decimal(order.quantity or 0))
+        has_limit = order.ord_type in WITH_PRICE
+        low = row["minNotional"] if has_limit or row["applyMinToMarket"] else ZERO
+        high = row["maxNotional"] if has_limit or row["applyMaxToMarket"] else "Infinity"
+        yield from _outside("the notional", notional, low, high)
+
+
+def _check_count(row: Row, proposal: Proposal) -> Iterator[str]:
+    name, limit = row.values()
+    if (count := proposal.counts.get(name, 0)) > limit:
+        yield f"this would be number {count}, and the maximum is {limit}"
+
+
+#: Each yields what is wrong.  They are in Binance's order.
+_CHECKS: Final[dict[str, Callable[[Row, Proposal], Iterator[str]]]] = {
+    "PRICE_FILTER": _check_prices,
+    "LOT_SIZE": _check_lots,
+    "ICEBERG_PARTS": _check_parts,
+    "MARKET_LOT_SIZE": _check_market_lots,
+    "TRAILING_DELTA": _check_trail,
+    "PERCENT_PRICE_BY_SIDE": _check_percent,
+    "NOTIONAL": _check_notional,
+    "MAX_NUM_ORDERS": _check_count,
+    "MAX_NUM_ORDER_LISTS": _check_count,
+    "MAX_NUM_ALGO_ORDERS": _check_count,
+    "MAX_NUM_ORDER_AMENDS": _check_count,
+}

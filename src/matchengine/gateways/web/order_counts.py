@@ -1,0 +1,79 @@
+"""Binance's limits of unfilled orders, which a strict gateway counts for each account.
+
+Rules of this file.  An accepted order adds one to the count of each interval, and the first fill of an order takes one
+off.  Fills are read before the count is judged or raised, so a fill never earns credit for a later order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, NamedTuple
+
+from matchengine.gateways.web.api_errors import ApiError
+from matchengine.gateways.web.limits import IntervalCounts, too_many
+from matchengine.gateways.web.strict import StrictRules
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.reader import ExchangeReader
+from matchengine.venue.typed_records import ReportType
+
+
+class _OrderLimit(NamedTuple):
+    """At most ``limit`` orders in each ``number`` times the ``interval``."""
+
+    number: int
+    interval: str
+    limit: int
+    counts: IntervalCounts
+
+
+class UnfilledOrders:
+    """The counts of all accounts at this gateway; without ``strict`` rules there are none."""
+
+    def __init__(self, strict: StrictRules | None) -> None:
+        rules = strict or StrictRules(0, 0)
+        limits = (10, "SECOND", rules.orders_per_10s, 10), (1, "DAY", rules.orders_per_day, 86_400)
+        self._limits = [_OrderLimit(*terms, IntervalCounts(length_s)) for *terms, length_s in limits if terms[-1]]
+        #: By account: the first report that has not been read, and the last order that has been counted.
+        self._unread: dict[int, int] = {}
+        self._counted: dict[int, int] = {}
+
+    def rate_limits(self, account: int | None = None) -> list[dict[str, Any]]:
+        """The limits as Binance announces them, with what an ``account`` has used of them."""
+        return [
+            {"rateLimitType": "ORDERS", "interval": each.interval, "intervalNum": each.number, "limit": each.limit}
+            | ({} if account is None else {"count": each.counts.present()[account]})
+            for each in self._limits
+        ]
+
+    async def read_fills(self, reader: ExchangeReader) -> None:
+        """Lower the counts of the reader's account by the orders that have begun to trade."""
+        account = reader.account
+        if not any(each.counts.present()[account] for each in self._limits):
+            if self._limits:
+                self._unread[account] = await reader.last_report() + 1
+            return
+        first = self._unread.setdefault(account, 1)
+        page = await reader.executions(first=first)
+        if self._unread.get(account) == first:  # otherwise another request has read them meanwhile
+            self._unread[account] = page.next
+            self._add(account, -sum(fill.cum_qty == fill.last_qty for fill in page.reports))
+
+    def note(self, account: int, reports: Iterable[pb.Report]) -> None:
+        """Count the new orders in a response, unless it is that to a repetition."""
+        for report in reports if self._limits else ():
+            if report.exec_type == ReportType.NEW and report.order_id > self._counted.get(account, 0):
+                self._counted[account] = report.order_id
+                self._add(account, 1)
+
+    def excess(self, account: int, new_orders: int) -> ApiError | None:
+        """The error if an account may not place so many orders now."""
+        for each in reversed(self._limits):
+            if each.counts.present()[account] + new_orders > each.limit:
+                text = f"Too many new orders; current limit is {each.limit} orders per {each.number} {each.interval}."
+                return too_many(-1015, text, each.counts.left_ms())
+        return None
+
+    def _add(self, account: int, orders: int) -> None:
+        for each in self._limits:
+            counts = each.counts.present()
+            counts[account] = max(counts[account] + orders, 0)
