@@ -16,20 +16,20 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError
 from matchengine.gateways.fix.codec import pack
-from matchengine.gateways.fix.fix_session import FixSession, too_low
+from matchengine.gateways.fix.fix_session import SECOND, FixSession, too_low
 from matchengine.gateways.fix.logon import LogonRefusedError, check_logon
 from matchengine.gateways.fix.market_data import MarketData
 from matchengine.gateways.fix.messages import DICTIONARY, MARKET_DATA
 from matchengine.gateways.fix.reports import news
 from matchengine.gateways.fix.session_log import MUST_RESET, SessionLog, SessionLostError
 from matchengine.gateways.fix.tags import Tag
-from matchengine.gateways.fix.trader import FixTrader
+from matchengine.gateways.fix.trader import OUTLIVED_S, FixTrader
+from matchengine.v1 import exchange_pb2 as pb
 
 if TYPE_CHECKING:
     from matchengine.gateways.fix.client_connection import ClientLink
     from matchengine.gateways.fix.codec import Message
     from matchengine.gateways.fix.settings import SessionSettings
-    from matchengine.v1 import exchange_pb2 as pb
     from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
     from matchengine.venue.client.feeds import SharedReports
 
@@ -45,6 +45,7 @@ class FixClient:
     """The client ``comp_id`` of the exchange ``own_id``.
 
     ``on_change()`` is called when there is something to send.  What runs for the client belongs to ``tasks``.
+    For ``market_ns``, see :class:`gateway.GatewayConfig`.
     """
 
     def __init__(
@@ -58,6 +59,7 @@ class FixClient:
         log: SessionLog,
         tasks: asyncio.TaskGroup,
         on_change: Callable[[FixClient], None],
+        market_ns: Callable[[], int] | None = None,
     ) -> None:
         self.comp_id = comp_id
         self.settings = settings
@@ -68,6 +70,7 @@ class FixClient:
         self._all_reports = all_reports
         self._log = log
         self._tasks = tasks
+        self._market_ns = market_ns
         self.on_change: Callable[[], None] = partial(on_change, self)
         #: There is one from the first Logon until another gateway has the session.
         self._trader: FixTrader | None = None
@@ -82,6 +85,8 @@ class FixClient:
         self._seat: Seat | None = None
         #: Whether the client wants its orders to be cancelled when it has lost its connection.
         self._cancels = False
+        #: In a test venue, it begins the countdown for that.
+        self._watching: asyncio.Task[None] | None = None
         self._is_preparing = asyncio.Lock()
         #: Set while the client has no connection.
         self._is_away = asyncio.Event()
@@ -237,6 +242,7 @@ class FixClient:
             last_known,
             self.on_change,
             self.settings,
+            self._market_ns or time.time_ns,
         )
         try:
             await trader.store(reserves=True)
@@ -327,12 +333,35 @@ class FixClient:
             self._trader.session.send_packed(kind, [body], time.time_ns(), is_kept=True)
         self._untold = []
         following = self.start(self._trader.feed.follow(link))
-        renewing = self.start(self._trader.renew()) if self._cancels else None
+        renewing = self.start(self._trader.renew()) if self._cancels and not self._market_ns else None
         market_data = MarketData(self._trader.session, self._reader, self.start, link.until_read, self.on_change)
         sending_trades = self.start(self._trader.queries.send_trades(link, self._trader.feed.send))
         self._seat = Seat(link, following, sending_trades, renewing, market_data)
-        self._is_away.clear()
+        self._is_away = asyncio.Event()
+        if self._cancels and self._market_ns:
+            self._watching = self.start(self._count_down_when_away(self._is_away))
         logger.info("%(client)s: logged on", {"client": self.comp_id})
+
+    async def _count_down_when_away(self, is_away: asyncio.Event) -> None:
+        """In the place of :meth:`FixTrader.renew`, whose countdown a test venue's clock could pass between renewals."""
+        account = self._reader.account
+        await self._exchange.send([pb.Command(account=account, cancel_all=pb.CancelAll(after=0))])
+        await is_away.wait()
+        if self._is_away.is_set() or not self._cancels:  # otherwise its next connection has revoked the countdown
+            end = pb.CancelAll(after=round(OUTLIVED_S * SECOND))
+            await self._exchange.send([pb.Command(account=account, cancel_all=end)])
+
+    async def settle(self) -> None:
+        """Return when all that the exchange has done is written to the connection, unless the client does not read."""
+        if self._seat is None or (trader := self._trader) is None:
+            if self._watching is not None:
+                await asyncio.wait([self._watching])
+            return
+        with self:
+            await asyncio.gather(trader.feed.catch_up(), self._seat.market_data.catch_up())
+            if trader is self._trader and trader.session.output and not trader.may_send():
+                await trader.store()
+            self._flush()
 
     def log_off(self, link: ClientLink, reason: str) -> None:
         """A connection has ended; the client may have a newer one already."""

@@ -58,6 +58,8 @@ class GatewayConfig(NamedTuple):
     tls: str = ""
     #: A directory with the certificate that clients see, who have to show theirs, or "".
     client_tls: str = ""
+    #: Reads the clock of a test venue.  SendingTime, heartbeats and schedules stay with the machine's, as clients do.
+    market_ns: Callable[[], int] | None = None
 
 
 class FixGateway:
@@ -125,7 +127,16 @@ class FixGateway:
                 for comp_id, settings in config.sessions.items():
                     reader = await stack.enter_async_context(self._reader(settings.account, GATEWAY_UNREAD_BYTES))
                     self.clients[comp_id] = FixClient(
-                        config.comp_id, comp_id, settings, exchange, reader, all_reports, log, self._tasks, self.changed
+                        config.comp_id,
+                        comp_id,
+                        settings,
+                        exchange,
+                        reader,
+                        all_reports,
+                        log,
+                        self._tasks,
+                        self.changed,
+                        config.market_ns,
                     )
                 await self._serve(log, all_reports)
         except BaseExceptionGroup as group:
@@ -193,6 +204,11 @@ class FixGateway:
                 link.tick(expired)
             for client in self.clients.values():
                 client.tick(time.time_ns())
+
+    async def settle(self) -> None:
+        """See :meth:`FixClient.settle`."""
+        for client in [*self.clients.values()]:
+            await client.settle()
 
     # --- the links' side -----------------------------------------------------------------------
 

@@ -7,9 +7,10 @@ fewer and larger changes.  Market data is never sent again: a client that has mi
 from __future__ import annotations
 
 import asyncio
+import math
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable
-from contextlib import aclosing
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Iterator
+from contextlib import aclosing, contextmanager, suppress
 from functools import partial
 from typing import Final, NamedTuple, TypeAlias
 
@@ -22,6 +23,7 @@ from matchengine.gateways.fix.messages import REQUEST_IDS
 from matchengine.gateways.fix.reports import Body
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time, parse_time
+from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 
 _STATUS_REQUEST: Final = "e"
@@ -53,6 +55,8 @@ _PARTS: Final = (market.OF_BOOK, {market.TRADE}, market.OF_DAY)
 _BY_ORDER_STREAMS: Final = 20
 #: Price levels or orders of a side.
 _MOST_LEVELS: Final = 1_000
+#: How long :meth:`MarketData.catch_up` waits for a client that does not read.
+_CATCH_UP_S: Final = 5.0
 
 #: The type of a request, and the id that the client has given it.
 _RequestName: TypeAlias = tuple[str, str]
@@ -77,6 +81,26 @@ class _Subscription(NamedTuple):
     streams: int
 
 
+class _Progress:
+    """How far a stream has been sent; ``newest()`` reads how far the exchange is, in the same terms."""
+
+    def __init__(self, newest: Callable[[], Awaitable[tuple[float, ...]]], *sent: float) -> None:
+        self._newest, self._sent = newest, sent
+        self._has_moved = asyncio.Event()
+
+    def note(self, *sent: float) -> None:
+        """The stream has been sent up to here."""
+        self._sent = sent
+        self._has_moved.set()
+
+    async def catch_up(self) -> None:
+        """Wait until the stream has been sent as far as the exchange is now."""
+        newest = await self._newest()
+        while self._sent < newest:
+            self._has_moved.clear()
+            await self._has_moved.wait()
+
+
 class MarketData:
     """The subscriptions on one connection of ``session``.
 
@@ -98,11 +122,37 @@ class MarketData:
         self._until_read = until_read
         self._on_change = on_change
         self._subscriptions: dict[_RequestName, _Subscription] = {}
+        #: One for each stream that is followed.
+        self._catch_ups: set[_Publisher] = set()
 
     def close(self) -> None:
         """End all subscriptions."""
         for name in list(self._subscriptions):
             self._end(name)
+
+    async def catch_up(self) -> None:
+        """Return when the subscriptions have been sent all that the exchange has done before this call."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_CATCH_UP_S):
+                for catch_up in [*self._catch_ups]:
+                    with suppress(RefusedError):  # its subscription ends for the same reason
+                        await catch_up()
+
+    @contextmanager
+    def _caught_up_by(self, catch_up: _Publisher) -> Iterator[None]:
+        self._catch_ups.add(catch_up)
+        try:
+            yield
+        finally:
+            self._catch_ups.remove(catch_up)
+
+    @contextmanager
+    def _tracked(self, progress: _Progress) -> Iterator[_Progress]:
+        with self._caught_up_by(progress.catch_up):
+            try:
+                yield progress
+            finally:
+                progress.note(math.inf)  # nobody waits for a subscription that has ended
 
     def receive(self, request: Message) -> None:
         """Take a MarketDataRequest, a SecurityStatusRequest or a TradingSessionStatusRequest."""
@@ -138,13 +188,11 @@ class MarketData:
         """Fix where the trades begin before anything is sent: to the client, any message confirms the subscription."""
         publishers: list[_Publisher] = []
         if wish.types & market.OF_BOOK:
-            publishers.append(partial(self._publish, wish, self._books(wish), None))
+            publishers.append(partial(self._publish_books, wish))
         if market.TRADE in wish.types:
-            sequence = (await self._reader.depth(wish.symbol, 1)).sequence
-            publishers.append(partial(self._publish_trades, wish, sequence))
+            publishers.append(partial(self._publish_trades, wish, await self._reader.depth(wish.symbol, 1)))
         if wish.types & market.OF_DAY:
-            # Only changes, because a client replaces its book by a snapshot.
-            publishers.append(partial(self._publish, wish._replace(is_incremental=True), self._days(wish), {}))
+            publishers.append(partial(self._publish_days, wish))
         self._subscriptions[_name_of(request)].tasks.update(self._run(request, publishers))
 
     async def _follow_all(self, request: Message) -> None:
@@ -210,64 +258,108 @@ class MarketData:
 
     # --- what happens ----------------------------------------------------------------------------
 
-    async def _books(self, wish: _Wish) -> AsyncGenerator[MarketEntries]:
-        """What the client wants to know of a book, again after each change."""
+    async def _books(self, wish: _Wish) -> AsyncGenerator[tuple[int, MarketEntries]]:
+        """The sequence of a book and what the client wants to know of it, again after each change."""
         if wish.is_by_order:
             async with aclosing(aiter(self._reader.follow_by_order(wish.symbol))) as all_queues:
                 async for queues in all_queues:
-                    yield market.queues_of(*queues.best(wish.levels), wish.types)
+                    yield queues.sequence, market.queues_of(*queues.best(wish.levels), wish.types)
         else:
             async with aclosing(aiter(self._reader.follow(wish.symbol))) as books:
                 async for book in books:
-                    yield market.book_of(*book.best(wish.levels), wish.types)
-
-    async def _days(self, wish: _Wish) -> AsyncGenerator[MarketEntries]:
-        async with aclosing(self._reader.follow_status(wish.symbol)) as statuses:
-            async for status in statuses:
-                yield market.day_of(status, wish.types)
+                    yield book.sequence, market.book_of(*book.best(wish.levels), wish.types)
 
     async def _publish_once(self, wish: _Wish) -> None:
         now: MarketEntries = {}
         if wish.types & market.OF_BOOK:
             async with aclosing(self._books(wish)) as books:
-                now |= await anext(books)
+                now |= (await anext(books))[1]
         if wish.types & market.OF_DAY:
             now |= market.day_of(await self._reader.instrument_status(wish.symbol), wish.types)
         self._send(_SNAPSHOT, market.snapshot(wish.name, wish.symbol, now))
 
-    async def _publish(self, wish: _Wish, states: AsyncGenerator[MarketEntries], before: MarketEntries | None) -> None:
-        """Send each state or its changes; ``before`` is what the client has, or None if it needs a snapshot."""
-        async with aclosing(states):
-            async for now in states:
-                if before is None:
-                    self._send(_SNAPSHOT, market.snapshot(wish.name, wish.symbol, now))
-                elif changes := market.difference(before, now, wish.symbol):
-                    self._send(_CHANGES, [(262, wish.name), *changes])
-                before = now if wish.is_incremental else None
-                await self._until_read()
+    def _send_state(self, wish: _Wish, before: MarketEntries | None, now: MarketEntries) -> None:
+        """Send a state or its changes; ``before`` is what the client has, or None if it needs a snapshot."""
+        if before is None:
+            self._send(_SNAPSHOT, market.snapshot(wish.name, wish.symbol, now))
+        elif changes := market.difference(before, now, wish.symbol):
+            self._send(_CHANGES, [(262, wish.name), *changes])
 
-    async def _publish_trades(self, wish: _Wish, after: int) -> None:
-        async with aclosing(self._reader.trades(wish.symbol, after=after)) as trades:
-            async for trade in trades:
-                date, _, clock = format_time(trade.exchange_time).partition("-")
-                entry: Body = [(279, market.NEW), (269, market.TRADE), (278, trade.trade_id), (55, wish.symbol)]
-                entry += [(270, trade.price), (271, trade.quantity), (272, date), (273, clock)]
-                self._send(_CHANGES, [(262, wish.name), (268, 1), *entry])
-                await self._until_read()
+    async def _publish_books(self, wish: _Wish) -> None:
+        async def newest() -> tuple[int]:
+            return ((await self._reader.depth(wish.symbol, 1)).sequence,)
+
+        before = None
+        with self._tracked(_Progress(newest)) as progress:
+            async with aclosing(self._books(wish)) as books:
+                async for sequence, now in books:
+                    self._send_state(wish, before, now)
+                    before = now if wish.is_incremental else None
+                    progress.note(sequence)
+                    await self._until_read()
+
+    async def _publish_trades(self, wish: _Wish, after: pb.DepthResponse) -> None:
+        async def newest() -> tuple[int, ...]:
+            last = (await self._reader.past_trades(wish.symbol, limit=1, newest=True)).trades
+            return (last[0].index, last[0].trade_id) if last else ()
+
+        with self._tracked(_Progress(newest, after.index, math.inf)) as progress:
+            async with aclosing(self._reader.trades(wish.symbol, after=after.sequence)) as trades:
+                async for trade in trades:
+                    date, _, clock = format_time(trade.exchange_time).partition("-")
+                    entry: Body = [(279, market.NEW), (269, market.TRADE), (278, trade.trade_id), (55, wish.symbol)]
+                    entry += [(270, trade.price), (271, trade.quantity), (272, date), (273, clock)]
+                    self._send(_CHANGES, [(262, wish.name), (268, 1), *entry])
+                    progress.note(trade.index, trade.trade_id)
+                    await self._until_read()
+
+    async def _publish_days(self, wish: _Wish) -> None:
+        # Only changes, because a client replaces its book by a snapshot.
+        before: MarketEntries = {}
+
+        def send(status: pb.InstrumentStatusResponse) -> bool:
+            nonlocal before
+            self._send_state(wish, before, now := market.day_of(status, wish.types))
+            before = now
+            return False
+
+        await self._follow_status(wish.symbol, send)
 
     async def _publish_status(self, request: Message, symbol: str) -> None:
         (kind, fields_of), id_tag = _STATUSES[request.type], REQUEST_IDS[request.type]
         before: Body = []
-        async with aclosing(self._reader.follow_status(symbol)) as statuses:
-            async for status in statuses:
-                now = fields_of(status)
-                # Nodes repeat the status to show that they are alive.
-                if now != before:
-                    self._send(kind, [(id_tag, request.get(id_tag)), *now])
-                if request.get(Tag.SubscriptionRequestType) == _ONCE or status.instrument.delisted:
-                    return
-                before = now
-                await self._until_read()
+
+        def send(status: pb.InstrumentStatusResponse) -> bool:
+            nonlocal before
+            # Nodes repeat the status to show that they are alive.
+            if (now := fields_of(status)) != before:
+                self._send(kind, [(id_tag, request.get(id_tag)), *now])
+            before = now
+            return request.get(Tag.SubscriptionRequestType) == _ONCE or status.instrument.delisted
+
+        await self._follow_status(symbol, send)
+
+    async def _follow_status(self, symbol: str, send: Callable[[pb.InstrumentStatusResponse], bool]) -> None:
+        """``send`` each status until it returns True.  A read can be ahead of the stream, which looks now and then."""
+        index, has_ended = 0, False
+
+        def take(status: pb.InstrumentStatusResponse) -> None:
+            nonlocal index, has_ended
+            if status.index >= index and not has_ended:
+                index, has_ended = status.index, send(status)
+
+        async def catch_up() -> None:
+            status = await self._reader.instrument_status(symbol)
+            if catch_up in self._catch_ups:
+                take(status)
+
+        with self._caught_up_by(catch_up):
+            async with aclosing(self._reader.follow_status(symbol)) as statuses:
+                async for status in statuses:
+                    take(status)
+                    if has_ended:
+                        return
+                    await self._until_read()
 
 
 def _name_of(request: Message) -> _RequestName:

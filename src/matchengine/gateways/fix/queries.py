@@ -8,7 +8,6 @@ refusal.  To wait for it would hold up its orders, so any further trades follow 
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from decimal import Decimal, localcontext
@@ -69,7 +68,10 @@ _DIGITS: Final = 100
 class Queries:
     """Answers for the reader's account; ``executor`` knows what the client has heard of its orders."""
 
-    def __init__(self, reader: ExchangeReader, executor: MessageExecutor, settings: SessionSettings) -> None:
+    def __init__(
+        self, reader: ExchangeReader, executor: MessageExecutor, settings: SessionSettings, market_ns: Callable[[], int]
+    ) -> None:
+        self._market_ns = market_ns
         self._reader = reader
         self._executor = executor
         self._settings = settings
@@ -187,7 +189,7 @@ class Queries:
         # One party is required: the account of the positions.
         shared += [(453, 1), (448, account), (447, "D"), (452, 38), (1, account), (581, request.get(581))]
         answers = [OutgoingMessage(_POSITIONS_ACK, [(721, new_id()), (729, 0), *shared])]
-        today = format_time(time.time_ns())[:8]
+        today = format_time(self._market_ns())[:8]
         for position in found:
             body: Body = [(721, new_id()), (715, today), *shared, *_position(position)]
             answers.append(OutgoingMessage(_POSITION_REPORT, body))

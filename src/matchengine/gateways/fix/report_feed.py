@@ -53,7 +53,8 @@ class _LostReports(NamedTuple):
 class ReportFeed:
     """Sends the reports behind ``position`` on ``session``, whose client knows the reader's account as ``account``.
 
-    The client may know those up to ``last_known``.  ``on_change()`` is called when there is something to send.
+    The client may know those up to ``last_known``.  ``on_change()`` is called when there is something to send,
+    and ``market_ns()`` is the market's time.
     """
 
     def __init__(
@@ -65,6 +66,7 @@ class ReportFeed:
         position: int,
         last_known: int,
         on_change: Callable[[], None],
+        market_ns: Callable[[], int],
     ) -> None:
         self._session = session
         self._reader = reader
@@ -76,6 +78,7 @@ class ReportFeed:
         self.began = position
         self._last_known = last_known
         self._on_change = on_change
+        self._market_ns = market_ns
         self.orders = OrderTracker()
         self._recent = deque[AnyReport](maxlen=_MOST_RECENT)
         self.pending = PendingRequests()
@@ -88,7 +91,7 @@ class ReportFeed:
 
     def send(self, message: OutgoingMessage) -> None:
         """Send a message that is not in the feed."""
-        self._session.send(message.kind, message.body, time.time_ns(), is_kept=True)
+        self._session.send(message.kind, reports.dated(message, self._market_ns()), time.time_ns(), is_kept=True)
         self._on_change()
 
     def just_ended(self, name: str) -> AnyReport | None:

@@ -5,7 +5,6 @@ Rules of this file.  What a message says about an order comes from one full repo
 
 from __future__ import annotations
 
-import time
 import uuid
 from functools import lru_cache
 from typing import Final, NamedTuple, TypeAlias
@@ -146,11 +145,13 @@ def _answer(exec_type: str, order: AnyReport | None, account: str, body: Body) -
     """An ExecutionReport that is not in the feed."""
     head: Body = [(17, 0 if exec_type == ReportType.ORDER_STATUS else new_id()), (150, exec_type)]
     head += [(39, _NO_STATUS if order is None else order.ord_status), (1, account)]
-    return OutgoingMessage(EXECUTION_REPORT, [*head, *body, (60, _now())])
+    return OutgoingMessage(EXECUTION_REPORT, [*head, *body])
 
 
-def _now() -> str:
-    return format_time(time.time_ns())
+def dated(message: OutgoingMessage, market_ns: int) -> Body:
+    """The fields of a message that is not in the feed, with TransactTime if its type has one."""
+    has_time = message.kind in (EXECUTION_REPORT, _CANCEL_REJECT, _MASS_CANCEL_REPORT)
+    return [*message.body, (60, format_time(market_ns))] if has_time else message.body
 
 
 def name_in(reason: str) -> str:
@@ -177,7 +178,7 @@ def rejected_change(message: Message, order: AnyReport | None, reason: str, acco
             reason = f"OrigClOrdID(41) {name} was replaced; the order is open as {client_id(order)}"
     body: Body = [(37, order.order_id), (39, order.ord_status)] if order else [(37, NO_ORDER), (39, _NO_STATUS)]
     body += [(11, message.get(11)), (41, name), (1, account), (434, 1 if message.type == CANCEL else 2)]
-    return OutgoingMessage(_CANCEL_REJECT, [*body, (102, code), (58, reason), (60, _now())])
+    return OutgoingMessage(_CANCEL_REJECT, [*body, (102, code), (58, reason)])
 
 
 def mass_canceled(message: Message, count: int | None, reason: str = "") -> OutgoingMessage:
@@ -190,7 +191,6 @@ def mass_canceled(message: Message, count: int | None, reason: str = "") -> Outg
         (531, "0" if reason else message.get(Tag.MassCancelRequestType)),
         *(rejection if reason else [] if count is None else [(533, count)]),
         *((tag, message.get(tag)) for tag in (55, 54) if message.get(tag)),
-        (60, _now()),
     ]
     return OutgoingMessage(_MASS_CANCEL_REPORT, body)
 

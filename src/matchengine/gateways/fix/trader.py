@@ -9,6 +9,7 @@ for each other, so none is overtaken by an older one.  They do not wait for answ
 from __future__ import annotations
 
 import asyncio
+import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
@@ -70,6 +71,7 @@ class FixTrader:
         last_known: int,
         on_change: Callable[[], None],
         settings: SessionSettings,
+        market_ns: Callable[[], int] = time.time_ns,
     ) -> None:
         self.session = session
         self._exchange = exchange
@@ -77,10 +79,10 @@ class FixTrader:
         self._log = log
         self._on_change = on_change
         self.feed = ReportFeed(
-            session, reader, all_reports, account_of(settings), claimed.reported, last_known, on_change
+            session, reader, all_reports, account_of(settings), claimed.reported, last_known, on_change, market_ns
         )
         self._execution = MessageExecutor(self._submit, reader, self.feed, settings)
-        self.queries = Queries(reader, self._execution, settings)
+        self.queries = Queries(reader, self._execution, settings, market_ns)
         self._waiting: deque[Message] = deque()
         self._has_waiting = asyncio.Event()
         self._link: ClientLink | None = None

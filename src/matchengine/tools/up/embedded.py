@@ -106,6 +106,7 @@ class EmbeddedVenue(DeclaredVenue):
         """Let everything happen that is due up to a time, and :meth:`settle`; ValueError for a time in the past."""
         if time_ns < (now_ns := self.clock.now_ns()):
             raise ValueError(f"the clock shows {_iso(now_ns)}, and cannot go back to {_iso(time_ns)}")
+        await self._catch_up()
         await self.clock.advance_to(time_ns)
         self._stored_time.store()
         await pass_time(self.node)
@@ -115,7 +116,15 @@ class EmbeddedVenue(DeclaredVenue):
         """Return when all that the exchange has done is in every response, and is sent on every stream."""
         self.check_tasks()
         await self.gateway.settle()
+        if self.fix_gateway:
+            await self.fix_gateway.settle()
         await self._flush_proxy()
+
+    async def _catch_up(self) -> None:
+        """Send the events that have happened, before the clock moves on and they would get a later time."""
+        await self.gateway.catch_up()
+        if self.fix_gateway:
+            await self.fix_gateway.settle()
 
     # --- start -----------------------------------------------------------------------------
 
@@ -149,7 +158,7 @@ class EmbeddedVenue(DeclaredVenue):
         await self._serve_web(stack, settings, certificate)
         if self.fix:
             fix = self.fix_gateway = FixGateway(
-                GatewayConfig(self.fix, DEFAULT_COMP_ID, self.file.sessions, self.address)
+                GatewayConfig(self.fix, DEFAULT_COMP_ID, self.file.sessions, self.address, market_ns=clock.now_ns)
             )
             self._tasks.append(asyncio.create_task(fix.run()))
             await self._until("the FIX gateway listens", lambda: fix.is_serving)
@@ -167,7 +176,7 @@ class EmbeddedVenue(DeclaredVenue):
     async def _start_clock(self, stack: AsyncExitStack) -> None:
         """Do what is due at the start, and let the clock run if it has a speed."""
         clock = self.clock
-        clock.on_moved, clock.on_acted = self.gateway.tell_ended_candles, self.gateway.catch_up
+        clock.on_moved, clock.on_acted = self.gateway.tell_ended_candles, self._catch_up
         clock.add(self._stored_time)
         # It has stood while the venue started.
         await clock.advance_to(time.time_ns() if clock.speed and not self.file.up.clock_start else 0)
