@@ -22,7 +22,7 @@ def chromium():
 
 
 @asynccontextmanager
-async def open_browser(path):
+async def open_browser(path, *flags):
     """A function that opens a tab, and what the consoles have said about errors other than those of requests."""
     from playwright.async_api import async_playwright
 
@@ -38,7 +38,7 @@ async def open_browser(path):
         return page
 
     async with async_playwright() as tools:
-        browser = await tools.chromium.launch(executable_path=path, args=FLAGS)
+        browser = await tools.chromium.launch(executable_path=path, args=[*FLAGS, *flags])
         context = await browser.new_context(viewport=DESK)
         context.set_default_timeout(TIMEOUT_MS)
         context.on("console", note)

@@ -34,6 +34,8 @@ _VERSION: Final = 3
 #: What a header of HTTP can carry.
 _KEY: Final = re.compile(r"[!-~]{1,256}")
 _REVOKED: Final = "revoked"
+#: The files beside the key file have no secrets, and a gateway has to read them also if root has made them.
+BESIDE_MODE: Final = 0o644
 
 
 class _Head(msgspec.Struct):
@@ -191,7 +193,8 @@ def remove_key(path: Path, name: str) -> ApiKey:
             # Not all of it: it may be a secret, given by mistake.
             raise RefusedError(f"{path.resolve()}: the API key that begins with {name[:8]!r} is not in this file")
         # First: a venue file that names the key would bring back one that is only missing.
-        replace_file(beside(path, _REVOKED), "".join(f"{each}\n" for each in (*revoked_keys(path), name)).encode())
+        revoked = "".join(f"{each}\n" for each in (*revoked_keys(path), name))
+        replace_file(beside(path, _REVOKED), revoked.encode(), BESIDE_MODE)
         return keys.pop(name)
 
 

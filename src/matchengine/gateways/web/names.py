@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 
 from matchengine.errors import RefusedError
-from matchengine.gateways.web.keys import beside, locking
+from matchengine.gateways.web.keys import BESIDE_MODE, beside, locking
 from matchengine.util.durable_files import make_directory, replace_file
 from matchengine.v1 import exchange_pb2 as pb
 
@@ -57,7 +57,8 @@ def put_name(keys: Path, account: int, name: str, *, may_replace: bool = True) -
             is_same = taken.casefold() == name.casefold()
             if is_same if other != account else not (is_same or may_replace):
                 raise RefusedError(f"account {other} has the name {taken} already")
-        replace_file(beside(keys, _SUFFIX), msgspec.json.format(msgspec.json.encode(names | {account: name})) + b"\n")
+        content = msgspec.json.format(msgspec.json.encode(names | {account: name})) + b"\n"
+        replace_file(beside(keys, _SUFFIX), content, BESIDE_MODE)
 
 
 def name_of(account: int, traders: Iterable[pb.TraderGrants], names: Mapping[int, str]) -> str:
