@@ -1,16 +1,19 @@
 """``matchengine drill`` as docs/drill.md shows it: it names the careless bot's mistakes, and passes the careful one."""
 
+import asyncio
 import json
 import shlex
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import pytest
 from running_gateway import ENVIRONMENT
 from tests.docs.page_blocks import ROOT, run_by
 
 from matchengine.cli.main import main
+from matchengine.tools.drill.run import _with_command
 from missing import require_packages
 
 #: The default market without its past, which takes longest to make.
@@ -38,7 +41,7 @@ key = true
 
 @pytest.mark.ci
 def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
-    require_packages("ccxt")
+    require_packages("ccxt", "websockets")
 
     def drill(block, nodes, recovery_s):
         file = tmp_path / f"{nodes}.toml"
@@ -81,3 +84,24 @@ def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
 def test_a_mistake_in_the_command_is_named_before_anything_starts(capsys, line, words):
     assert main(["drill", *line.split()]) == 2
     assert words in capsys.readouterr().err
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize(
+    ("handler", "grace_s", "exit_code"),
+    [("signal.SIG_DFL", 300, -2), ("lambda *_: sys.exit(3)", 300, 3), ("signal.SIG_IGN", 0.1, None)],
+)
+async def test_the_judge_learns_how_the_bot_has_ended(tmp_path, handler, grace_s, exit_code):
+    program = (
+        f"import signal, sys, time; signal.signal(signal.SIGINT, {handler}); open(sys.argv[1], 'w'); time.sleep(600)"
+    )
+    is_ready = tmp_path / "ready"
+
+    async def until_ready(ended):
+        ended.close()
+        while not is_ready.exists():  # noqa: ASYNC110 - another process makes it
+            await asyncio.sleep(0.01)
+
+    settings = SimpleNamespace(command=[sys.executable, "-c", program, is_ready], grace_s=grace_s)
+    ending = await _with_command(settings, {}, until_ready, print)
+    assert (ending.was_asked, ending.exit_code) == (True, exit_code)

@@ -114,7 +114,8 @@ def plan_faults(seed: int, kinds: Collection[DrillFaultKind]) -> list[DrillFault
     # These are drawn afterwards, so that a seed of version 0.3.0 begins with the faults that it had there.  By their
     # turn, the bot has also shown whether it cancels orders and uses streams.
     last = [
-        DrillFault(DrillFaultKind.LOST_CANCEL, calm_s(), 2, has_error=chance.choice((False, True))),
+        # With an error, because HTTP libraries repeat a DELETE whose connection is cut, and the bot would not notice.
+        DrillFault(DrillFaultKind.LOST_CANCEL, calm_s(), 2, has_error=True),
         DrillFault(DrillFaultKind.SILENT_STREAMS, calm_s()),
         DrillFault(DrillFaultKind.CLOCK_OFFSET, calm_s(), PROXY_FAULTS[DrillFaultKind.CLOCK_OFFSET]),
     ]
