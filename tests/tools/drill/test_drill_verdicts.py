@@ -58,6 +58,8 @@ TABLE = [
     (bots.LeavesItsBid, "price-gap", "failed", "orders-left"),
 ]
 MARKET = """
+venue.clock_speed = 1
+venue.test = true
 assets = { USDT.decimals = 8, BTC.decimals = 8 }
 instruments.BTCUSDT = { base = "BTC", quote = "USDT", tick = "0.01", lot = "0.01" }
 accounts.maker = { number = 1, funds = { USDT = "100000000", BTC = "1000000" } }
