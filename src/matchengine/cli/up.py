@@ -20,16 +20,15 @@ from matchengine.cli.options import DEFAULT_ADDRESSES, Json
 from matchengine.cluster.local import ClusterEngine
 from matchengine.replication.config import is_loopback
 from matchengine.tools.up.declared import DeclaredVenue
+from matchengine.tools.up.default_file import write_default_file
 from matchengine.tools.up.events import VenueEvent
 from matchengine.tools.up.key_tables import OPERATORS_TABLE, TRADERS_TABLE
 from matchengine.tools.up.network import web_urls
 from matchengine.tools.up.running import open_venue
 from matchengine.tools.venue_file.model import UpSettings, VenueFile
-from matchengine.tools.venue_file.reading import EXAMPLES, ONE_NATIVE_NODE, read_venue
+from matchengine.tools.venue_file.reading import ONE_NATIVE_NODE, read_venue
 from matchengine.util.printable import json_line, printable
 
-#: Not that of `venue.toml`: a file that is written later would inherit the example's accounts and keys.
-_DEFAULT_DIRECTORY: Final = Path("crypto-data")
 #: With more keys, as those of a class, only the operators' are printed.
 _MOST_SHOWN: Final = 5
 
@@ -46,18 +45,17 @@ def up(file: Path | None = None, /, *, engine: ClusterEngine | None = None, json
     ----------
     file
         The venue file. Without it, a crypto market with simulated traders opens, whose data is in `crypto-data`.
+        Its file is `crypto-data/venue.toml`, which the first start writes.
     engine
         Raft backend of the nodes, instead of that in the file: matchengine, hashicorp, or mixed for both.
     json
         Print a line of JSON when the venue is open, and one for each later event.
 
     """
-    venue = read_venue(file or EXAMPLES["crypto"])
-    if file is None:
-        venue = replace(venue, up=replace(venue.up, directory=_DEFAULT_DIRECTORY))
+    venue = read_venue(file or write_default_file())
     if engine is not None:
         if venue.up.test and engine is not ClusterEngine.MATCHENGINE:
-            raise ValueError(f"--engine {engine.value} does not go with test = true in {file}: {ONE_NATIVE_NODE}")
+            raise ValueError(f"--engine {engine.value} does not go with test = true in {venue.path}: {ONE_NATIVE_NODE}")
         venue = replace(venue, up=replace(venue.up, engine=engine))
     run_venue(venue, _ready if json else _welcome, as_json=json)
     return Exit.OK
@@ -125,6 +123,7 @@ def _welcome(venue: DeclaredVenue) -> str:
         "ranking": file.up.ranking and f"{url}ranking.csv, and on the page",
         "FIX": venue.fix and f"{venue.fix}, to MATCHENGINE from {clients[0]}{' and others' * (len(clients) > 1)}",
         "nodes": ",".join(nodes),
+        "file": f"{file.path}; after a change, run `matchengine apply {shlex.quote(str(file.path))}`",
         "data and logs": str(venue.directory),
         "traders' keys": any(key.trader for key in file.keys) and str(venue.directory / TRADERS_TABLE),
         "operators' keys": any(key.operator for key in file.keys) and str(venue.directory / OPERATORS_TABLE),
@@ -135,11 +134,11 @@ def _welcome(venue: DeclaredVenue) -> str:
             lines += [f"{name}, {'operator' if key.operator else key.owner}:", f"  API key {key.key}"]
             lines += [f"  secret  {key.secret}"] if key.secret else []
     lines.append("In another shell, try:")
-    if file.instruments:
+    if venue.first_symbol:
         target = "" if nodes[0] == DEFAULT_ADDRESSES else f" --addresses {nodes[0]}"
         # `make up` installs nothing into PATH.
         program = "matchengine" if shutil.which("matchengine") else os.path.relpath(Path(sys.prefix, "bin/matchengine"))
-        lines.append(f"  {shlex.join([program, 'book', file.instruments[0].symbol])}{target}")
+        lines.append(f"  {shlex.join([program, 'book', venue.first_symbol])}{target}")
     if venue.children:
         lines.append(f"  kill -9 {venue.children[0].pid}  # node1; it is started again, and no order is lost")
     return "\n".join(map(printable, lines))

@@ -14,6 +14,7 @@ from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_WEB_KEYS, Addresses, Flag, Json, Tls
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.signatures import ApiKey
+from matchengine.tools.up.default_file import DEFAULT_VENUE
 from matchengine.tools.up.directory import running_nodes
 from matchengine.tools.up.key_tables import write_key_tables
 from matchengine.tools.venue_file import plan as planning
@@ -53,7 +54,7 @@ def init(
 
 
 def apply(
-    file: Path = _DEFAULT_FILE,
+    file: Path | None = None,
     /,
     *,
     yes: Flag = False,
@@ -76,7 +77,8 @@ def apply(
     Parameters
     ----------
     file
-        The venue file; `matchengine init` writes one.
+        The venue file; `matchengine init` writes one. The default is `venue.toml`, or without that
+        `crypto-data/venue.toml`, which `matchengine up` runs when it gets no file.
     yes
         Do not ask. This is required without a terminal.
     dry_run
@@ -86,7 +88,7 @@ def apply(
         `web-keys.json`.
 
     """
-    venue = read_venue(file)
+    venue = read_venue(file or next(filter(Path.exists, (_DEFAULT_FILE, DEFAULT_VENUE)), _DEFAULT_FILE))
     keys = keys or (venue.up.keys if venue.up.directory.is_dir() else DEFAULT_WEB_KEYS)
     plan = run(planning.plan(venue, addresses or _addresses_of(venue), keys, tls))
     if not json:
@@ -122,6 +124,8 @@ def _addresses_of(venue: VenueFile) -> str:
     """Not the file's ports: the venue of another file may have them, and a deposit is never taken back."""
     if not (nodes := running_nodes(venue.up.directory)):
         remedy = f"`matchengine up {venue.path}` starts it, and --addresses names another cluster"
+        if running_nodes(DEFAULT_VENUE.parent):
+            remedy += f"; the file of the venue that does run is {DEFAULT_VENUE}"
         raise ValueError(f"{venue.path}: no venue runs in {venue.up.directory}; {remedy}")
     return ",".join(nodes)
 

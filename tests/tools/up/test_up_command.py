@@ -20,10 +20,13 @@ from tests.integration.conftest import until
 
 from command_line import run_here
 from fix_client import FixClient
+from matchengine.cli.up import _welcome
 from matchengine.cluster.processes import PROGRAM
-from matchengine.errors import RefusedError
+from matchengine.errors import InputError, RefusedError
 from matchengine.sync import ExchangeReader
+from matchengine.tools.up.default_file import write_default_file
 from matchengine.tools.up.directory import settle_addresses
+from matchengine.tools.up.embedded import embed_venue
 from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
 from missing import require_packages
 
@@ -71,6 +74,7 @@ def test_the_bot_of_the_readme_buys_and_the_venue_outlasts_every_kill(tmp_path):
         assert (second.code, "another `matchengine up` runs there" in second.err) == (1, True)
         assert run_here("apply", tmp_path / "crypto.toml").out == "nothing to do\n"
 
+        assert b"--journal-size=512" in Path(f"/proc/{first['pids']['node3']}/cmdline").read_bytes()
         os.kill(first["pids"]["node1"], signal.SIGKILL)
         restarted = next(event for event in map(json.loads, up.stdout) if event["event"] == "restarted")
         assert restarted["process"] == "node1"
@@ -167,3 +171,32 @@ def test_the_commands_of_the_readme_start_the_example_and_a_class(tmp_path, monk
     assert command == [".venv/bin/matchengine", "up"]
     assert (venue.up.ranking, venue.up.directory.name) == ("1-30", "class-data")
     assert sum(bool(account.funds) for account in venue.accounts) == 30
+
+
+@pytest.mark.parametrize(("is_founded", "size"), [(False, ["--journal-size=512"]), (True, [])])
+def test_the_default_venue_has_a_file_and_keeps_little_unless_it_was_founded_without(
+    tmp_path, monkeypatch, is_founded, size
+):
+    monkeypatch.chdir(tmp_path)
+    if is_founded:
+        Path("crypto-data/node1").mkdir(parents=True)
+    up = read_venue(path := write_default_file()).up
+    assert up.directory.resolve() == (tmp_path / "crypto-data").resolve()
+    assert [option for option in up.node_options if "journal" in option] == size
+    path.write_text("assets.EUR.decimals = 2")
+    assert read_venue(write_default_file()).assets == {"EUR": 2}
+    assert "crypto-data/venue.toml: no venue runs" in run_here("apply").err
+
+
+def test_only_the_keys_of_a_file_change_what_the_nodes_keep():
+    assert read_venue("venue.toml", "venue.nodes = 1").up.node_options == []
+    up = read_venue("venue.toml", "venue = { journal_size = 0, journal_days = 2 }").up
+    assert up.node_options == ["--journal-size=0", "--journal-days=2"]
+    with pytest.raises(InputError, match=r"venue\.feed_memory: 0 is not a whole number of MiB from 1"):
+        read_venue("venue.toml", "venue.feed_memory = 0")
+
+
+async def test_the_proposed_instrument_is_one_that_trades(tmp_path):
+    file = read_venue("venue.toml", 'instruments = { SHUT.phase = "closed", OPEN.lot = "1" }')
+    async with embed_venue(file, tmp_path, print) as venue:
+        assert "book OPEN" in _welcome(venue)

@@ -19,6 +19,8 @@ from matchengine.tools.up.past import found_in_the_past
 from matchengine.tools.up.recording import read_recorded_flow
 from matchengine.tools.venue_file.model import RecordedFlow, SimulatedFlow, VenueFile
 from matchengine.tools.venue_file.plan import apply, keys_of, plan
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.exchange import ExchangeReader
 
 
 class DeclaredVenue:
@@ -33,6 +35,8 @@ class DeclaredVenue:
         self.keys: dict[str, ApiKey] = {}
         #: The processes of the nodes, and then those of the gateways; a test venue has none.
         self.children: list[ChildProcess] = []
+        #: The first instrument that was in continuous trading at the start, or else the first of the file, or "".
+        self.first_symbol = ""
         self._on_event = on_event
         self._flows = {flow.symbol: flow for flow in self._new_flows()}
         #: Each runs until it is cancelled, or the venue fails.
@@ -77,7 +81,16 @@ class DeclaredVenue:
         await self._apply(addresses)
         self.keys = {key.operator or key.trader: key for key in keys_of(self.file, self.file.up.keys)}
         write_key_tables(self.file)
+        self.first_symbol = await self._first_symbol(addresses)
         self._tasks += [asyncio.create_task(flow.run(addresses)) for flow in self._flows.values()]
+
+    async def _first_symbol(self, addresses: Sequence[str]) -> str:
+        symbols = [each.symbol for each in self.file.instruments]
+        async with ExchangeReader(addresses) as reader:
+            for symbol in symbols:
+                if (await reader.instrument_status(symbol)).rules.phase == pb.PHASE_CONTINUOUS:
+                    return symbol
+        return next(iter(symbols), "")
 
     async def _apply(self, addresses: Sequence[str]) -> None:
         planned = await plan(self.file, ",".join(addresses), self.file.up.keys)

@@ -35,17 +35,16 @@ class VenueAddresses(msgspec.Struct, frozen=True):
 
 
 @asynccontextmanager
-async def locked(directory: Path, on_event: OnEvent) -> AsyncIterator[int]:
-    """Have the directory alone; RefusedError if another ``up`` has it.  Children inherit the descriptor of the result.
+async def locked(file: VenueFile, on_event: OnEvent) -> AsyncIterator[int]:
+    """Lock the directory of a file; RefusedError if another ``up`` has it.  Children inherit the descriptor.
 
     The children of an ``up`` that was killed need a moment to stop.  Until then they hold that second lock.
     """
-    make_directory(directory)
+    make_directory(directory := file.up.directory)
     with (directory / "up.lock").open("a") as own, (directory / _CHILDREN_LOCK).open("a") as children:
         if not _lock(own):
-            raise RefusedError(
-                f"{directory}: another `matchengine up` runs there; stop it, or change it with `matchengine apply`"
-            )
+            remedy = f"stop it, or edit {file.path} and run `matchengine apply {file.path}`"
+            raise RefusedError(f"{directory}: another `matchengine up` runs there; {remedy}")
         if not _lock(children):
             on_event(VenueEvent("starting", "waiting for the processes of the last start to end ..."))
         while not _lock(children):  # noqa: ASYNC110 - a thread that waits for the lock could not be cancelled

@@ -67,7 +67,7 @@ async def open_test_venue(file: VenueFile, on_event: OnEvent) -> AsyncIterator[E
 
     Raises what :func:`running.open_venue` raises, and at the end of the block what has failed meanwhile.
     """
-    async with locked(file.up.directory, on_event), AsyncExitStack() as stack:
+    async with locked(file, on_event), AsyncExitStack() as stack:
         venue = EmbeddedVenue(file, settle_addresses(file, partial(_held_addresses, stack)), on_event)
         await venue.start(stack)
         yield venue
@@ -92,7 +92,7 @@ class EmbeddedVenue(DeclaredVenue):
         (self.address,) = addresses.nodes
         # Without a limit of memory, because most of the process's is not the node's.
         config = NodeConfig("node1", self.address, self.directory / "node1", bootstrap=True, timing=_ALONE, memory=0)
-        self.node = exchange_node(config)
+        self.node = exchange_node(config, file.up)
         self.clock = _clock_of(file)
         self.clock.stamp(self.node)
         self.fix_gateway: FixGateway | None = None

@@ -23,9 +23,11 @@ from matchengine.replication.sessions import SessionMachine
 from matchengine.tools.up.clock import VenueClock
 from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.up.flows import SimulatedTraders
+from matchengine.tools.venue_file.model import UpSettings
 from matchengine.util.durable_files import sync_directory
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.exchange_machine import RecordedExchange
+from matchengine.venue.journal.journal import MEMORY_BYTES
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.server import exchange_services
 
@@ -35,9 +37,11 @@ _MINUTE_S, _FINE_S, _COARSE_S = 60, 2 * 3600, 300
 _PROGRESS_S: Final = 2.0
 
 
-def exchange_node(config: NodeConfig) -> RaftNode:
-    """A node for this process, whose journal keeps everything."""
-    machine = SessionMachine(RecordedExchange(secrets.randbits(63), retention=Retention()))
+def exchange_node(config: NodeConfig, up: UpSettings | None = None) -> RaftNode:
+    """A node for this process, whose journal keeps everything unless ``up`` sets limits."""
+    retention = Retention.of(up.journal_size or 0, up.journal_days or 0) if up else Retention()
+    memory_bytes = up.feed_memory * 2**20 if up and up.feed_memory else MEMORY_BYTES
+    machine = SessionMachine(RecordedExchange(secrets.randbits(63), memory_bytes, retention=retention))
     return RaftNode(config, machine, [serve(exchange_services)])
 
 

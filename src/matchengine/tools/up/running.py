@@ -37,7 +37,7 @@ async def open_venue(file: VenueFile, on_event: OnEvent = lambda _: None) -> Asy
 
     RefusedError if its directory is in use, and ClusterError if a process cannot start.
     """
-    async with locked(file.up.directory, on_event) as lock:
+    async with locked(file, on_event) as lock:
         venue = RunningVenue(file, settle_addresses(file), on_event)
         try:
             await venue.start(lock)
