@@ -80,10 +80,10 @@ async def test_a_past_has_candles_and_its_traders_go_on_after_a_halt(tmp_path):
         raise asyncio.CancelledError
 
     with pytest.raises(asyncio.CancelledError):
-        await found_in_the_past(founder.place, [founder.traders()], interrupted, founder.events.append, time.time_ns())
+        await found_in_the_past(founder.place, [founder.traders()], interrupted, founder.events.append, time.time_ns)
     assert not founder.place.data_dir.exists()
     before = time.time_ns()
-    await found_in_the_past(founder.place, [founder.traders()], founder.declare, founder.events.append, before)
+    await found_in_the_past(founder.place, [founder.traders()], founder.declare, founder.events.append, lambda: before)
     after = time.time_ns()
 
     async with founder.running() as (client, reader):

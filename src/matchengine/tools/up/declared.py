@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from urllib.parse import quote
 
 from matchengine.cluster.processes import ChildProcess
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.replication.config import NodeConfig
+from matchengine.tools.up.candle_file import read_candles
+from matchengine.tools.up.candle_flow import FollowedCandles
 from matchengine.tools.up.directory import VenueAddresses
 from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.up.flows import InstrumentFlow, RecordedOrders, SimulatedTraders
@@ -17,7 +20,7 @@ from matchengine.tools.up.key_tables import write_key_tables
 from matchengine.tools.up.network import prepare_certificate
 from matchengine.tools.up.past import found_in_the_past
 from matchengine.tools.up.recording import read_recorded_flow
-from matchengine.tools.venue_file.model import RecordedFlow, SimulatedFlow, VenueFile
+from matchengine.tools.venue_file.model import CandleFlow, RecordedFlow, SimulatedFlow, VenueFile
 from matchengine.tools.venue_file.plan import apply, keys_of, plan
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
@@ -69,20 +72,23 @@ class DeclaredVenue:
                 recording = read_recorded_flow(each.flow.path, each.flow.format)
                 bookmark = self.directory / f"{name}.played"
                 yield RecordedOrders(each.symbol, recording, each.flow.speed, bookmark, self._on_event)
+            elif isinstance(each.flow, CandleFlow):
+                candles = read_candles(each.flow.path, each, lambda text: self._on_event(VenueEvent("starting", text)))
+                bookmark = self.directory / f"{name}.candle"
+                yield FollowedCandles(each.symbol, each.flow, candles, bookmark, self._on_event)
 
-    async def _trade_the_past(self, founder: NodeConfig, end_ns: int) -> None:
+    async def _trade_the_past(self, founder: NodeConfig, now_ns: Callable[[], int]) -> None:
         """Found the cluster in the past, if it is new and a flow has one."""
-        with_past = [flow for flow in self._flows.values() if isinstance(flow, SimulatedTraders) and flow.past_s]
-        if with_past and not Path(founder.data_dir).exists():  # noqa: ASYNC240 - nothing else runs yet
-            await found_in_the_past(founder, with_past, lambda: self._apply([founder.address]), self._on_event, end_ns)
+        if not Path(founder.data_dir).exists():  # noqa: ASYNC240 - nothing else runs yet
+            declare = partial(self._apply, [founder.address])
+            await found_in_the_past(founder, self._flows.values(), declare, self._on_event, now_ns)
 
     async def _open_market(self, addresses: Sequence[str]) -> None:
-        """Apply the file to the nodes, hand out its keys, and start its flows."""
+        """Apply the file to the nodes, and hand out its keys."""
         await self._apply(addresses)
         self.keys = {key.operator or key.trader: key for key in keys_of(self.file, self.file.up.keys)}
         write_key_tables(self.file)
         self.first_symbol = await self._first_symbol(addresses)
-        self._tasks += [asyncio.create_task(flow.run(addresses)) for flow in self._flows.values()]
 
     async def _first_symbol(self, addresses: Sequence[str]) -> str:
         symbols = [each.symbol for each in self.file.instruments]
@@ -99,11 +105,6 @@ class DeclaredVenue:
         if planned.obstacles:  # their remedies are commands, which need the nodes
             planned.obstacles.append("to start the venue, undo that in the file; `matchengine apply` changes it then")
         await apply(planned)
-
-    def _has_flow(self) -> bool:
-        """Whether the books are filled; raises what has ended a task."""
-        self.check_tasks()
-        return all(flow.has_begun.is_set() for flow in self._flows.values())
 
     async def _end_tasks(self) -> None:
         for task in self._tasks:

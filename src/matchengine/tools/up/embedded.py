@@ -134,7 +134,7 @@ class EmbeddedVenue(DeclaredVenue):
         certificate = certificate_in(str(up.https)) if up.https else None
         if is_used(Path(node.config.data_dir)):
             await clock.advance_to(self._stored_time.read_ns())
-        await self._trade_the_past(node.config, clock.now_ns())
+        await self._trade_the_past(node.config, clock.now_ns)
         stack.push_async_callback(node.stop, has_clients=False)
         await node.start()
         stack.callback(self._stored_time.store)
@@ -145,6 +145,9 @@ class EmbeddedVenue(DeclaredVenue):
         await clock.advance_to(sessions_of(node).time)
         clock.add(ExchangeTimer(node))
         await self._open_market([self.address])
+        for flow in self._flows.values():
+            stack.push_async_callback(flow.close)
+            flow.follow([self.address], clock)
         ranked = ranked_accounts("ranking", up.ranking) if up.ranking else []
         settings = Settings(
             [self.address],
@@ -163,7 +166,6 @@ class EmbeddedVenue(DeclaredVenue):
             self._tasks.append(asyncio.create_task(fix.run()))
             await self._until("the FIX gateway listens", lambda: fix.is_serving)
         await self._start_clock(stack)
-        await self._until("orders flow", self._has_flow)
 
     async def _serve_web(self, stack: AsyncExitStack, settings: Settings, certificate: ssl.SSLContext | None) -> None:
         """The drill's proxy has the venue's address, so that a fault meets the connections that a bot has already."""

@@ -1,8 +1,8 @@
-"""The order flow of one instrument: simulated traders, or a recording.
+"""The order flow of one instrument: what all flows share, simulated traders, and a recording.
 
 Rules of this file.  A flow outlasts whatever happens to its market: it waits while no order is accepted, and begins
 again from the exchange's state after any error.  Its accounts follow from the instrument's number, so it finds its
-orders again at the next start.
+orders again at the next start.  Its turns follow one clock: the machine's, or that of a test venue or of a past.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ import time
 from abc import ABC, abstractmethod
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
+from contextlib import AsyncExitStack, suppress
 from decimal import Decimal
 from pathlib import Path
 from typing import Final
@@ -25,6 +26,7 @@ from matchengine.exchange.types import Reason
 from matchengine.tools.demo.agents import AGENTS, Agents, MarketSettings
 from matchengine.tools.demo.market import fill_up, fund, order_grid
 from matchengine.tools.replay.order_file import command_of
+from matchengine.tools.up.clock import VenueClock
 from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.up.recording import Recording
 from matchengine.tools.venue_file.model import FIRST_FLOW_ACCOUNT, SimulatedFlow
@@ -37,14 +39,33 @@ _RETRY_S: Final = 0.5
 #: Rejections that are no fault of the file.
 _USUAL: Final = frozenset({Reason.NOT_IN_THIS_PHASE.name, Reason.INSUFFICIENT_FUNDS.name})
 _PRICE: Final = re.compile(r"[0-9]+(\.[0-9]+)?")
+_SECOND_NS: Final = 10**9
+#: A past or an advance has a turn in each minute of its last two hours; before them, one in five minutes.
+_MINUTE_NS, _FINE_NS, _COARSE_NS = (minutes * 60 * _SECOND_NS for minutes in (1, 120, 5))
 _RECORDED_TURN_S: Final = 0.1
 _MOST_RECORDED: Final = 1000
 #: Of each asset: a recording has no limit of its own.
 _RECORDED_STAKE: Final = Decimal(10**12)
 
 
+class _MachineClock:
+    """What a flow asks of a :class:`VenueClock`, for a venue in real time."""
+
+    speed, goal_ns = 1.0, 0
+
+    def now_ns(self) -> int:
+        """The time with which the nodes stamp their entries."""
+        return time.time_ns()
+
+
+def write_bookmark(path: Path, text: str) -> None:
+    """Write in place and always at one length: a kill leaves a whole text, and no turn waits for the disk."""
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
+        file.write(f"{text:<100}\n")
+
+
 class InstrumentFlow(ABC):
-    """Sends orders in ``symbol``, a turn in every ``turn_s``."""
+    """Sends orders in ``symbol``, a turn in every ``turn_s``.  It is a :class:`clock.Timer`."""
 
     def __init__(self, symbol: str, turn_s: float, on_event: OnEvent) -> None:
         self.symbol = symbol
@@ -52,8 +73,15 @@ class InstrumentFlow(ABC):
         self.has_begun = asyncio.Event()
         self._turn_s = turn_s
         self._on_event = on_event
-        self._instrument = pb.Instrument()
+        self._instrument, self._status = pb.Instrument(), pb.InstrumentStatusResponse()
         self._said: set[str] = set()
+        self._clock: VenueClock | _MachineClock = _MachineClock()
+        self._addresses: Sequence[str] = ()
+        self._connection: tuple[ExchangeClient, ExchangeReader] | None = None
+        self._closing = AsyncExitStack()
+        #: The time of the latest turn; 0 before the first, which is due at once.
+        self._turned_ns = 0
+        self._is_past = self._is_waiting = False
 
     @property
     def _account(self) -> int:
@@ -69,40 +97,100 @@ class InstrumentFlow(ABC):
 
     async def look(self, reader: ExchangeReader) -> bool:
         """Adapt to the instrument as it is listed now; returns whether it takes orders."""
-        status = await reader.instrument_status(self.symbol)
+        status = self._status = await reader.instrument_status(self.symbol)
         if status.instrument != self._instrument:
             self._instrument = status.instrument
             self._enter(status)
         return status.rules.phase not in _NO_ORDERS
 
+    def plan_past(self, end_ns: int) -> int:
+        """Get ready for a new venue that opens at ``end_ns``; returns when the flow's past begins, or ``end_ns``."""
+        return end_ns
+
     async def run(self, addresses: Sequence[str]) -> None:
-        """Until cancelled."""
-        while True:
-            try:
-                async with ExchangeClient(addresses, name="flow") as client, ExchangeReader(addresses) as reader:
-                    await self._take_turns(client, reader)
-            except MatchEngineError as error:
-                self._say_once(f"the flow waits: {error}")
-                self.has_begun.set()
-                await asyncio.sleep(_RETRY_S)
+        """Take turns in real time, until cancelled."""
+        self._start(addresses, _MachineClock(), 0)
+        try:
+            while due_ns := self.due_ns():
+                await asyncio.sleep((due_ns - time.time_ns()) / _SECOND_NS)
+                await self.run_due()
+        finally:
+            await self.close()
+        await asyncio.Event().wait()
 
-    async def _take_turns(self, client: ExchangeClient, reader: ExchangeReader) -> None:
-        due = time.monotonic()
-        while True:
-            while not await self.look(reader):
-                self._instrument = pb.Instrument()  # to enter it again, because its orders may be gone by then
-                self.has_begun.set()
-                await asyncio.sleep(_RETRY_S)
-            for reason in set(await self.turn(client, reader, self._turn_s)) - _USUAL:
-                self._say_once(f"orders of the flow are rejected: {reason}")
-            self.has_begun.set()
-            # What a pause has cost is not made up for in a burst.
-            due = max(due + self._turn_s, time.monotonic())
-            await asyncio.sleep(due - time.monotonic())
+    def follow(self, addresses: Sequence[str], clock: VenueClock, past_ns: int = 0) -> None:
+        """Take turns by a clock, until :meth:`close`.  ``past_ns`` makes it a past, which begins after that time."""
+        self._start(addresses, clock, past_ns)
+        clock.add(self)
 
-    def _say_once(self, text: str) -> None:
-        if text not in self._said:
-            self._said.add(text)
+    def _start(self, addresses: Sequence[str], clock: VenueClock | _MachineClock, past_ns: int) -> None:
+        self._addresses, self._clock, self._turned_ns, self._is_past = addresses, clock, past_ns, bool(past_ns)
+        self.has_begun.clear()
+
+    async def close(self) -> None:
+        """Close the connection to the nodes."""
+        self._connection = None
+        with suppress(MatchEngineError):  # the nodes end the session by themselves
+            await self._closing.aclose()
+
+    def due_ns(self) -> int:
+        """See :class:`clock.Timer`."""
+        return self._next_turn_ns() if self._turned_ns else self._clock.now_ns()
+
+    def _next_turn_ns(self) -> int:
+        left_ns = self._clock.goal_ns - self._turned_ns
+        if left_ns <= self._pause_ns:
+            return self._turned_ns + self._pause_ns
+        stride_ns = _MINUTE_NS if left_ns <= _FINE_NS else _COARSE_NS
+        return self._clock.goal_ns - (left_ns - 1) // stride_ns * stride_ns
+
+    @property
+    def _pause_ns(self) -> int:
+        """Between two turns.  A fast clock makes turns longer, not more frequent, as long as each minute has one."""
+        pause_s = max(self._turn_s, _RETRY_S * self._is_waiting) * max(1, self._clock.speed)
+        return min(int(pause_s * _SECOND_NS), _MINUTE_NS)
+
+    async def run_due(self) -> None:
+        """See :class:`clock.Timer`."""
+        due_ns = self.due_ns()
+        seconds = (due_ns - self._turned_ns) / _SECOND_NS if self._turned_ns and not self._is_waiting else self._turn_s
+        now_ns = self._clock.now_ns()
+        try:
+            self._is_waiting = not await self._take_turn(seconds)
+        except MatchEngineError as error:
+            self._say_once(f"the flow waits: {error}")
+            self._is_waiting = True
+            await self.close()
+        # What a pause has cost is not made up for in a burst.
+        self._turned_ns = due_ns if 0 <= now_ns - due_ns < self._pause_ns else now_ns
+        self.has_begun.set()
+
+    async def _take_turn(self, seconds: float) -> bool:
+        """Whether the market has taken orders."""
+        if self._connection is None:
+            enter, addresses = self._closing.enter_async_context, self._addresses
+            self._connection = (
+                await enter(ExchangeClient(addresses, name="flow")),
+                await enter(ExchangeReader(addresses)),
+            )
+        client, reader = self._connection
+        if not (self._is_known() or await self.look(reader)):
+            self._instrument = pb.Instrument()  # to enter it again, because its orders may be gone by then
+            return False
+        for reason in set(await self.turn(client, reader, seconds)) - _USUAL:
+            self._say_once(f"orders of the flow are rejected: {reason}")
+        return True
+
+    def _is_known(self) -> bool:
+        """Whether no look is needed: in the past, only a schedule or a band can change an instrument's phase."""
+        rules = self._status.rules
+        can_change = self._status.phase_ends or Decimal(rules.band or 0) or Decimal(rules.static_band or 0)
+        return self._is_past and bool(self._instrument.symbol) and not can_change
+
+    def _say_once(self, text: str, kind: str = "") -> None:
+        """Tell the user, unless this text or one of this ``kind`` has been told."""
+        if (kind or text) not in self._said:
+            self._said.add(kind or text)
             self._on_event(VenueEvent("flow", f"{self.symbol}: {text}"))
 
 
@@ -117,9 +205,12 @@ class SimulatedTraders(InstrumentFlow):
 
     def __init__(self, symbol: str, flow: SimulatedFlow, bookmark: Path, on_event: OnEvent) -> None:
         super().__init__(symbol, MarketSettings(0, 0, flow.rate, 0).turn_s, on_event)
-        self.past_s = flow.past_s
         self._flow, self._bookmark = flow, bookmark
         self._jump = 1.0
+
+    def plan_past(self, end_ns: int) -> int:
+        """See :class:`InstrumentFlow`."""
+        return end_ns - self._flow.past_s * _SECOND_NS
 
     def jump(self, factor: float) -> None:
         """Multiply the price at the next turn."""
@@ -143,9 +234,7 @@ class SimulatedTraders(InstrumentFlow):
 
     def _save_value(self) -> None:
         value = round(self._agents.value) * Decimal(self._instrument.tick_size)
-        # In place and always of one length: a kill leaves a whole value, and no turn waits for the disk.
-        with open(os.open(self._bookmark, os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
-            file.write(f"{value:<60f}\n")
+        write_bookmark(self._bookmark, f"{value:f}")
 
     async def turn(self, client: ExchangeClient, reader: ExchangeReader, seconds: float) -> Iterable[str]:
         """See :class:`InstrumentFlow`."""
@@ -174,8 +263,8 @@ class RecordedOrders(InstrumentFlow):
 
     async def turn(self, client: ExchangeClient, reader: ExchangeReader, seconds: float) -> Iterable[str]:
         """See :class:`InstrumentFlow`."""
-        times_s, first = self._recording.times_s, self._sent
-        if first >= len(times_s):
+        times_s = self._recording.times_s
+        if self._sent >= len(times_s):
             self._say_once(f"the recording has ended; remove {self._bookmark} to play it again at the next start")
             return ()
         if self._needs_funds:
@@ -183,9 +272,17 @@ class RecordedOrders(InstrumentFlow):
             await fill_up(client, reader, self._account, dict.fromkeys((assets.base, assets.quote), _RECORDED_STAKE))
             self._needs_funds = False
         self._time_s += seconds * self._speed
-        self._sent = bisect_right(times_s, self._time_s, first, min(first + _MOST_RECORDED, len(times_s)))
-        if self._sent == first:
-            return ()
+        rejected = list[str]()
+        # A turn that stands for several, as in an advance, may send as much as those would.
+        for _ in range(max(1, round(seconds / _RECORDED_TURN_S))):
+            first = self._sent
+            self._sent = bisect_right(times_s, self._time_s, first, min(first + _MOST_RECORDED, len(times_s)))
+            if self._sent == first:
+                break
+            rejected += await self._send(client, first)
+        return rejected
+
+    async def _send(self, client: ExchangeClient, first: int) -> list[str]:
         # Before they are sent: a command that is left out does less harm than one that is executed twice.
         self._bookmark.write_text(str(self._sent))
         commands = [command_of(self._recording.row(at), self.symbol, self._account) for at in range(first, self._sent)]

@@ -83,12 +83,13 @@ class RunningVenue(DeclaredVenue):
             child.inherited = (lock,)
         founder = self.cluster.nodes[0]
         config = NodeConfig(founder.id, founder.address, founder.data_dir, bootstrap=True, engine=founder.engine)
-        await self._trade_the_past(config, time.time_ns())
+        await self._trade_the_past(config, time.time_ns)
         self._on_event(VenueEvent("starting", "starting the nodes and gateways ..."))
         await self.cluster.start()
         for node in self.cluster.nodes:
             await self.cluster.caught_up(node)
         await self._open_market(self.cluster.addresses)
+        self._tasks += [asyncio.create_task(flow.run(self.cluster.addresses)) for flow in self._flows.values()]
         for gateway in self._gateways.values():
             gateway.start()
         await self.cluster.until("the gateways listen, and orders flow", self._is_open)
@@ -98,7 +99,9 @@ class RunningVenue(DeclaredVenue):
         for gateway in self._gateways.values():
             if not gateway.running:
                 raise _failure(gateway)
-        return self._has_flow() and all([await _listens(address) for address in self._gateways])
+        self.check_tasks()
+        has_flow = all(flow.has_begun.is_set() for flow in self._flows.values())
+        return has_flow and all([await _listens(address) for address in self._gateways])
 
     # --- watching and stopping -------------------------------------------------------------
 

@@ -111,6 +111,17 @@ class RecordedFlow(msgspec.Struct, frozen=True):
     speed: float
 
 
+class CandleFlow(msgspec.Struct, frozen=True):
+    """A file of candles, whose first ``past_s`` are the market's past.
+
+    Its times are moved by a multiple of ``align_s`` and of its interval.
+    """
+
+    path: Path
+    past_s: int
+    align_s: int
+
+
 class InstrumentEntry(msgspec.Struct, frozen=True):
     """An instrument.  ``assets`` and ``rules`` are arguments of the client's ``set_assets`` and ``set_rules``."""
 
@@ -121,7 +132,7 @@ class InstrumentEntry(msgspec.Struct, frozen=True):
     rules: dict[str, Any]
     #: "" for no calendar; None if the file does not say.
     calendar: str | None
-    flow: SimulatedFlow | RecordedFlow | None
+    flow: SimulatedFlow | RecordedFlow | CandleFlow | None
 
 
 class AccountEntry(msgspec.Struct, frozen=True):

@@ -29,6 +29,7 @@ from matchengine.tools.venue_file.model import (
     FIRST_FLOW_ACCOUNT,
     MAX_CLOCK_SPEED,
     AccountEntry,
+    CandleFlow,
     InstrumentEntry,
     RecordedFlow,
     Roster,
@@ -186,17 +187,20 @@ class _Reader:
             self._exchange.set_assets(table.name, base, quote, mode, max_fee)
         return {key: table.values[key] for key in ASSET_OPTIONS if key in table}
 
-    def _flow(self, table: TomlTable, symbol: str, tick: str) -> SimulatedFlow | RecordedFlow:
+    def _flow(self, table: TomlTable, symbol: str, tick: str) -> SimulatedFlow | RecordedFlow | CandleFlow:
+        if "candles" in table:
+            if "speed" in table:
+                raise table.mistake("speed", "candles follow the clock; set test = true and clock_speed in [venue]")
+            table.allow("candles", "past", "align")
+            return CandleFlow(table.file("candles"), _seconds(table, "past"), _seconds(table, "align"))
         if "file" in table:
             table.allow("file", "format", "speed")
             form = table.choice("format", get_args(RecordingFormat), "csv")
             return RecordedFlow(table.file("file"), form, table.real("speed", 0.001, 1_000_000, 1))
-        table.allow("price", "volatility", "rate", "seed", "past", "depth", "file")
+        table.allow("price", "volatility", "rate", "seed", "past", "depth", "file", "candles")
         with table.checking("price", f"; the tick is {tick}"):
             price = self._exchange.price(symbol, table.decimal("price", "100"))
-        with table.checking():
-            past_s = duration_ns("past", table.text("past", "0s")) // _SECOND_NS
-        if past_s > _MAX_PAST_DAYS * 86_400:
+        if (past_s := _seconds(table, "past")) > _MAX_PAST_DAYS * 86_400:
             raise table.wrong("past", f"is more than {_MAX_PAST_DAYS}d")
         volatility, rate = table.real("volatility", 0, 10, 0.05), table.whole("rate", MIN_COMMANDS, 20_000, 20)
         depth = table.whole("depth", 0, _MAX_DEPTH, 0, " of lots")
@@ -298,6 +302,11 @@ class _Reader:
         with table.checking():
             check_client("sender_comp_id: ", client, DEFAULT_COMP_ID)
             self._sessions[client] = parse_session("", settings | {"account": number})
+
+
+def _seconds(table: TomlTable, key: str) -> int:
+    with table.checking():
+        return duration_ns(key, table.text(key, "0s")) // _SECOND_NS
 
 
 def _public_key(table: TomlTable) -> str:
