@@ -5,6 +5,7 @@ import gc
 import json
 import logging
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -24,6 +25,7 @@ from matchengine import BUY, SELL, InputError, RefusedError
 from matchengine.gateways.fix.gateway import FixGateway
 from matchengine.testing import Venue
 from matchengine.tools.up.embedded import EmbeddedVenue
+from missing import require_packages
 
 (WITHOUT_PYTEST,) = run_by(__file__, "docs/test-venue.md")
 BUY_ONE = {"symbol": "BTCUSDT", "side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": 1, "price": 100}
@@ -46,6 +48,29 @@ def buy_one(venue):
 def test_the_manuals_program_buys_at_the_price_that_it_has_set(capsys):
     exec(WITHOUT_PYTEST.text, {})
     assert capsys.readouterr().out == WITHOUT_PYTEST.output
+
+
+@pytest.mark.ci
+def test_no_address_of_a_ccxt_client_leads_elsewhere():
+    require_packages("ccxt")
+    import ccxt.pro
+
+    with Venue() as venue:
+        for kind in (None, ccxt.pro.binance):
+            for switch in ("set_sandbox_mode", "enable_demo_trading"):
+                exchange = venue.ccxt("bob", kind, timeout=1234)
+                getattr(exchange, switch)(True)
+                assert set(re.findall("//([^/']*)", str(exchange.urls["api"]))) == {venue.url.removeprefix("http://")}
+                assert (exchange.timeout, exchange.apiKey) == (1234, venue.keys["bob"].key)
+        with pytest.raises(ValueError, match="'carol' has no key"):
+            venue.ccxt("carol")
+
+
+def test_the_clock_can_begin_at_any_time():
+    with Venue(clock_start="2024-02-29T09:30") as venue:
+        assert venue.now().isoformat() == "2024-02-29T09:30:00+00:00"
+    with pytest.raises(ValueError, match="clock_speed: -1 is not from 0"):
+        Venue(clock_speed=-1)
 
 
 def test_orders_by_fix_rest_and_client_meet_in_one_book(caplog):

@@ -42,11 +42,23 @@ Number: TypeAlias = str | int | Decimal
 Levels: TypeAlias = Sequence[tuple[Number, Number]]
 
 _DEFAULT_FILE: Final = """
+venue.strict = true
 assets = { USDT.decimals = 8, BTC.decimals = 8 }
-instruments.BTCUSDT = { base = "BTC", quote = "USDT", tick = "0.01", lot = "0.00001" }
 accounts.alice = { number = 1, funds = { USDT = "100000", BTC = "10" }, key = true, fix.sender_comp_id = "ALICE" }
 accounts.bob = { number = 2, funds = { USDT = "100000", BTC = "10" }, key = true, fix.sender_comp_id = "BOB" }
 operators.admin = {}
+
+[instruments.BTCUSDT]
+base = "BTC"
+quote = "USDT"
+tick = "0.01"
+lot = "0.00001"
+low_price = "0.01"
+high_price = "1000000"
+max_quantity = "9000"
+min_amount = "5"
+max_amount = "9000000"
+strict.market_max_quantity = "100"
 """
 
 

@@ -9,6 +9,8 @@ from decimal import Decimal
 
 import pytest
 from running_gateway import signed_request
+from websockets import ConnectionClosed
+from websockets.sync.client import connect
 
 from matchengine import BUY, DAY, SELL, RefusedError
 from matchengine.testing import Venue
@@ -114,6 +116,17 @@ def test_a_move_serves_hidden_quantities_and_orders_that_take_profit(venue):
     venue.move_price("ACME", "90")
     assert fills(venue) == [*[("iceberg", 1000, 99)] * 5, ("profit", 7, Decimal("90.01"))]
     assert last_price(venue) == 90
+
+
+@pytest.mark.parametrize("rules", ['price_steps = "0:0.5"\nband = "1"'])
+def test_a_move_continues_after_stops_that_trade_beside_their_prices(venue):
+    venue.move_price("ACME", "100")
+    alice = venue.client("alice")
+    alice.market_order("ACME", SELL, "1", cl_ord_id="trailing", trail="1.23%")
+    alice.market_order("ACME", BUY, "1", cl_ord_id="profit", stop_price="97", take_profit=True)
+    alice.new_order("ACME", BUY, "1", "92", cl_ord_id="limit")
+    venue.move_price("ACME", "90")
+    assert fills(venue) == [("trailing", 1, Decimal("98.5")), ("profit", 1, Decimal("97.5")), ("limit", 1, 92)]
 
 
 def test_the_first_move_begins_in_the_middle_of_the_book(venue):
@@ -291,3 +304,29 @@ def test_a_fault_lasts_until_the_venue_recovers_and_spares_the_page(venue):
     started = time.monotonic()
     place_a_bid(venue)
     assert time.monotonic() - started >= 0.1
+
+
+def test_a_venue_closes_without_waiting_for_a_slow_answer():
+    with Venue(FILE.format("")) as venue:
+        venue.inject("slow-answers", seconds=600)
+        with pytest.raises(TimeoutError):
+            urllib.request.urlopen(f"{venue.url}/api/v3/ping", timeout=0.1)
+        started = time.monotonic()
+    assert time.monotonic() - started < 30
+
+
+def test_streams_fall_silent_are_dropped_and_are_told_that_the_venue_stops(venue):
+    address = f"{venue.ws_url}/ws/acme@trade"
+    with connect(address) as silent:
+        venue.inject("silent-streams")
+        with connect(address) as working:
+            venue.move_price("ACME", "7")
+            assert Decimal(json.loads(working.recv(60))["p"]) == 7
+            venue.inject("dropped-streams")
+            for each in (silent, working):
+                with pytest.raises(ConnectionClosed, match="no close frame"):
+                    each.recv(60)
+    with connect(address) as last:
+        venue.close()
+        with pytest.raises(ConnectionClosed, match="1012"):
+            last.recv(60)

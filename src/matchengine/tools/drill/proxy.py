@@ -40,9 +40,13 @@ _STOP_TIMEOUT_S: Final = 60
 
 @contextlib.asynccontextmanager
 async def proxying(
-    listening: socket.socket, gateway: str, interference: Interference, certificate: ssl.SSLContext | None = None
+    listening: socket.socket,
+    gateway: str,
+    interference: Interference,
+    certificate: ssl.SSLContext | None = None,
+    stop_timeout_s: float = _STOP_TIMEOUT_S,
 ) -> AsyncIterator[Callable[[], Awaitable[None]]]:
-    """Stand before the gateway at host:port during the block.  At its end, requests in flight are finished.
+    """Stand before the gateway at host:port during the block.  Then requests have ``stop_timeout_s`` to finish.
 
     The block gets a function that waits until the proxy has passed on what the gateway has sent on WebSockets.
     """
@@ -78,10 +82,11 @@ async def proxying(
     # Each request has a connection of its own to the gateway, which a fault may have restarted since the last one.
     session = aiohttp.ClientSession(
         f"http://{gateway}",
-        connector=aiohttp.TCPConnector(force_close=True, limit=0),
+        # The default resolver leaves a thread behind if aiodns is installed, as it is with ccxt.
+        connector=aiohttp.TCPConnector(force_close=True, limit=0, resolver=aiohttp.ThreadedResolver()),
         timeout=aiohttp.ClientTimeout(),
     )
-    async with session, serving_http(listening, answer, _STOP_TIMEOUT_S, certificate=certificate):
+    async with session, serving_http(listening, answer, stop_timeout_s, certificate=certificate):
         try:
             yield flush
         finally:
@@ -243,7 +248,8 @@ class _Relay:
     async def _take_from_gateway(self, message: aiohttp.WSMessage) -> None:
         if message.type is WSMsgType.PING:
             await self._upstream.pong(message.data)
-            if not self._connection.closed_s:  # some bots tell by pings that a quiet stream is alive
+            # Some bots tell by pings that a quiet stream is alive.  One that does not read must not stop this reader.
+            if not self._connection.closed_s and self._events.empty():
                 await self._socket.ping(message.data)
             return
         match _decoded(message.data) if self._is_api else None:

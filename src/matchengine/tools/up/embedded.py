@@ -171,7 +171,9 @@ class EmbeddedVenue(DeclaredVenue):
         """The drill's proxy has the venue's address, so that a fault meets the connections that a bot has already."""
         outer = stack.enter_context(listen(self.web))
         inner = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
-        proxy = proxying(outer, f"127.0.0.1:{inner.getsockname()[1]}", self._interference, certificate)
+        proxy = proxying(
+            outer, f"127.0.0.1:{inner.getsockname()[1]}", self._interference, certificate, stop_timeout_s=0
+        )
         self._flush_proxy = await stack.enter_async_context(proxy)
         self.gateway = await stack.enter_async_context(serving(settings, inner))
 

@@ -182,7 +182,7 @@ class PriceMover:
         return reports
 
 
-def _levels(rules: OrderRules, side: str, levels: Sequence[tuple[str, str]]) -> Iterator[tuple[int, int]]:
+def _levels(rules: OrderRules, side: str, levels: Sequence[object]) -> Iterator[tuple[int, int]]:
     """In ticks and lots."""
     for at, level in enumerate(levels):
         if not isinstance(level, tuple | list) or len(level) != 2:
@@ -240,9 +240,10 @@ class _Batch:
         self._require_reachable(goal)
         direction = _UP if goal > self._price else _DOWN
         while self._price:
-            steps = [] if is_gap else [*self.stop_prices]
-            if rules.band:
-                steps.append(rules.rounded(self._price + direction * rules.band, -direction))
+            # A trailing stop may be between two prices of the tick table.
+            steps = [] if is_gap else [rules.rounded(price, direction) for price in self.stop_prices]
+            if rules.band:  # half of it, because a triggered order can take the last price back a little
+                steps.append(rules.rounded(self._price + direction * (rules.band // 2 or 1), direction))
             ahead = [step for step in steps if min(self._price, goal) < step < max(self._price, goal)]
             if not ahead:
                 return
