@@ -90,3 +90,14 @@ def test_what_the_exchange_cannot_do_is_refused(text, code):
 def test_an_order_needs_a_quantity():
     with pytest.raises(ApiError, match="'quantity'"):
         order(LIMIT, quantity="x=1")
+
+
+def test_of_a_parameter_in_query_and_body_that_of_the_query_counts():
+    assert parse_form("symbol=A&side=BUY", "symbol=B&price=1") == {"symbol": "A", "side": "BUY", "price": "1"}
+
+
+@pytest.mark.parametrize(("text", "code"), [("ten", -1100), ("0", -1130), ("", -1105)])
+def test_a_wrong_optional_number_is_not_called_mandatory(text, code):
+    with pytest.raises(ApiError) as caught:
+        Parameters({"limit": text}).limit(500, 1000)
+    assert caught.value.code == code

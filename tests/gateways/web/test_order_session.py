@@ -71,7 +71,7 @@ async def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
         return pb.SubmitResponse(reports=reports)
 
     gateway = SimpleNamespace(orders=SimpleNamespace(send=send), note_changes=lambda _reports: None)
-    gateway.unfilled = UnfilledOrders(None)
+    gateway.unfilled, gateway.reader_of = UnfilledOrders(None), lambda _call: None
     with pytest.raises(ApiError) as caught:
         await cancel_all(gateway, Call(Parameters({"symbol": "ACME"}), 7))
     assert caught.value.code == code

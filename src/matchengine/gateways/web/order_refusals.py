@@ -26,6 +26,7 @@ from matchengine.gateways.web.order_requests import WITH_STOP, Target
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import require_recent
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.order_checks import broken_rule, find_order, read_status
 from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
@@ -100,10 +101,11 @@ async def of_amendment(gateway: WebGateway, call: Call, target: Target, changes:
         reports = [report async for page in pages for report in page.reports]
     # The stop of a list is renamed in the entry in which it arrives.
     amendments = sum(each.exec_type == ReportType.REPLACED and each.index != reports[0].index for each in reports)
-    terms = pb.NewOrder(side=found.side, ord_type=found.ord_type, price=changes.price, stop_price=changes.stop_price)
+    order = report_of(found)
+    terms = pb.NewOrder(side=found.side, ord_type=order.ord_type, price=changes.price)
     # With its present price an order stays valid, wherever the market has moved.  The exchange checks its notional.
     terms.quantity = changes.quantity if changes.price or not found.price else ""
-    terms.stop_price = terms.stop_price or ("" if found.price else found.stop_price)
+    terms.stop_price = changes.stop_price or ("" if found.price else found.stop_price)
     return await _failure(gateway, call, status, [terms], {"MAX_NUM_ORDER_AMENDS": amendments + 1})
 
 
