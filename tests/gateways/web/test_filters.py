@@ -283,7 +283,7 @@ async def test_each_announced_rate_of_orders_holds_for_its_interval(seconds):
         assert weight["rateLimitType"] == "REQUEST_WEIGHT"  # test_web_limits.py tries that one
         for row, allowed, next_s in (short, short["limit"], 10), (long, long["limit"] - short["limit"], 86_400):
             assert [code_of(await place(bot, BID)) for _ in range(allowed)] == [None] * allowed
-            text = f"Too many new orders; current limit is {row['limit']} orders per {row['intervalNum']} {row['interval']}."
+            text = "Too many new orders; current limit is {limit} orders per {intervalNum} {interval}.".format(**row)
             seconds[0] = next_s - 1
             for route in (place, place_by_socket, place_in_list):
                 assert (await route(bot, BID))["msg"] == text

@@ -152,3 +152,25 @@ def test_paths_count_from_the_file(path):
     assert venue.instruments[0].flow == RecordedFlow(path.with_name("day.csv"), "csv", 1)
     assert venue.keys == (ApiKey("k", public_key=pem.decode(), operator="a"),)
     assert venue.up.directory == path.with_name("venue-data")
+
+
+def test_an_instrument_changes_the_filters_of_a_strict_venue():
+    text = 'venue.strict = { max_num_orders = 9, orders_per_day = 0 }\ninstruments.A.strict.multiplier_up = "1.5"'
+    strict = read_venue("venue.toml", text).up.strict
+    found = [(each.max_num_orders, each.multiplier_up) for each in map(strict.filters_of, "AB")]
+    assert (found, strict.orders_per_10s, strict.orders_per_day) == ([(9, "1.5"), (9, "5")], 100, 0)
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ("instruments.A.strict.max_num_orders = 1", "instruments.A.strict: has no effect; add strict = true"),
+        ("venue.strict.max_orders = 1", "did you mean max_num_orders"),
+        ('venue.strict.multiplier_up = "0.9"', '"0.9" is below 1'),
+        ('venue.strict.market_max_quantity = "1e3"', "is not a decimal number above 0"),
+        ("venue.strict.min_trailing_delta = 3000", "is above max_trailing_delta 2000"),
+    ],
+)
+def test_a_mistake_in_the_strict_rules_is_named(text, words):
+    with pytest.raises(InputError, match=words):
+        read_venue("venue.toml", text)

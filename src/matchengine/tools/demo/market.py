@@ -27,7 +27,7 @@ _MAKER_FEE, _TAKER_FEE = 100, 300
 _LEAST_TICKS: Final = 1000
 _MOST_TICKS: Final = 10**12
 #: The notional of the smallest orders, in the quote asset.  A maker quotes a hundred times as much, or more.
-_UNIT_NOTIONAL: Final = 100
+USUAL_SIZE: Final = 100
 
 
 class AgentResult(msgspec.Struct, frozen=True):
@@ -127,8 +127,11 @@ async def fill_up(client: ExchangeClient, reader: ExchangeReader, account: int, 
     )
 
 
-def order_grid(status: pb.InstrumentStatusResponse, price: int) -> OrderGrid:
-    """Prices and quantities that an instrument's rules allow while its price, in ticks, neither halves nor doubles."""
+def order_grid(status: pb.InstrumentStatusResponse, price: int, size: float = USUAL_SIZE) -> OrderGrid:
+    """Prices and quantities that an instrument's rules allow while its price, in ticks, neither halves nor doubles.
+
+    ``size`` is the notional of the smallest orders.
+    """
     rules, tick, lot = status.rules, Decimal(status.instrument.tick_size), Decimal(status.instrument.lot_size)
     table = [[int(Decimal(text) / tick) for text in each.split(":")] for each in rules.price_steps.split()]
     steps = [step for start, step in table if price // 2 < start <= 2 * price]
@@ -136,7 +139,7 @@ def order_grid(status: pb.InstrumentStatusResponse, price: int) -> OrderGrid:
     steps += [10 ** max(0, len(str(2 * price)) - rules.price_digits)] if rules.price_digits else []
     notional = price * tick * lot  # of a lot
     least = (
-        _UNIT_NOTIONAL / notional,
+        Decimal(size) / notional,
         Decimal(rules.min_quantity or 0) / lot,
         2 * Decimal(rules.min_amount or 0) / notional,
     )

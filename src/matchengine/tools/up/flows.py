@@ -229,7 +229,7 @@ class SimulatedTraders(InstrumentFlow):
         price = max(1, int(Decimal(start) / Decimal(listed.tick_size)))
         # With the price in the seed, neither the next start nor another instrument repeats the moves.
         settings = MarketSettings(flow.seed + price, flow.volatility / 100, flow.rate, self._account, flow.depth)
-        self._agents = Agents(settings, listed.instrument, price, order_grid(status, price))
+        self._agents = Agents(settings, listed.instrument, price, order_grid(status, price, flow.size))
         self._save_value()
 
     def _save_value(self) -> None:

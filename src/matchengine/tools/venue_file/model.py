@@ -16,6 +16,7 @@ from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.web.limits import DEFAULT_LIMITS
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.gateways.web.strict import StrictRules
+from matchengine.tools.demo.market import USUAL_SIZE
 from matchengine.tools.replay.replay import RecordingFormat
 from matchengine.venue.client.arguments import time_ns
 
@@ -101,6 +102,8 @@ class SimulatedFlow(msgspec.Struct, frozen=True):
     past_s: int
     #: The lots that the last maker quotes on each side, or 0 for its usual size.
     depth: int = 0
+    #: The notional of the smallest orders.
+    size: float = USUAL_SIZE
 
 
 class RecordedFlow(msgspec.Struct, frozen=True):

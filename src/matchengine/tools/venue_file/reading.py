@@ -23,7 +23,7 @@ from matchengine.gateways.web.strict import StrictRules
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.config import check_address, is_loopback
 from matchengine.replication.raft.settings import PROFILES
-from matchengine.tools.demo.agents import MIN_COMMANDS
+from matchengine.tools.demo.market import USUAL_SIZE
 from matchengine.tools.replay.replay import RecordingFormat
 from matchengine.tools.venue_file.model import (
     FIRST_FLOW_ACCOUNT,
@@ -197,14 +197,15 @@ class _Reader:
             table.allow("file", "format", "speed")
             form = table.choice("format", get_args(RecordingFormat), "csv")
             return RecordedFlow(table.file("file"), form, table.real("speed", 0.001, 1_000_000, 1))
-        table.allow("price", "volatility", "rate", "seed", "past", "depth", "file", "candles")
+        table.allow("price", "volatility", "rate", "seed", "past", "depth", "size", "file", "candles")
         with table.checking("price", f"; the tick is {tick}"):
             price = self._exchange.price(symbol, table.decimal("price", "100"))
         if (past_s := _seconds(table, "past")) > _MAX_PAST_DAYS * 86_400:
             raise table.wrong("past", f"is more than {_MAX_PAST_DAYS}d")
-        volatility, rate = table.real("volatility", 0, 10, 0.05), table.whole("rate", MIN_COMMANDS, 20_000, 20)
+        volatility, rate = table.real("volatility", 0, 10, 0.05), table.whole("rate", 1, 20_000, 20)
         depth = table.whole("depth", 0, _MAX_DEPTH, 0, " of lots")
-        return SimulatedFlow(price, volatility, rate, table.whole("seed", 0, MAX_INT64, 1), past_s, depth)
+        size = table.real("size", 1e-9, 1e12, USUAL_SIZE)
+        return SimulatedFlow(price, volatility, rate, table.whole("seed", 0, MAX_INT64, 1), past_s, depth, size)
 
     # --- accounts ----------------------------------------------------------------------------
 
