@@ -18,7 +18,7 @@ from matchengine.v1.machine_pb2_grpc import SessionsStub
 
 @pytest.fixture
 def address():
-    with Venue("operators.admin = {}") as venue:
+    with Venue("operators.admin = {}", clock_speed=1) as venue:
         yield venue.address
 
 

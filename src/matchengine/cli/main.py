@@ -41,6 +41,7 @@ for _name, _place in {
     "init": "venue_file:init",
     "apply": "venue_file:apply",
     "up": "up:up",
+    "test": "controls:app",
     "drill": "drill:drill",
     "node": "node:app",
     "member": "member:app",

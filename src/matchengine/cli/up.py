@@ -134,11 +134,13 @@ def _welcome(venue: DeclaredVenue) -> str:
             lines += [f"{name}, {'operator' if key.operator else key.owner}:", f"  API key {key.key}"]
             lines += [f"  secret  {key.secret}"] if key.secret else []
     lines.append("In another shell, try:")
+    # `make up` installs nothing into PATH.
+    program = "matchengine" if shutil.which("matchengine") else os.path.relpath(Path(sys.prefix, "bin/matchengine"))
     if venue.first_symbol:
         target = "" if nodes[0] == DEFAULT_ADDRESSES else f" --addresses {nodes[0]}"
-        # `make up` installs nothing into PATH.
-        program = "matchengine" if shutil.which("matchengine") else os.path.relpath(Path(sys.prefix, "bin/matchengine"))
         lines.append(f"  {shlex.join([program, 'book', venue.first_symbol])}{target}")
+    if file.up.test:
+        lines.append(f"  {shlex.join([program, 'test', 'advance', '--hours', '1', '--file', str(file.path)])}")
     if venue.children:
         lines.append(f"  kill -9 {venue.children[0].pid}  # node1; it is started again, and no order is lost")
     return "\n".join(map(printable, lines))

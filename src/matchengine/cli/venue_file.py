@@ -15,7 +15,7 @@ from matchengine.cli.options import DEFAULT_WEB_KEYS, Addresses, Flag, Json, Tls
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.tools.up.default_file import DEFAULT_VENUE
-from matchengine.tools.up.directory import running_nodes
+from matchengine.tools.up.directory import running_addresses
 from matchengine.tools.up.key_tables import write_key_tables
 from matchengine.tools.venue_file import plan as planning
 from matchengine.tools.venue_file.model import VenueFile
@@ -122,12 +122,12 @@ def apply(
 
 def _addresses_of(venue: VenueFile) -> str:
     """Not the file's ports: the venue of another file may have them, and a deposit is never taken back."""
-    if not (nodes := running_nodes(venue.up.directory)):
+    if not (running := running_addresses(venue.up.directory)):
         remedy = f"`matchengine up {venue.path}` starts it, and --addresses names another cluster"
-        if running_nodes(DEFAULT_VENUE.parent):
+        if running_addresses(DEFAULT_VENUE.parent):
             remedy += f"; the file of the venue that does run is {DEFAULT_VENUE}"
         raise ValueError(f"{venue.path}: no venue runs in {venue.up.directory}; {remedy}")
-    return ",".join(nodes)
+    return ",".join(running.nodes)
 
 
 def _show(plan: planning.VenuePlan) -> None:

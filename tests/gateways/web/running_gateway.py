@@ -35,9 +35,6 @@ INSTRUMENTS = (("ACME", "0.01", "1"), ("BTCUSD", "0.5", "0.0001"))
 KEYS = "web-keys.json"
 LIMIT = {"type": "LIMIT", "timeInForce": "GTC"}
 
-#: Begins the file of a venue whose clock is the machine's, as that of a gateway beside it is.
-REAL_TIME = "venue.test = true\nvenue.clock_speed = 1\n"
-
 
 def signed_request(method, path, key, **values):
     """A function that makes the request for the gateway at an address."""
@@ -100,7 +97,7 @@ class Trader(WebCaller):
 @contextlib.asynccontextmanager
 async def acme_trader(rules="maker_fee = 1000, taker_fee = 2000"):
     """A trader at a new venue with ACME, by default with fees of 0.1 % for makers and 0.2 % for takers."""
-    async with Venue(f"{REAL_TIME}instruments.ACME = {{ {rules} }}") as venue, asyncio.timeout(120):
+    async with Venue(f"instruments.ACME = {{ {rules} }}", clock_speed=1) as venue, asyncio.timeout(120):
         yield Trader(venue.directory, venue.url.removeprefix("http://"), venue.address)
 
 

@@ -266,7 +266,7 @@ def test_a_bad_argument_is_named_with_its_value_and_rule_and_changes_nothing(ven
         (lambda: venue.advance(hours=-1), ValueError, "hours: -1 is not a number from 0 on"),
         (lambda: venue.advance(seconds=1e12), ValueError, "is more than 3660 days"),
         (lambda: venue.advance(to="noon"), ValueError, "to: 'noon' is not a time"),
-        (lambda: venue.advance(to=venue.now() - timedelta(1)), ValueError, "cannot go back"),
+        (lambda: venue.advance(to=venue.now() - timedelta(1)), ValueError, "the clock never goes back"),
         (lambda: venue.inject("lost"), ValueError, "lost-answer"),
         (lambda: venue.inject("price-gap"), ValueError, "move_price"),
     ]:

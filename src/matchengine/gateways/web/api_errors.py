@@ -63,6 +63,7 @@ TIMEOUT: Final = (
     "Timeout waiting for response from backend server. Send status unknown; execution status unknown.",
     503,
 )
+NO_CONTROLS: Final = "only a test venue has controls; add test = true to [venue] in its file, and start it again"
 NOT_PERMITTED: Final = (-2015, "Invalid API-key, IP, or permissions for action.", 401)
 UNKNOWN_ORDER: Final = (-2011, "Unknown order sent.")
 NO_SUCH_ORDER: Final = (-2013, "Order does not exist.")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from functools import partial
 from http import HTTPStatus
 from importlib.resources import files
@@ -14,7 +14,7 @@ from urllib.parse import urljoin
 
 from aiohttp import web
 
-from matchengine.gateways.web.api_errors import ApiError, unsupported
+from matchengine.gateways.web.api_errors import NO_CONTROLS, ApiError, unsupported
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.cluster_watch import ClusterStream
 from matchengine.gateways.web.connection import RESTART, WebConnection
@@ -47,6 +47,8 @@ _LISTS: Final = ("margin/allPairs", "margin/isolated/allPairs", "spot/delist-sch
 #: Plain market streams.  ccxt takes an address for that of a spot market only if "/stream" is in it.
 _PLAIN_STREAMS: Final = ("/ws", "/ws/{names:path}", "/stream/ws", "/stream/ws/{names:path}")
 _SOCKETS: Final = (*_PLAIN_STREAMS, "/stream", "/ws-api/v3", "/cluster", "/{path:path}")
+#: Begins the paths of the controls of a test venue.
+CONTROLS_PATH: Final = "/operator/test/"
 _GET: Final = ("GET", "HEAD")
 
 
@@ -182,15 +184,22 @@ async def _constant(body: object, _request: web.BaseRequest, _client: str) -> we
     return json_response(body)
 
 
-def make_application(gateway: WebGateway) -> Application:
-    """All routes of a gateway."""
+async def _no_such_control(controls: Sequence[ApiOperation], request: web.BaseRequest, _client: str) -> web.Response:
+    names = ", ".join(each.path.removeprefix(CONTROLS_PATH) for each in controls)
+    detail = f"there is no {request.path[:100]}; the controls are {names}" if controls else NO_CONTROLS
+    raise unsupported(detail, HTTPStatus.NOT_FOUND)
+
+
+def make_application(gateway: WebGateway, controls: Sequence[ApiOperation] = ()) -> Application:
+    """All routes of a gateway; only a test venue has ``controls``."""
     routes = page_routes()
-    for each in (*OPERATIONS, *PAGE_OPERATIONS, *OPERATOR_OPERATIONS):
+    for each in (*OPERATIONS, *PAGE_OPERATIONS, *OPERATOR_OPERATIONS, *controls):
         methods = _GET if each.method == "GET" else (each.method,)
         routes.append(Route(urljoin("/api/v3/", each.path), methods, partial(_operate, gateway, each)))
     # Clients that know Binance's other markets ask for them at their start; there are none.
     routes += [Route(f"/{api}/v1/exchangeInfo", _GET, partial(_constant, {"symbols": []})) for api in ("fapi", "dapi")]
     routes += [Route(f"/sapi/v1/{path}", _GET, partial(_constant, [])) for path in _LISTS]
+    routes.append(Route(CONTROLS_PATH + "{name:path}", ("POST",), partial(_no_such_control, controls)))
     routes += [Route(path, (), partial(_connect, gateway, path)) for path in _SOCKETS]
     return Application(routes)
 

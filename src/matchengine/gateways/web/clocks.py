@@ -6,7 +6,8 @@ import time
 from bisect import bisect_left
 from collections import OrderedDict
 from collections.abc import Callable
-from typing import Final
+from secrets import token_bytes
+from typing import Final, NamedTuple
 
 from matchengine.gateways.web.numbers import milliseconds
 from matchengine.gateways.web.parameters import Parameters
@@ -41,11 +42,20 @@ class GatewayClock:
         """The time by the clock with which a request was signed."""
         return _machine_ms()
 
-    def date(self, _key: pb.IdempotencyKey) -> None:
-        """Make the time in the key of a request one of the log, by which the nodes recognise a late repetition."""
+    def dated(self, key: pb.IdempotencyKey) -> pb.IdempotencyKey:
+        """The key of a request with a time of the log, by which the nodes recognize a late repetition."""
+        return key
 
 
 MACHINE_CLOCK: Final = GatewayClock()
+
+
+class _DatedKey(NamedTuple):
+    """The key of a request, and how often the gateway had told its time when the request came first."""
+
+    name: bytes
+    made_ns: int
+    times_told: int
 
 
 class MovableClock(GatewayClock):
@@ -62,8 +72,9 @@ class MovableClock(GatewayClock):
         self._read_ns = read_ns
         #: In ascending order.
         self._offsets_ms = [0]
-        #: When each request came first, by the name in its key.
-        self._made_ns = OrderedDict[bytes, int]()
+        #: The keys that the nodes have got, by the names that their requests have.
+        self._keys = OrderedDict[bytes, _DatedKey]()
+        self._times_told = 0
         self._last_made_ns = 0
 
     def now_ms(self) -> int:
@@ -72,6 +83,7 @@ class MovableClock(GatewayClock):
 
     def server_time_ms(self) -> int:
         """See :class:`GatewayClock`."""
+        self._times_told += 1
         now_ms, offsets = self.now_ms(), self._offsets_ms
         offset = now_ms - _machine_ms()
         at = bisect_left(offsets, offset - _SAME_OFFSET_MS)
@@ -90,11 +102,16 @@ class MovableClock(GatewayClock):
         clocks = [self.now_ms(), machine_ms + offsets[min(at, len(offsets) - 1)]]
         return min((each for each in clocks if each + MAX_AHEAD_MS >= signed_ms), default=max(clocks))
 
-    def date(self, key: pb.IdempotencyKey) -> None:
+    def dated(self, key: pb.IdempotencyKey) -> pb.IdempotencyKey:
         """See :class:`GatewayClock`.  It is the market's time at which the request came first."""
-        if key.name not in self._made_ns:
+        dated = self._keys.get(key.name)
+        # A client that signs with a new serverTime means a new request, even if a standing clock makes it an equal one.
+        is_signed_anew = dated and milliseconds(key.made_time) == self.now_ms() and dated.times_told < self._times_told
+        if dated is None or is_signed_anew:
             # Later than all others, also while the clock stands: the nodes refuse what is not after a forgotten key.
-            self._made_ns[key.name] = self._last_made_ns = max(self._read_ns(), self._last_made_ns + 1)
-            if len(self._made_ns) > _MOST_REMEMBERED:
-                self._made_ns.popitem(last=False)
-        key.made_time = self._made_ns[key.name]
+            self._last_made_ns = max(self._read_ns(), self._last_made_ns + 1)
+            name = token_bytes(len(key.name)) if is_signed_anew else key.name
+            dated = self._keys[key.name] = _DatedKey(name, self._last_made_ns, self._times_told)
+            if len(self._keys) > _MOST_REMEMBERED:
+                self._keys.popitem(last=False)
+        return pb.IdempotencyKey(name=dated.name, made_time=dated.made_ns)

@@ -81,7 +81,7 @@ class OrderSession:
             raise _not_sent() from error
         if not (batch.commands or has_keys(self._cluster)):
             return pb.SubmitResponse()  # older nodes would end the session for a batch without commands
-        self._clock.date(batch.key)
+        batch = KeyedBatch(batch.commands, self._clock.dated(batch.key))
         for command in batch.commands:
             if command.WhichOneof("command") in _COUNTED:
                 self.counts.present()[command.account] += 1

@@ -8,7 +8,7 @@ import logging
 import signal
 import socket
 import ssl
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -16,6 +16,7 @@ from matchengine.errors import RefusedError
 from matchengine.gateways.web.application import make_application
 from matchengine.gateways.web.connection_limits import serving_http
 from matchengine.gateways.web.gateway import Settings, WebGateway
+from matchengine.gateways.web.operations import ApiOperation
 from matchengine.replication.config import check_address
 from matchengine.util.bind_errors import bind_failure
 
@@ -64,11 +65,14 @@ def certificate_in(directory: str) -> ssl.SSLContext:
 
 @contextlib.asynccontextmanager
 async def serving(
-    settings: Settings, listening: socket.socket, certificate: ssl.SSLContext | None = None
+    settings: Settings,
+    listening: socket.socket,
+    certificate: ssl.SSLContext | None = None,
+    controls: Sequence[ApiOperation] = (),
 ) -> AsyncIterator[WebGateway]:
     """Answer there while the block runs, with TLS if there is a certificate; signals are left to the caller."""
     gateway = WebGateway(settings)
-    application, most_of_client = make_application(gateway), settings.limits.max_client_connections
+    application, most_of_client = make_application(gateway, controls), settings.limits.max_client_connections
     keeping = asyncio.create_task(gateway.keep_to_cluster())
     try:
         async with serving_http(listening, application.answer, _TIMEOUT_S, most_of_client, certificate):

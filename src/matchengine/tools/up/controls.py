@@ -6,6 +6,7 @@ returns when its effects are visible on every route.
 
 from __future__ import annotations
 
+import inspect
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -204,8 +205,12 @@ class Controls:
         if duration_s > _MAX_ADVANCE_DAYS * _UNITS_S["days"]:
             given = ", ".join(f"{unit}: {number}" for unit, number in parts.items() if number)
             raise ValueError(f"{given} is more than {_MAX_ADVANCE_DAYS} days, the maximum of one advance")
-        after_ns = self._clock.now_ns() + round(duration_s * 1e6) * 1000
-        await self._advance_to(after_ns if to is None else clock_time_ns("to", to))
+        now_ns = self._clock.now_ns()
+        goal_ns = now_ns + round(duration_s * 1e6) * 1000 if to is None else clock_time_ns("to", to)
+        # In microseconds, as `now` returns it.
+        if goal_ns // 1000 < now_ns // 1000:
+            raise ValueError(f"to: {to} is before {await self.now()}, the market's time; the clock never goes back")
+        await self._advance_to(goal_ns)
         return await self.now()
 
     # --- faults ----------------------------------------------------------------------------
@@ -231,6 +236,14 @@ class Controls:
         """End the fault, if there is one."""
         self._interference.end()
         await self._settle()
+
+
+#: The methods by the names of their routes and commands.
+CONTROLS: Final = {
+    name.replace("_", "-"): method
+    for name, method in vars(Controls).items()
+    if inspect.iscoroutinefunction(method) and not name.startswith("_")
+}
 
 
 async def _require_listed(reader: ExchangeReader, symbol: str) -> None:

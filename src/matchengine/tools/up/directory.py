@@ -60,12 +60,12 @@ def _lock(file: IO[str]) -> bool:
     return True
 
 
-def running_nodes(directory: Path) -> list[str]:
-    """The addresses of the nodes that run in a directory.  When none does, another venue may have their ports."""
+def running_addresses(directory: Path) -> VenueAddresses | None:
+    """Those of the venue that runs in a directory.  When none does, another venue may have its ports."""
     with suppress(FileNotFoundError), (directory / _CHILDREN_LOCK).open() as children:
         if not _lock(children):
-            return msgspec.json.decode((directory / _ADDRESSES).read_bytes(), type=VenueAddresses).nodes
-    return []
+            return msgspec.json.decode((directory / _ADDRESSES).read_bytes(), type=VenueAddresses)
+    return None
 
 
 def settle_addresses(file: VenueFile, find_free: Callable[[int], list[str]] = free_addresses) -> VenueAddresses:

@@ -11,7 +11,6 @@ import ssl
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
-from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -34,6 +33,7 @@ from matchengine.replication.storage.data_dir import is_used
 from matchengine.tools.drill.interference import Interference
 from matchengine.tools.drill.proxy import proxying
 from matchengine.tools.up.clock import ExchangeTimer, StoredTime, VenueClock
+from matchengine.tools.up.control_routes import control_operations
 from matchengine.tools.up.controls import Controls
 from matchengine.tools.up.declared import DeclaredVenue
 from matchengine.tools.up.directory import VenueAddresses, locked, settle_addresses
@@ -103,9 +103,7 @@ class EmbeddedVenue(DeclaredVenue):
     # --- for the controls ------------------------------------------------------------------
 
     async def advance_to(self, time_ns: int) -> None:
-        """Let everything happen that is due up to a time, and :meth:`settle`; ValueError for a time in the past."""
-        if time_ns < (now_ns := self.clock.now_ns()):
-            raise ValueError(f"the clock shows {_iso(now_ns)}, and cannot go back to {_iso(time_ns)}")
+        """Let everything happen that is due up to a time, and :meth:`settle`."""
         await self._catch_up()
         await self.clock.advance_to(time_ns)
         self._stored_time.store()
@@ -175,7 +173,9 @@ class EmbeddedVenue(DeclaredVenue):
             outer, f"127.0.0.1:{inner.getsockname()[1]}", self._interference, certificate, stop_timeout_s=0
         )
         self._flush_proxy = await stack.enter_async_context(proxy)
-        self.gateway = await stack.enter_async_context(serving(settings, inner))
+        self.gateway = await stack.enter_async_context(
+            serving(settings, inner, controls=control_operations(self.controls))
+        )
 
     async def _start_clock(self, stack: AsyncExitStack) -> None:
         """Do what is due at the start, and let the clock run if it has a speed."""
@@ -209,7 +209,3 @@ def _held_addresses(stack: AsyncExitStack, number: int) -> list[str]:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         holder.bind(("127.0.0.1", 0))
     return [f"127.0.0.1:{holder.getsockname()[1]}" for holder in holders]
-
-
-def _iso(time_ns: int) -> str:
-    return datetime.fromtimestamp(time_ns // 10**9, UTC).isoformat()

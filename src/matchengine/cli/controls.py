@@ -1,0 +1,122 @@
+"""``matchengine test``: a command for each of the controls of a test venue, with the parameters of its method."""
+
+from __future__ import annotations
+
+import http.client
+import inspect
+import ssl
+import time
+from collections.abc import Callable, Mapping
+from contextlib import closing
+from pathlib import Path
+from typing import Annotated, Any, Final, get_type_hints
+from urllib.parse import urlencode
+
+import msgspec
+from cyclopts import App, Parameter
+
+from matchengine.cli.exits import Exit
+from matchengine.cli.options import Json
+from matchengine.errors import MatchEngineError, RefusedError
+from matchengine.gateways.web.api_errors import NO_CONTROLS
+from matchengine.gateways.web.signatures import sign
+from matchengine.replication.auth.directory import CERTIFICATE
+from matchengine.tools.up.controls import CONTROLS
+from matchengine.tools.up.directory import running_addresses
+from matchengine.tools.venue_file.model import VenueFile
+from matchengine.tools.venue_file.plan import keys_of
+from matchengine.tools.venue_file.reading import read_venue
+from matchengine.util.printable import json_line
+
+app = App(
+    name="test",
+    help="Control the market, the clock and the faults of a test venue that `matchengine up` runs.",
+    result_action="return_value",
+)
+
+_EXAMPLES: Final = {
+    "set-book": "BTCUSDT --bids 59990 2 --bids 59980 5 --asks 60010 2",
+    "move-price": "BTCUSDT 58000",
+    "fill": "17 0.5",
+    "halt": "BTCUSDT",
+    "resume": "BTCUSDT",
+    "now": "",
+    "advance": "--hours 1",
+    "inject": "rate-limit --seconds 5",
+    "recover": "",
+}
+_File = Annotated[Path, Parameter(help="The venue file, which has `test = true` and an operator.")]
+_SHARED: Final = (
+    inspect.Parameter("file", inspect.Parameter.KEYWORD_ONLY, default=Path("venue.toml"), annotation=_File),
+    inspect.Parameter("json", inspect.Parameter.KEYWORD_ONLY, default=False, annotation=Json),
+)
+#: Where a gateway is reached that listens on every interface.
+_LOOPBACK: Final = {"0.0.0.0": "127.0.0.1", "[::]": "[::1]"}  # noqa: S104 - only recognized here
+#: The codes of a parameter that is wrong, and of one that is empty.
+_USAGE_CODES: Final = (-1102, -1105)
+
+
+def _command(name: str, method: Callable[..., Any]) -> Callable[..., int]:
+    kinds = get_type_hints(method)
+    _, *declared = inspect.signature(method).parameters.values()
+    own = [each.replace(annotation=Annotated[kinds[each.name], Parameter(negative="")]) for each in declared]
+    signature = inspect.Signature([*own, *_SHARED])
+
+    def command(*arguments: Any, **options: Any) -> int:
+        given = signature.bind(*arguments, **options).arguments
+        file, as_json = given.pop("file", _SHARED[0].default), given.pop("json", False)
+        response = _call(read_venue(file), name, given)
+        print(json_line(response) if as_json else f"the market's time is {response['time']}")
+        return Exit.OK
+
+    summary, _, rest = (inspect.getdoc(method) or "").partition("\n\n")
+    command.__doc__ = f"{summary}\n\nExample: `{f'matchengine test {name} {_EXAMPLES[name]}'.strip()}`\n\n{rest}"
+    command.__signature__ = signature  # type: ignore[attr-defined]
+    command.__annotations__ = {each.name: each.annotation for each in signature.parameters.values()}
+    return command
+
+
+def _call(venue: VenueFile, name: str, arguments: Mapping[str, object]) -> dict[str, Any]:
+    """The response of a control's route."""
+    if not venue.up.test:
+        raise RefusedError(f"{venue.path}: {NO_CONTROLS}")
+    if (addresses := running_addresses(venue.up.directory)) is None:
+        raise MatchEngineError(f"{venue.path}: the venue does not run; `matchengine up {venue.path}` starts it")
+    key = next((each for each in keys_of(venue, venue.up.keys) if each.operator and each.secret), None)
+    if key is None:
+        raise ValueError(f"{venue.path}: has no operator with a secret; add [operators.admin], and apply the file")
+    values = {field: _text(value) for field, value in arguments.items() if value is not None}
+    body = urlencode({**values, "timestamp": time.time_ns() // 1_000_000})
+    headers = {"X-MBX-APIKEY": key.key, "Content-Type": "application/x-www-form-urlencoded"}
+    try:
+        with closing(_connection(addresses.web, venue.up.https)) as connection:
+            connection.request("POST", f"/operator/test/{name}", f"{body}&signature={sign(key.secret, body)}", headers)
+            response: dict[str, Any] = msgspec.json.decode(connection.getresponse().read())
+    except (OSError, http.client.HTTPException, msgspec.DecodeError) as error:
+        raise MatchEngineError(f"the venue at {addresses.web} does not answer: {error}") from None
+    if "code" in response:
+        raise (ValueError if response["code"] in _USAGE_CODES else RefusedError)(
+            response.get("detail", response["msg"])
+        )
+    return response
+
+
+def _text(value: object) -> str:
+    plain = msgspec.to_builtins(value)
+    return plain if isinstance(plain, str) else msgspec.json.encode(plain).decode()
+
+
+def _connection(address: str, https: Path | None) -> http.client.HTTPConnection:
+    """Without a timeout, because a long advance takes a while."""
+    host, _, port = address.rpartition(":")
+    address = f"{_LOOPBACK.get(host, host)}:{port}"
+    if https is None:
+        return http.client.HTTPConnection(address)
+    # The venue's own certificate is trusted, whichever names it has and whoever has issued it.
+    context = ssl.create_default_context(cafile=https / CERTIFICATE)
+    context.check_hostname, context.verify_flags = False, ssl.VERIFY_X509_PARTIAL_CHAIN
+    return http.client.HTTPSConnection(address, context=context)
+
+
+for _name, _method in CONTROLS.items():
+    app.command(_command(_name, _method), name=_name)
