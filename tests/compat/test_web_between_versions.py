@@ -78,7 +78,9 @@ async def test_a_bot_gets_the_same_answers(release, tmp_path, monkeypatch):
     async with acme_trader() as trader:
         expected = await bot_day(trader)
     async with acme_trader() as trader, old_gateway(release, trader) as old:
-        assert by_value(await bot_day(old)) == by_value(expected)
+        # The release named every price "price" in its errors.
+        renamed = json.loads(json.dumps(expected).replace("'stopPrice' has too", "'price' has too"))
+        assert by_value(await bot_day(old)) == by_value(renamed)
         first_ms = (await old.ask("trades"))[0]["time"] // 1000 * 1000
         seconds = {"interval": "1s", "startTime": first_ms, "endTime": (await old.ask("trades"))[-1]["time"]}
         for path, values in (
@@ -90,7 +92,9 @@ async def test_a_bot_gets_the_same_answers(release, tmp_path, monkeypatch):
             ours, theirs = [by_value(essence(await each.ask(path, **values))) for each in (trader, old)]
             assert ours == theirs, path
         (ours,), (theirs,) = [by_value((await each.ask("exchangeInfo"))["symbols"]) for each in (trader, old)]
-        assert ours == theirs
+        # The release announced a minimum for market orders that it did not enforce, and only the first three filters.
+        theirs["filters"][2]["applyMinToMarket"] = False
+        assert ours | {"filters": ours["filters"][:3]} == theirs
     with old_node(release, tmp_path) as node:
         async with ExchangeClient(node) as operator, another_gateway(tmp_path, node) as trader:
             await operator.add_instrument("ACME", "0.01", "1")

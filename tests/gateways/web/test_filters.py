@@ -2,14 +2,15 @@
 
 import asyncio
 import json
+import re
 import time
+import urllib.request
 from contextlib import asynccontextmanager
 from decimal import Decimal
-from itertools import count
 
 import pytest
-from bot_day import code_of, sign
-from running_gateway import LIMIT, Trader
+from bot_day import bot_day, code_of, sign
+from running_gateway import LIMIT, Trader, acme_trader, signed_request
 from websockets.asyncio.client import connect
 
 from matchengine.gateways.web import order_counts
@@ -43,8 +44,6 @@ OCO = {"side": "SELL", "quantity": 1, "aboveType": "LIMIT_MAKER", "abovePrice": 
        "belowStopPrice": 80}  # fmt: skip
 CENT = Decimal("0.01")
 AMEND, REPLACE = "PUT order/amend/keepPriority", "POST order/cancelReplace"
-#: Tells equal requests of one millisecond apart.
-_NUMBERS = count()
 
 
 class Bot(Trader):
@@ -64,7 +63,7 @@ class Bot(Trader):
         return {row.pop("filterType"): row for row in market["filters"]}
 
     async def clear(self):
-        await sign(self, "DELETE openOrders", **ACME, explain=next(_NUMBERS) % 2 == 0)()
+        await self.send("DELETE openOrders")
 
 
 @asynccontextmanager
@@ -194,7 +193,7 @@ async def test_the_minimum_of_a_market_order_is_at_the_average_price_or_the_midd
         assert (await place(bot, SALE | {"quantity": "0.05"}))["status"] == "FILLED"
 
 
-async def test_stop_prices_iceberg_parts_and_changed_prices_have_their_filters():
+async def test_filters_apply_to_stop_prices_iceberg_quantities_and_changed_prices():
     async with market(rules='high_price = "400"') as (bot, _):
         assert (await place(bot, STOP | {"side": "BUY", "stopPrice": 401}))["msg"] == "Filter failure: PRICE_FILTER"
         assert (await place(bot, BID | {"icebergQty": "0.01"}))["msg"] == "Filter failure: LOT_SIZE"
@@ -291,6 +290,9 @@ async def test_each_announced_rate_of_orders_holds_for_its_interval(seconds):
             seconds[0] = next_s
         used = (await bot.by_socket("order.place", **BID))["rateLimits"]
         assert used[:2] == [short | {"count": 1}, long | {"count": 1}] == await sign(bot, "GET rateLimit/order")()
+        request = signed_request("POST", "/api/v3/order", bot.own_key, **ACME, **BID)(bot.base)
+        with await asyncio.to_thread(urllib.request.urlopen, request) as response:
+            assert [response.headers[f"X-MBX-ORDER-COUNT-{interval}"] for interval in ("10S", "1D")] == ["2", "2"]
 
 
 @pytest.mark.usefixtures("seconds")
@@ -372,3 +374,14 @@ async def test_an_error_about_a_number_names_its_parameter(strict):
                 assert (refused["code"], f"'{name}'" in refused["msg"]) == (code, True), refused
         assert "'quoteOrderQty'" in (await place(bot, SALE | {"quoteOrderQty": "1,5"}))["msg"]
         assert code_of(await place(bot, BID | {"icebergQty": "0.0"})) is None
+
+
+async def test_every_decimal_number_has_eight_decimals():
+    async with acme_trader() as trader:
+        found = [await bot_day(trader)]
+        paths = "exchangeInfo", "depth", "trades", "aggTrades", "avgPrice", "ticker/24hr", "ticker/price"
+        found += [await trader.ask(path) for path in paths]
+        # Its last field is unused, and "0" at Binance too.
+        found += [row[:-1] for row in await trader.ask("klines", interval="1m")]
+    numbers = re.findall(r'(?:"(\w+)": )?"-?\d+\.?(\d*)"', json.dumps(found))
+    assert {name for name, decimals in numbers if len(decimals) != 8} == {"priceChangePercent"}

@@ -38,7 +38,7 @@ async def buy_as_the_page_shows(cluster, gateway):
     program = block.changed({"127.0.0.1:8080": gateway.address, "API_KEY": key.key, "SECRET": key.secret}).text
     process = await asyncio.create_subprocess_exec(sys.executable, "-c", program, stdout=asyncio.subprocess.PIPE)
     printed, _ = await process.communicate()
-    assert printed.count(b"'price': '60000.00', 'qty': '0.01000'") == 1, printed
+    assert printed.count(b"'price': '60000.00000000', 'qty': '0.01000000'") == 1, printed
 
 
 @pytest.mark.ci

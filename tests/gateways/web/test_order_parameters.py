@@ -33,6 +33,7 @@ ROUTES = {
     "GET myTrades": (ACME, f"symbol orderId fromId {RANGE}"),
     "GET account": ({}, "omitZeroBalances"),
     "GET account/commission": (ACME, "symbol"),
+    "GET myFilters": (ACME, "symbol"),
     "POST order/test": (BID, f"{TERMS} computeCommissionRates"),
     "POST order": (BID, TERMS),
     "POST orderList/oco": (

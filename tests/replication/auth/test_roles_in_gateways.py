@@ -82,6 +82,7 @@ SIGNED = {
     "myTrades": ACME,
     "account.status": {},
     "account.rateLimits.orders": {},
+    "myFilters": {"symbol": "ACME"},
     **{f"/sapi/v1/account/{path}": {} for path in ("apiRestrictions", "status", "apiTradingStatus", "info")},
     **{f"/sapi/v1/asset/{path}": {} for path in ("tradeFee", "assetDetail", "get-funding-asset")},
     **{f"/sapi/{path}": {} for path in ("v1/bnbBurn", "v1/capital/config/getall", "v3/asset/getUserAsset")},

@@ -31,8 +31,9 @@ class UnfilledOrders:
 
     def __init__(self, strict: StrictRules | None) -> None:
         rules = strict or StrictRules(0, 0)
-        limits = (10, "SECOND", rules.orders_per_10s, 10), (1, "DAY", rules.orders_per_day, 86_400)
-        self._limits = [_OrderLimit(*terms, IntervalCounts(length_s)) for *terms, length_s in limits if terms[-1]]
+        short = _OrderLimit(10, "SECOND", rules.orders_per_10s, IntervalCounts(10))
+        daily = _OrderLimit(1, "DAY", rules.orders_per_day, IntervalCounts(86_400))
+        self._limits = [each for each in (short, daily) if each.limit]
         #: By account: the first report that has not been read, and the last order that has been counted.
         self._unread: dict[int, int] = {}
         self._counted: dict[int, int] = {}
