@@ -12,14 +12,15 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterable
 from decimal import Decimal
+from itertools import product
 from operator import attrgetter
 from pathlib import Path
 from typing import Final
 
 from matchengine.errors import InputError, RefusedError
-from matchengine.exchange.codec import CommandRecord, pack_batch, unpack_answer
+from matchengine.exchange.codec import CommandRecord, pack_batch
 from matchengine.exchange.layout import MAX_COMMANDS
-from matchengine.exchange.types import CommandType, ExecType, OrdType, Reason, Side, TimeInForce
+from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.gateways.web.candles import INTERVALS, interval_start
 from matchengine.gateways.web.numbers import NS_IN_MS
 from matchengine.tools.demo.market import fill_up
@@ -134,37 +135,43 @@ class FollowedCandles(InstrumentFlow):
             self._shift_ms = self._resume(now_ms)
         file_ms = now_ms - self._shift_ms
         candle = self._candles[max(0, bisect_right(self._candles, file_ms, key=_TIME) - 1)]
-        offset_ms, rejected = file_ms - candle.time_ms, list[str]()
-        if self._is_past and self._length_ms - offset_ms < min(_START_MS, self._length_ms // 2):
+        offset_ms, rejected = file_ms - candle.time_ms, set[str]()
+        if self._past and self._length_ms - offset_ms < min(_START_MS, self._length_ms // 2):
             offset_ms = max(offset_ms, self._offsets_ms[-1])
         try:
             if 0 <= offset_ms < self._length_ms:
                 rejected = await self._trade_until(client, reader, candle, offset_ms)
-            if self._status.last_price and not (self._has_book or self._is_past):
+            if self._status.last_price and not (self._has_book or self._past):
                 await PriceMover(client, reader, self.symbol).move([], within=self._range_of(candle))
                 self._has_book = True
         except (RefusedError, ValueError) as error:
             self._say_once(f"the flow leaves out prices of the file: {error}", kind="left out")
-        if file_ms >= self._end_ms and not self._is_past:
+        if self._past and self._clock.now_ns() >= self._clock.goal_ns:
+            rejected |= await self._past.flush()
+        if file_ms >= self._end_ms and not self._past:
             self._has_ended = True
             self._say_once(f"the candles have ended; remove {self._bookmark} to play them again at the next start")
         return rejected
 
     async def _trade_until(
         self, client: ExchangeClient, reader: ExchangeReader, candle: FileCandle, offset_ms: int
-    ) -> list[str]:
-        rules, rejected = self._rules, list[str]()
+    ) -> set[str]:
+        rules, rejected = self._rules, set[str]()
         if candle.time_ms != self._candle_ms:
             self._candle_ms, self._passed, self._lots = candle.time_ms, 0, 0
         trades = self._trades(candle, offset_ms)
-        if trades and self._is_known():
-            rejected = await self._cross(client, reader, trades)
+        if trades and self._past and self._is_known():
+            if self._instrument.HasField("assets") and not self._is_funded:
+                await self._fund_past(client, reader)
+            for batch in self._crossing_batches(trades):
+                rejected |= await self._past.write(batch)
+            self._status.last_price = rules.price_text(trades[-1][0])
         elif trades:
             path = [rules.price_text(price) for price, _ in trades]
             quantities = [rules.quantity_text(lots) for _, lots in trades]
             mover = PriceMover(client, reader, self.symbol)
             await mover.move(path, quantities, self._range_of(candle), is_gap=not self._lots)
-            self._has_book = not self._is_past
+            self._has_book = not self._past
         self._passed = max(self._passed, bisect_right(self._offsets_ms, offset_ms))
         self._lots += sum(lots for _, lots in trades)
         numbers = (self._first_ms, self._shift_ms, self._candle_ms, self._passed, self._lots)
@@ -198,41 +205,35 @@ class FollowedCandles(InstrumentFlow):
     def _range_of(self, candle: FileCandle) -> tuple[str, str]:
         return self._rules.price_text(candle.low), self._rules.price_text(candle.high)
 
-    async def _cross(self, client: ExchangeClient, reader: ExchangeReader, trades: list[tuple[int, int]]) -> list[str]:
-        """Trade in the past, where no other order is in the way and nobody needs a book."""
-        listed, rules, records = self._instrument, self._rules, []
-        if listed.HasField("assets") and not self._is_funded:
-            base = Decimal(listed.lot_size) * sum(
-                each.volume + 2 * _CORNERS * rules.min_lots(each.low) for each in self._candles
-            )
-            quote = base * Decimal(rules.price_text(max(each.high for each in self._candles)))
-            for account in (self._account, self._account + 1):
-                stakes = {listed.assets.base: 2 * base, listed.assets.quote: 2 * quote}  # with any fee
-                await fill_up(client, reader, account, stakes)
-            self._is_funded = True
-        last = rules.ticks(self._status.last_price)
+    # --- the past, in which no other order is in the way and nobody needs a book -------------
+
+    async def _fund_past(self, client: ExchangeClient, reader: ExchangeReader) -> None:
+        """Give both accounts enough to trade the whole file, with any fee."""
+        rules, assets = self._rules, self._instrument.assets
+        lots = 2 * sum(each.volume + 2 * _CORNERS * rules.min_lots(each.low) for each in self._candles)
+        base = Decimal(rules.quantity_text(lots))
+        quote = base * Decimal(rules.price_text(max(each.high for each in self._candles)))
+        for account in (self._account, self._account + 1):
+            await fill_up(client, reader, account, {assets.base: base, assets.quote: quote})
+        self._is_funded = True
+
+    def _crossing_batches(self, trades: list[tuple[int, int]]) -> list[bytes]:
+        """For each trade, an order of the first account and one of the second that takes it."""
+        records, last = list[bytes](), self._rules.ticks(self._status.last_price)
         for price, lots in trades:
-            sides, parts = (
-                (Side.SELL, Side.BUY) if price > last else (Side.BUY, Side.SELL),
-                -(-lots // rules.max_lots(price)),
-            )
-            for part in range(parts):
-                for taker, side in enumerate(sides):
-                    order = CommandRecord(
-                        CommandType.NEW,
-                        side=side,
-                        ord_type=OrdType.LIMIT,
-                        time_in_force=TimeInForce.IOC if taker else TimeInForce.GTC,
-                        instrument=listed.instrument,
-                        account=self._account + taker,
-                        cl_ord_id=len(records) + 1,
-                        price=price,
-                        quantity=(lots + part) // parts,
-                    )
-                    records.append(order.pack())
-            last = price
-        self._status.last_price, rejected = rules.price_text(last), []
-        for at in range(0, len(records), MAX_COMMANDS):
-            reports = unpack_answer((await client.apply(pack_batch(b"".join(records[at : at + MAX_COMMANDS])))).packed)
-            rejected += [Reason(each.reason).name for each in reports if each.exec_type == ExecType.REJECTED]
-        return rejected
+            sides = (Side.SELL, Side.BUY) if price > last else (Side.BUY, Side.SELL)
+            parts, last = -(-lots // self._rules.max_lots(price)), price
+            for part, (taker, side) in product(range(parts), enumerate(sides)):
+                order = CommandRecord(
+                    CommandType.NEW,
+                    side=side,
+                    ord_type=OrdType.LIMIT,
+                    time_in_force=TimeInForce.IOC if taker else TimeInForce.GTC,
+                    instrument=self._instrument.instrument,
+                    account=self._account + taker,
+                    cl_ord_id=len(records) + 1,
+                    price=price,
+                    quantity=(lots + part) // parts,
+                )
+                records.append(order.pack())
+        return [pack_batch(b"".join(records[at : at + MAX_COMMANDS])) for at in range(0, len(records), MAX_COMMANDS)]

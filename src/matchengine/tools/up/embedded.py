@@ -146,6 +146,7 @@ class EmbeddedVenue(DeclaredVenue):
         for flow in self._flows.values():
             stack.push_async_callback(flow.close)
             flow.follow([self.address], clock)
+            clock.add(flow)
         ranked = ranked_accounts("ranking", up.ranking) if up.ranking else []
         settings = Settings(
             [self.address],

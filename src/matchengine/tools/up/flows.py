@@ -28,6 +28,7 @@ from matchengine.tools.demo.market import fill_up, fund, order_grid
 from matchengine.tools.replay.order_file import command_of
 from matchengine.tools.up.clock import VenueClock
 from matchengine.tools.up.events import OnEvent, VenueEvent
+from matchengine.tools.up.past_writer import PastWriter
 from matchengine.tools.up.recording import Recording
 from matchengine.tools.venue_file.model import FIRST_FLOW_ACCOUNT, SimulatedFlow
 from matchengine.v1 import exchange_pb2 as pb
@@ -81,7 +82,9 @@ class InstrumentFlow(ABC):
         self._closing = AsyncExitStack()
         #: The time of the latest turn; 0 before the first, which is due at once.
         self._turned_ns = 0
-        self._is_past = self._is_waiting = False
+        self._is_waiting = False
+        #: Only while the past is traded.
+        self._past: PastWriter | None = None
 
     @property
     def _account(self) -> int:
@@ -109,7 +112,7 @@ class InstrumentFlow(ABC):
 
     async def run(self, addresses: Sequence[str]) -> None:
         """Take turns in real time, until cancelled."""
-        self._start(addresses, _MachineClock(), 0)
+        self.follow(addresses, _MachineClock())
         try:
             while due_ns := self.due_ns():
                 await asyncio.sleep((due_ns - time.time_ns()) / _SECOND_NS)
@@ -118,14 +121,15 @@ class InstrumentFlow(ABC):
             await self.close()
         await asyncio.Event().wait()
 
-    def follow(self, addresses: Sequence[str], clock: VenueClock, past_ns: int = 0) -> None:
-        """Take turns by a clock, until :meth:`close`.  ``past_ns`` makes it a past, which begins after that time."""
-        self._start(addresses, clock, past_ns)
-        clock.add(self)
-
-    def _start(self, addresses: Sequence[str], clock: VenueClock | _MachineClock, past_ns: int) -> None:
-        self._addresses, self._clock, self._turned_ns, self._is_past = addresses, clock, past_ns, bool(past_ns)
+    def follow(self, addresses: Sequence[str], clock: VenueClock | _MachineClock) -> None:
+        """Be due by this clock from now on.  :meth:`close` ends the connection that a turn makes."""
+        self._addresses, self._clock, self._turned_ns, self._past = addresses, clock, 0, None
         self.has_begun.clear()
+
+    def follow_past(self, addresses: Sequence[str], clock: VenueClock, begin_ns: int, writer: PastWriter) -> None:
+        """The same for a past, which begins after ``begin_ns``."""
+        self.follow(addresses, clock)
+        self._turned_ns, self._past = begin_ns, writer
 
     async def close(self) -> None:
         """Close the connection to the nodes."""
@@ -185,7 +189,7 @@ class InstrumentFlow(ABC):
         """Whether no look is needed: in the past, only a schedule or a band can change an instrument's phase."""
         rules = self._status.rules
         can_change = self._status.phase_ends or Decimal(rules.band or 0) or Decimal(rules.static_band or 0)
-        return self._is_past and bool(self._instrument.symbol) and not can_change
+        return bool(self._past and self._instrument.symbol and not can_change)
 
     def _say_once(self, text: str, kind: str = "") -> None:
         """Tell the user, unless this text or one of this ``kind`` has been told."""

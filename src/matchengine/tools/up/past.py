@@ -23,6 +23,7 @@ from matchengine.replication.sessions import SessionMachine
 from matchengine.tools.up.clock import ExchangeTimer, VenueClock
 from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.up.flows import InstrumentFlow
+from matchengine.tools.up.past_writer import PastWriter
 from matchengine.tools.venue_file.model import UpSettings
 from matchengine.util.durable_files import sync_directory
 from matchengine.venue.exchange_machine import RecordedExchange
@@ -66,7 +67,8 @@ async def found_in_the_past(
         clock.add(ExchangeTimer(node))
         for flow, begin_ns in begins_ns.items():
             stack.push_async_callback(flow.close)
-            flow.follow([founder.address], clock, begin_ns)
+            flow.follow_past([founder.address], clock, begin_ns, PastWriter(node))
+            clock.add(flow)
         await clock.advance_to(end_ns)
         await clock.advance_to(now_ns())  # the time that this has taken
     unfinished.rename(founder.data_dir)
