@@ -70,6 +70,7 @@ SIGNED = {
     "/order": OPEN | {"quantity": "6"},
     "order.amendments": ACME | {"orderId": "4"},
     "account.commission": ACME,
+    "myFilters": ACME,
     "order.test": TAKING,
     "order.status": OPEN,
     "order.amend.keepPriority": OPEN | {"newQty": "5"},

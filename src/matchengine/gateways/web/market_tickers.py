@@ -10,6 +10,7 @@ from matchengine.gateways.web import market_answers as answers
 from matchengine.gateways.web.candles import DAY_MS, INTERVALS, first_start, interval_start, start_of_latest
 from matchengine.gateways.web.market_history import LastTrade, MarketHistory
 from matchengine.gateways.web.numbers import fixed, milliseconds
+from matchengine.gateways.web.stream_names import ROLLING_SIZES
 from matchengine.v1 import exchange_pb2 as pb
 
 AVERAGE_MINUTES: Final = 5
@@ -50,7 +51,7 @@ TICKERS: Final = {
     "miniTicker": TickerStream("24hrMiniTicker", "scohlvq", start_of_day),
     **{
         f"ticker_{size}": TickerStream(f"{size}Ticker", OF_WINDOW, partial(start_of_window, INTERVALS[size]))
-        for size in ("1h", "4h", "1d")
+        for size in ROLLING_SIZES
     },
 }
 

@@ -94,7 +94,7 @@ OPERATIONS: Final = (
     ApiOperation("POST", "/sapi/v3/asset/getUserAsset", "", wallet.owned_assets, is_signed=True, weight=_LIST),
     ApiOperation("POST", "/sapi/v1/asset/get-funding-asset", "", wallet.funding_assets, is_signed=True),
     ApiOperation("GET", "rateLimit/order", "account.rateLimits.orders", market.order_rate, is_signed=True),
-    ApiOperation("GET", "myFilters", "myFilters", market.own_filters, is_signed=True),
+    ApiOperation("GET", "myFilters", "myFilters", market.own_filters, is_signed=True, weight=40),
     ApiOperation("POST", "order", "order.place", order.place, is_signed=True),
     ApiOperation("POST", "order/test", "order.test", order.try_out, is_signed=True),
     ApiOperation("GET", "order", "order.status", account.status, is_signed=True),

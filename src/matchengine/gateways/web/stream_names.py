@@ -7,7 +7,6 @@ from typing import Final, NamedTuple
 
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.candles import INTERVALS
-from matchengine.gateways.web.market_tickers import TICKERS
 
 
 class StreamName(NamedTuple):
@@ -21,13 +20,25 @@ class StreamName(NamedTuple):
     is_of_book: bool
 
 
+#: The windows of the streams of rolling tickers.
+ROLLING_SIZES: Final = ("1h", "4h", "1d")
+_ROLLING: Final = tuple(f"ticker_{size}" for size in ROLLING_SIZES)
 #: Without the interval between events, which a client may choose for books only.
 _OF_BOOKS: Final = ("depth", "depth5", "depth10", "depth20", "bookTicker")
-_OF_TRADES: Final = ("trade", "aggTrade", "lastTrades", "avgPrice", *TICKERS, *(f"kline_{it}" for it in INTERVALS))
+_OF_TRADES: Final = (
+    "trade",
+    "aggTrade",
+    "lastTrades",
+    "avgPrice",
+    "ticker",
+    "miniTicker",
+    *_ROLLING,
+    *(f"kline_{it}" for it in INTERVALS),
+)
 _PACES: Final = ("", "100ms", "1000ms")
 #: Binance has retired ``!ticker@arr``.  python-binance appends a pace.
 _OF_ALL_MARKETS: Final = {
-    f"!{stream}@arr{pace}": stream for stream in TICKERS if stream != "ticker" for pace in ("", "@1000ms", "@3000ms")
+    f"!{stream}@arr{pace}": stream for stream in ("miniTicker", *_ROLLING) for pace in ("", "@1000ms", "@3000ms")
 }
 
 
