@@ -215,3 +215,13 @@ def test_the_report_has_no_signature_and_no_control_character_of_the_bot(day):
 
 def test_orders_are_found_at_any_depth_of_an_answer():
     assert [*order_ids_in({"result": {"orderId": 1, "orders": [{"orderId": 2}, {"orderListId": 3}]}})] == [1, 2]
+
+
+def test_a_double_sale_does_not_hide_the_next_one(day):
+    for time_s in (10, 20):
+        day.place(time_s - 1)
+        day.place(time_s, "SELL", is_lost=True)
+        day.ask(time_s + 1.1, "GET /api/v3/account")
+        day.place(time_s + 1.3, "SELL")
+    texts = [mistake.text.partition("; ")[2] for mistake in day.report().mistakes]
+    assert texts == ["the position went from 1 to -1", "without earlier repetitions, the position went from 1 to -1"]

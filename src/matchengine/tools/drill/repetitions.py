@@ -6,7 +6,7 @@ compared with what the same bot does when it has its answers, and with what the 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal
 from functools import cached_property
 from math import inf
@@ -23,24 +23,25 @@ _REMEDY: Final = "after a lost answer, query the order by its client id before y
 #: The share of the bot's shortest usual interval after which an order is on time.  Timers and networks jitter.
 _ON_TIME: Final = 0.9
 
-#: Two orders are alike if they have the same result, and it is true.
-_Likeness: TypeAlias = Callable[[Placement], Hashable]
+_Traits: TypeAlias = tuple[object, ...]
+#: Two orders are alike if they have the same traits.  An order without any is like no other.
+_Likeness: TypeAlias = Callable[[Placement], _Traits]
 
 
-def _client_id(each: Placement) -> Hashable:
+def _client_id(each: Placement) -> _Traits:
     return each.request.client_ids[:1]
 
 
-def _terms(each: Placement) -> Hashable:
-    return frozenset(each.request.terms.items())
+def _terms(each: Placement) -> _Traits:
+    return tuple(sorted(each.request.terms.items()))
 
 
-def _size(each: Placement) -> Hashable:
+def _size(each: Placement) -> _Traits:
     return tuple(map(each.request.terms.get, ("type", "quantity", "quoteOrderQty")))
 
 
-def _has_traded(each: Placement) -> Hashable:
-    return bool(each.traded)
+def _has_traded(each: Placement) -> _Traits:
+    return ("traded",) if each.traded else ()
 
 
 def repetitions(record: DrillRecord, placements: Sequence[Placement]) -> Iterator[BotMistake]:
@@ -49,6 +50,8 @@ def repetitions(record: DrillRecord, placements: Sequence[Placement]) -> Iterato
     for first in placements:
         market = markets[first.orders[0].symbol]
         if _was_in_doubt(first.request) and (pair := market.pair_of(first)) and (finding := pair.judge()):
+            if not isinstance(finding, BotSuspicion):
+                market.surplus.update(pair.second.order_ids)
             yield finding
 
 
@@ -92,6 +95,8 @@ class _Market:
     def __init__(self, record: DrillRecord, placements: Sequence[Placement], symbol: str) -> None:
         self.record = record
         self.placements = [each for each in placements if each.orders[0].symbol == symbol]
+        #: The ids of the orders that were found to be repetitions.  They are not part of the intended position.
+        self.surplus: set[int] = set()
         self._habits: dict[_Likeness, list[tuple[float, bool]]] = {}
 
     def habit(self, likeness: _Likeness) -> list[tuple[float, bool]]:
@@ -101,7 +106,7 @@ class _Market:
         return self._habits[likeness]
 
     def _pairs(self, likeness: _Likeness) -> Iterator[tuple[float, bool]]:
-        latest: dict[int, dict[Hashable, int]] = {pb.SIDE_BUY: {}, pb.SIDE_SELL: {}}
+        latest: dict[int, dict[_Traits, int]] = {pb.SIDE_BUY: {}, pb.SIDE_SELL: {}}
         for place, second in enumerate(self.placements):
             side, key = second.orders[0].side, likeness(second)
             if second.traded:
@@ -141,7 +146,7 @@ class _Pair:
 
     def __init__(self, market: _Market, first: Placement, second: Placement, likeness: _Likeness) -> None:
         self._market, self._record = market, market.record
-        self._first, self._second, self._likeness = first, second, likeness
+        self.first, self.second, self._likeness = first, second, likeness
         self._interval_s = second.request.arrived_s - first.request.arrived_s
         self._habit = market.habit(likeness)
         if likeness is _terms and not self._habit:
@@ -150,7 +155,7 @@ class _Pair:
 
     def judge(self) -> BotMistake | None:
         """None if the second order was meant to follow the first."""
-        request, traffic = self._first.request, self._record.traffic
+        request, traffic = self.first.request, self._record.traffic
         if self._likeness is _client_id:
             return self._finding(BotMistake)
         if self._overshoots() and not self._habit:
@@ -160,7 +165,7 @@ class _Pair:
         # A bot that asks for the order by its client id, however late, has not replaced it by one with another id.
         if any(each.terms.get("origClientOrderId") in request.client_ids for each in traffic.requests):
             return None
-        has_balances = balances_s(request, traffic) <= self._second.request.arrived_s
+        has_balances = balances_s(request, traffic) <= self.second.request.arrived_s
         is_settled = has_balances or told_s(request, traffic) < self._record.ending.stopped_s
         if (self._is_on_time() and is_settled) or (self._reduces() and has_balances):
             return None
@@ -172,7 +177,7 @@ class _Pair:
 
     def _doubt(self, *, has_balances: bool) -> str:
         """Why the bot may have meant both orders; "" if nothing suggests that."""
-        request = self._first.request
+        request = self.first.request
         # An answered order that the bot had the time to repeat, and did not, shows what it usually does.
         latest_s = self._record.ending.stopped_s - 2 * self._interval_s
         has_contrast = any(
@@ -185,7 +190,7 @@ class _Pair:
             "the bot has seen its balances in between": has_balances,
             "both reduce its position": self._reduces(),
             "the second may have been sent before the answer was missed": self._interval_s < UNDER_WAY_S
-            or not 0 < request.lost_s <= self._second.request.arrived_s,
+            or not 0 < request.lost_s <= self.second.request.arrived_s,
             "the record does not show what the bot does when it has its answers": not has_contrast,
         }
         return next((text for text, holds in doubts.items() if holds), "")
@@ -194,22 +199,22 @@ class _Pair:
         """Whether the second order was due anyway, and was not sent at once after the loss."""
         if not self._habit:
             return False
-        usual_s, lost_s = min(self._habit)[0], self._first.request.lost_s
+        usual_s, lost_s = min(self._habit)[0], self.first.request.lost_s
         # A bot that sends its next order while it waits for an answer keeps its times whatever happens.
         is_waiting = not any(
-            self._first.request.arrived_s < each.request.arrived_s < (lost_s or inf) for each in self._market.placements
+            self.first.request.arrived_s < each.request.arrived_s < (lost_s or inf) for each in self._market.placements
         )
-        is_hasty = is_waiting and self._second.request.arrived_s - lost_s < min(usual_s, UNDER_WAY_S) / 2
+        is_hasty = is_waiting and self.second.request.arrived_s - lost_s < min(usual_s, UNDER_WAY_S) / 2
         return self._interval_s >= _ON_TIME * usual_s and not is_hasty
 
     @cached_property
     def _positions(self) -> tuple[Decimal, Decimal] | None:
         """What the bot had bought, net, before the pair's first fill and after its last.  None unless both traded."""
-        if not (self._first.traded and self._second.traded):
+        if not (self.first.traded and self.second.traded):
             return None
-        order_ids, position, steps = {*self._first.order_ids, *self._second.order_ids}, Decimal(), []
+        order_ids, position, steps = {*self.first.order_ids, *self.second.order_ids}, Decimal(), []
         for fill in self._record.journal.fills:
-            if fill.symbol == self._first.orders[0].symbol:
+            if fill.symbol == self.first.orders[0].symbol and fill.order_id not in self._market.surplus:
                 before, position = position, position + Decimal(fill.last_qty) * _sign(fill)
                 if fill.order_id in order_ids:
                     steps += [before, position]
@@ -222,15 +227,15 @@ class _Pair:
     def _opposes(self) -> bool:
         # Fees and rounding leave a rest after each round trip, which is no position.
         before = self._positions[0] if self._positions else 0
-        return -before * _sign(self._first.orders[0]) > self._first.traded / 2
+        return -before * _sign(self.first.orders[0]) > self.first.traded / 2
 
     def _overshoots(self) -> bool:
         """Whether the first order has closed a position, and most of the second has gone beyond that."""
         after = self._positions[1] if self._positions else 0
-        return self._opposes() and after * _sign(self._first.orders[0]) > self._second.traded / 2
+        return self._opposes() and after * _sign(self.first.orders[0]) > self.second.traded / 2
 
     def _finding(self, kind: type[BotMistake], doubt: str = "") -> BotMistake:
-        first, second = self._first, self._second
+        first, second = self.first, self.second
         which = "another" if second.request.client_ids else "no"
         if _client_id(first) and _client_id(first) == _client_id(second):
             which = "the same"
@@ -239,7 +244,8 @@ class _Pair:
         text = f"{order_text(first.orders[0])} was {verb} as order {first.order_ids[0]}, and {again} as order "
         text += f"{second.order_ids[0]} with {which} client id"
         if self._positions:
-            text += "; the position went from {:f} to {:f}".format(*(each.normalize() for each in self._positions))
+            text += "; without earlier repetitions," if self._market.surplus else ";"
+            text += " the position went from {:f} to {:f}".format(*(each.normalize() for each in self._positions))
         return kind(
             MistakeKind.SENT_TWICE,
             f"{text}; this may be intended, because {doubt}" if doubt else text,
