@@ -103,7 +103,8 @@ class Scenario:
 def main():
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     venue = Path("venue.toml")
-    venue.write_text(Path(__file__).with_name(venue.name).read_text())
+    if not venue.exists():
+        venue.write_text(Path(__file__).with_name(venue.name).read_text())
     up = start("up", [sys.executable, "-m", "matchengine.cli.main", "up", venue, "--json"], stdout=subprocess.PIPE)
     ready = json.loads(up.stdout.readline())
     with ExchangeReader(ready["nodes"], account=BOT, timeout_s=TIMEOUT_S) as reader:

@@ -3,9 +3,13 @@
 Binance's clients for other languages start and trade at the example's market.
 """
 
+import json
 import os
+import re
 import subprocess
 import sys
+import zipfile
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -46,12 +50,28 @@ def run_in_sandbox(directory, variables, script, *arguments):
         raise
 
 
+def follow_candles(directory):
+    """Write a venue that follows an hour of calm candles, as Binance would publish them; returns their values."""
+    closes = [60_000 + minute * 7 % 11 + 0.25 for minute in range(61)]
+    rows = [[first, max(first, last) + 2.5, min(first, last) - 1.75, last, 12.5] for first, last in pairwise(closes)]
+    lines = (",".join(map(str, [(1_735_689_600 + 60 * minute) * 10**6, *row])) for minute, row in enumerate(rows))
+    with zipfile.ZipFile(directory / "candles.zip", "w") as archive:
+        archive.writestr("BTCUSDT-1m-2025-01-01.csv", "\n".join(lines))
+    simulated = (HERE / "venue.toml").read_text()
+    (directory / "venue.toml").write_text(re.sub(r"(?s)price = .*?(?=past = )", 'candles = "candles.zip"\n', simulated))
+    return rows
+
+
 def test_freqtrade(tmp_path):
-    configuration, commands = run_by(__file__, "docs/freqtrade.md")
+    configuration, trade, download = run_by(__file__, "docs/freqtrade.md")
     (tmp_path / "config.json").write_text(configuration.text)
     (tmp_path / "user_data").mkdir()
-    ours = commands.changed({"MyStrategy": f"RoundTrips --strategy-path {HERE}"})
-    trade_through_faults("freqtrade", tmp_path, ours.text)
+    candles = follow_candles(tmp_path)
+    download = download.changed({"--days": "--data-format-ohlcv json --days"})
+    trade = trade.changed({"MyStrategy": f"RoundTrips --strategy-path {HERE}"})
+    trade_through_faults("freqtrade", tmp_path, download.text + trade.text)
+    downloaded = json.loads((tmp_path / "user_data/data/binance/BTC_USDT-1m.json").read_text())
+    assert [values for _, *values in downloaded[:10]] == candles[:10]
 
 
 @pytest.mark.nightly

@@ -6,8 +6,10 @@ from contextlib import asynccontextmanager
 from decimal import Decimal
 
 import pytest
+from tests.docs.page_blocks import run_by
 
 from matchengine.errors import InputError
+from matchengine.testing import Venue
 from matchengine.tools.up.embedded import embed_venue
 from matchengine.tools.venue_file.reading import read_venue
 from matchengine.v1 import exchange_pb2 as pb
@@ -198,3 +200,23 @@ async def test_settings_that_cannot_work_are_refused(tmp_path, flow, message):
     with pytest.raises(InputError, match=message):
         async with Market(tmp_path, [RISING, FALLING]).open(flow):
             pass
+
+
+def test_the_example_of_the_manual_is_played_step_by_step(tmp_path):
+    (example,) = run_by(__file__, "docs/venue.md")
+    market = Market(tmp_path, generated(5), 24 * HOUR)
+    (tmp_path / "venue.toml").write_text(example.changed({"BTCUSDT-1m-2024-03.zip": "candles.csv"}).text)
+    with Venue(tmp_path / "venue.toml") as venue:
+        reader = venue.reader(1)
+        for day in (2, 3):
+            venue.advance(days=1)
+            candles = reader.candles("BTCUSDT", "1d").candles
+            assert [Decimal(each.close) for each in candles[:-1]] == [row[3] for row in market.rows[: day + 1]]
+
+
+@pytest.mark.parametrize(
+    ("past", "setting", "days"), [("2d", "", None), ("40d", "", 0), ("40d", "journal_days = 7", 7)]
+)
+def test_a_long_past_is_kept_unless_the_file_says_otherwise(past, setting, days):
+    text = f'instruments.ACME.flow = {{ candles = "a.csv", past = "{past}" }}\n[venue]\n{setting}'
+    assert read_venue("venue.toml", text).up.journal_days == days

@@ -8,6 +8,8 @@ from decimal import Decimal
 from pathlib import Path
 from typing import Any, Final, get_args, get_type_hints
 
+from msgspec.structs import replace
+
 from matchengine.cluster.local import ClusterEngine
 from matchengine.errors import InputError
 from matchengine.exchange.calendars import MAX_CALENDARS, MAX_NAME_BYTES, is_name
@@ -121,6 +123,9 @@ class _Reader:
             for table in top.tables(section):
                 read(table)
         up = _up_settings(top.table("venue"), self._path, self._assets, read_strict(top))
+        pasts_s = (each.flow.past_s for each in self._instruments.values() if isinstance(each.flow, CandleFlow))
+        if up.journal_days is None and max(pasts_s, default=0) >= _MAX_PAST_DAYS * 86_400:
+            up = replace(up, journal_days=0)  # by default the nodes would drop a part of that past at once
         entries = tuple(self._instruments.values()), tuple(self._accounts.values())
         return VenueFile(
             self._path,
