@@ -104,9 +104,10 @@ def test_a_gateway_explains_why_it_cannot_listen(capsys):
 
 
 @pytest.mark.parametrize("command", ["web", "up", "demo --web 127.0.0.1:1"])
-def test_a_missing_package_is_named(monkeypatch, capsys, command):
-    for module in ("server", "connection_limits"):
-        monkeypatch.delitem(sys.modules, f"matchengine.gateways.web.{module}", raising=False)
+def test_a_missing_package_is_named(tmp_path, monkeypatch, capsys, command):
+    monkeypatch.chdir(tmp_path)
+    for module in ("gateways.web.server", "gateways.web.connection_limits", "tools.up.embedded"):
+        monkeypatch.delitem(sys.modules, f"matchengine.{module}", raising=False)
     monkeypatch.setitem(sys.modules, "aiohttp", None)
     assert main(command.split()) == 3
     said = capsys.readouterr().err

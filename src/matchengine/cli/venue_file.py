@@ -54,7 +54,7 @@ def init(
 
 
 def apply(
-    file: Path | None = None,
+    file: Path = _DEFAULT_FILE,
     /,
     *,
     yes: Flag = False,
@@ -77,7 +77,7 @@ def apply(
     Parameters
     ----------
     file
-        The venue file; `matchengine init` writes one. The default is `venue.toml`, or without that
+        The venue file; `matchengine init` writes one. If there is no `venue.toml`, the default is
         `crypto-data/venue.toml`, which `matchengine up` runs when it gets no file.
     yes
         Do not ask. This is required without a terminal.
@@ -88,7 +88,10 @@ def apply(
         `web-keys.json`.
 
     """
-    venue = read_venue(file or next(filter(Path.exists, (_DEFAULT_FILE, DEFAULT_VENUE)), _DEFAULT_FILE))
+    # By identity: a file that the user has named never stands for another venue.
+    if file is _DEFAULT_FILE and not file.exists() and DEFAULT_VENUE.exists():
+        file = DEFAULT_VENUE
+    venue = read_venue(file)
     keys = keys or (venue.up.keys if venue.up.directory.is_dir() else DEFAULT_WEB_KEYS)
     plan = run(planning.plan(venue, addresses or _addresses_of(venue), keys, tls))
     if not json:

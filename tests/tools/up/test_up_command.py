@@ -186,6 +186,7 @@ def test_the_default_venue_has_a_file_and_keeps_little_unless_it_was_founded_wit
     path.write_text("assets.EUR.decimals = 2")
     assert read_venue(write_default_file()).assets == {"EUR": 2}
     assert "crypto-data/venue.toml: no venue runs" in run_here("apply").err
+    assert "venue.toml: cannot be read" in run_here("apply", "venue.toml").err
 
 
 def test_only_the_keys_of_a_file_change_what_the_nodes_keep():

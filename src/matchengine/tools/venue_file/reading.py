@@ -399,9 +399,10 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str], strict: 
         if not (is_safe or is_loopback(address)):
             raise table.wrong(key, f"can be reached from other machines, without encryption; add {remedy} = true")
     engine = ClusterEngine(table.choice("engine", [each.value for each in ClusterEngine], "matchengine"))
-    test = is_test, *_test_settings(table, nodes, engine)
+    start, speed = _test_settings(table, nodes, engine)
     profile = table.choice("profile", [*PROFILES]) if "profile" in table else None
-    kept = {key: table.whole(key, low, high, unit=unit) for key, (low, high, unit) in _KEPT.items() if key in table}
-    return UpSettings(
-        nodes, directory, port, web, fix, ranking, asset, https, insecure, engine, *test, profile, **kept, strict=strict
+    size, days, memory = (
+        table.whole(key, low, high, unit=unit) if key in table else None for key, (low, high, unit) in _KEPT.items()
     )
+    more = is_test, start, speed, profile, size, days, memory, strict
+    return UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine, *more)
