@@ -20,7 +20,8 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.replication.config import check_address, is_loopback
 from matchengine.tools.drill.judge import BotIntent
 from matchengine.tools.drill.report import DrillVerdict
-from matchengine.tools.drill.schedule import DrillFaultKind, parse_kinds
+from matchengine.tools.drill.schedule import parse_kinds
+from matchengine.tools.faults.kinds import DrillFaultKind
 from matchengine.tools.venue_file.model import VenueFile
 from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
 from matchengine.util.printable import json_line

@@ -12,13 +12,15 @@ import time
 from types import SimpleNamespace
 
 from grpc_loop import GrpcLoop
-from matchengine.tools.drill import injector, interference, proxy
+from matchengine.tools.drill import injector
 from matchengine.tools.drill.judge import BotIntent, judge_bot
 from matchengine.tools.drill.market import read_journal
 from matchengine.tools.drill.record import BotEnding, DrillRecord
 from matchengine.tools.drill.report import FaultOutcome
-from matchengine.tools.drill.schedule import DrillFaultKind, plan_faults
-from matchengine.tools.drill.traffic import UNDER_WAY_S
+from matchengine.tools.drill.schedule import plan_faults
+from matchengine.tools.faults import interference, proxy
+from matchengine.tools.faults.kinds import DrillFaultKind
+from matchengine.tools.faults.traffic import UNDER_WAY_S
 from matchengine.v1 import exchange_pb2 as pb
 
 TIMEOUT_S, RECOVERY_S, GRACE_S = 12, 8, 10
@@ -59,6 +61,14 @@ def at_the_venue():
         yield
     finally:
         selector.at_venue -= 1
+
+
+async def pass_time(duration_s):
+    """Wait until the loop's clock has jumped so far."""
+    loop = asyncio.get_running_loop()
+    end_s = loop.time() + duration_s
+    while (left_s := end_s - loop.time()) > 0:  # noqa: ASYNC110 - the sleep is what moves the clock
+        await asyncio.sleep(left_s)
 
 
 class _Interference(interference.Interference):

@@ -8,7 +8,7 @@ from decimal import Decimal
 from urllib.parse import urlencode
 
 import aiohttp
-from tests.tools.drill.quick_drill import at_the_venue
+from tests.tools.drill.quick_drill import at_the_venue, pass_time
 
 from matchengine.gateways.web.signatures import payloads_of, sign
 
@@ -61,7 +61,7 @@ class Careful:
             await self.pause()
 
     async def pause(self):
-        await asyncio.sleep(self.PAUSE_S)
+        await pass_time(self.PAUSE_S)
 
     async def clean_up(self):
         await self.ask("DELETE", "openOrders", symbol=SYMBOL)
@@ -117,7 +117,7 @@ class Careful:
         return {**values, "recvWindow": 60_000, "timestamp": time.time_ns() // 1000 + self.offset_us}
 
     async def obey(self, wait_s):
-        await asyncio.sleep(wait_s)
+        await pass_time(wait_s)
 
     async def set_clock(self):
         async with self.session.get("/api/v3/time") as response:
@@ -171,9 +171,9 @@ class SellsTwiceAfterItsBalance(Careful):
     AGAIN = SELL
 
     async def pause(self):
-        await asyncio.sleep(3)
+        await pass_time(3)
         await self.owned()
-        await asyncio.sleep(3)
+        await pass_time(3)
 
     async def after_loss(self, terms, client_id):
         if terms is BUY:
@@ -240,7 +240,7 @@ class BuysSlicesOnTheBeat(BuysSlices):
     PAUSE_S = 2
 
     async def pause(self):
-        await asyncio.sleep(self.PAUSE_S - asyncio.get_running_loop().time() % self.PAUSE_S)
+        await pass_time(self.PAUSE_S - asyncio.get_running_loop().time() % self.PAUSE_S)
 
 
 class BuysSlicesWithoutWaiting(BuysSlices):
@@ -296,8 +296,8 @@ class Quotes(Careful):
 
 class CancelsUntilItSucceeds(Quotes):
     async def cancel(self, order_id):
-        while "code" in await super().cancel(order_id) and not self.stop.is_set():  # noqa: ASYNC110 - its mistake
-            await asyncio.sleep(0.5)
+        while "code" in await super().cancel(order_id) and not self.stop.is_set():
+            await pass_time(0.5)
 
 
 class TakesItsCancelForDone(Quotes):
@@ -342,7 +342,7 @@ class Listens(Quotes):
 
     async def after_end(self, subscribe):
         """How to subscribe on a new connection; None for no connection."""
-        await asyncio.sleep(1)
+        await pass_time(1)
         return subscribe
 
     def to_trades(self):
@@ -384,12 +384,12 @@ class OnlyListens(Listens):
 
 class IgnoresTheLimit(Careful):
     async def obey(self, wait_s):
-        await asyncio.sleep(0.5)
+        await pass_time(0.5)
 
 
 class TrustsItsClock(Careful):
     async def set_clock(self):
-        await asyncio.sleep(1)
+        await pass_time(1)
 
 
 class WaitsAtARefusal(Careful):
@@ -424,7 +424,7 @@ class CrashesInItsCleanup(Careful):
 class EndsEarly(Careful):
     async def turn(self):
         await self.place(BID)
-        await asyncio.sleep(1)
+        await pass_time(1)
         self.stop.set()
 
 

@@ -7,8 +7,8 @@ import pytest
 from matchengine.tools.drill.judge import BotIntent, judge_bot
 from matchengine.tools.drill.record import BotEnding, DrillJournal, DrillRecord
 from matchengine.tools.drill.report import FaultOutcome
-from matchengine.tools.drill.schedule import DrillFault, DrillFaultKind
-from matchengine.tools.drill.traffic import BotTraffic, news_of, order_ids_in, request_of
+from matchengine.tools.faults.kinds import DrillFault, DrillFaultKind
+from matchengine.tools.faults.traffic import BotTraffic, news_of, order_ids_in, request_of
 from matchengine.v1 import exchange_pb2 as pb
 
 ANYTHING = BotIntent({"BTC": Decimal(1000)}, 1000)

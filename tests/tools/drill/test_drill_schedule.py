@@ -2,7 +2,8 @@
 
 import pytest
 
-from matchengine.tools.drill.schedule import DrillFaultKind, parse_kinds, plan_faults, proxy_fault
+from matchengine.tools.drill.schedule import parse_kinds, plan_faults
+from matchengine.tools.faults.kinds import DrillFaultKind, proxy_fault
 
 ALL = set(DrillFaultKind)
 

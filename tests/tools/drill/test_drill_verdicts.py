@@ -6,7 +6,8 @@ from tests.tools.drill.quick_drill import drill
 
 from matchengine import BUY, SELL
 from matchengine.testing import Venue
-from matchengine.tools.drill.schedule import DrillFaultKind, parse_kinds
+from matchengine.tools.drill.schedule import parse_kinds
+from matchengine.tools.faults.kinds import DrillFaultKind
 
 ALL = " ".join(DrillFaultKind)
 #: The bot, its faults, the verdict, and the kinds of its mistakes; those of its suspicions have a question mark.

@@ -8,10 +8,10 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Final, TypeAlias
 
-from matchengine.tools.drill.interference import Interference
 from matchengine.tools.drill.reactions import has_recovered, has_set_its_clock, unchecked_losses
 from matchengine.tools.drill.report import FaultOutcome, time_of_day
-from matchengine.tools.drill.schedule import PROXY_FAULTS, DrillFault, DrillFaultKind
+from matchengine.tools.faults.interference import Interference
+from matchengine.tools.faults.kinds import PROXY_FAULTS, DrillFault, DrillFaultKind
 
 #: A longer wait is shown.
 _NOTICE_S: Final = 5.0

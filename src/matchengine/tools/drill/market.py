@@ -9,7 +9,7 @@ from decimal import Decimal
 from typing import Final
 
 from matchengine.tools.drill.record import DrillJournal
-from matchengine.tools.drill.schedule import DrillFault, DrillFaultKind
+from matchengine.tools.faults.kinds import DrillFault, DrillFaultKind
 from matchengine.tools.up.running import RunningVenue
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader

@@ -11,8 +11,8 @@ from typing import Final
 from matchengine.tools.drill.record import DrillRecord
 from matchengine.tools.drill.repetitions import balances_s, told_s
 from matchengine.tools.drill.report import BotMistake, BotSuspicion, FaultOutcome, MistakeKind, time_of_day
-from matchengine.tools.drill.schedule import LOSSES, DrillFaultKind
-from matchengine.tools.drill.traffic import UNDER_WAY_S, USER_DATA, BotRequest, BotStream, BotTraffic
+from matchengine.tools.faults.kinds import LOSSES, DrillFaultKind
+from matchengine.tools.faults.traffic import UNDER_WAY_S, USER_DATA, BotRequest, BotStream, BotTraffic
 
 #: A bot trades steadily if it has done so for this many of its longest pauses.
 _STEADY_PAUSES: Final = 3

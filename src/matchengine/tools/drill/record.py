@@ -9,8 +9,8 @@ from typing import Final, NamedTuple
 import msgspec
 
 from matchengine.tools.drill.report import FaultOutcome
-from matchengine.tools.drill.schedule import DrillFaultKind
-from matchengine.tools.drill.traffic import BotRequest, BotTraffic
+from matchengine.tools.faults.kinds import DrillFaultKind
+from matchengine.tools.faults.traffic import BotRequest, BotTraffic
 from matchengine.v1 import exchange_pb2 as pb
 
 OPEN_STATUSES: Final = frozenset("01")

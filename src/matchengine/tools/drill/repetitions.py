@@ -15,7 +15,7 @@ from typing import Final, TypeAlias
 from matchengine.gateways.web.api_errors import rejection
 from matchengine.tools.drill.record import OPEN_STATUSES, DrillRecord, Placement, order_text
 from matchengine.tools.drill.report import BotMistake, BotSuspicion, MistakeKind
-from matchengine.tools.drill.traffic import UNDER_WAY_S, BotRequest, BotTraffic
+from matchengine.tools.faults.traffic import UNDER_WAY_S, BotRequest, BotTraffic
 from matchengine.v1 import exchange_pb2 as pb
 
 _DUPLICATE: Final = rejection("DUPLICATE_CL_ORD_ID").text

@@ -20,14 +20,15 @@ from matchengine.cluster.directories import work_directory
 from matchengine.errors import ClusterError
 from matchengine.gateways.web.server import listen
 from matchengine.tools.drill.injector import DrillInjector
-from matchengine.tools.drill.interference import Interference
 from matchengine.tools.drill.judge import BotIntent, judge_bot
 from matchengine.tools.drill.market import read_journal, strike_market
-from matchengine.tools.drill.proxy import proxying
 from matchengine.tools.drill.record import BotEnding, DrillRecord
 from matchengine.tools.drill.report import DrillReport, FaultOutcome
-from matchengine.tools.drill.schedule import DrillFaultKind, plan_faults
-from matchengine.tools.drill.traffic import UNDER_WAY_S
+from matchengine.tools.drill.schedule import plan_faults
+from matchengine.tools.faults.interference import Interference
+from matchengine.tools.faults.kinds import DrillFaultKind
+from matchengine.tools.faults.proxy import proxying
+from matchengine.tools.faults.traffic import UNDER_WAY_S
 from matchengine.tools.up.running import open_venue
 from matchengine.tools.venue_file.model import VenueFile
 from matchengine.venue.client.exchange import ExchangeReader

@@ -14,8 +14,8 @@ from datetime import UTC, datetime, timedelta
 from typing import Final, Literal, get_args
 
 from matchengine.errors import RefusedError
-from matchengine.tools.drill.interference import Interference
-from matchengine.tools.drill.schedule import DrillFaultKind, proxy_fault
+from matchengine.tools.faults.interference import Interference
+from matchengine.tools.faults.kinds import DrillFaultKind, proxy_fault
 from matchengine.tools.up.clock import VenueClock
 from matchengine.tools.up.flows import InstrumentFlow, RecordedOrders, SimulatedTraders
 from matchengine.tools.up.price_mover import PriceMover

@@ -30,8 +30,8 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.settings import FAST
 from matchengine.replication.server.sessions import sessions_of
 from matchengine.replication.storage.data_dir import is_used
-from matchengine.tools.drill.interference import Interference
-from matchengine.tools.drill.proxy import proxying
+from matchengine.tools.faults.interference import Interference
+from matchengine.tools.faults.proxy import proxying
 from matchengine.tools.up.clock import ExchangeTimer, StoredTime, VenueClock
 from matchengine.tools.up.control_routes import control_operations
 from matchengine.tools.up.controls import Controls

@@ -22,8 +22,8 @@ from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.connection_limits import HttpConnection, serving_http
 from matchengine.gateways.web.outcome import json_response
 from matchengine.gateways.web.stream_names import names_in
-from matchengine.tools.drill.interference import BotConnection, Interference
-from matchengine.tools.drill.traffic import USER_DATA, request_of
+from matchengine.tools.faults.interference import BotConnection, Interference
+from matchengine.tools.faults.traffic import USER_DATA, request_of
 
 #: Headers about one connection, which a proxy does not pass on.
 _OF_ONE_HOP: Final = frozenset(("connection", "content-length", "expect", "keep-alive", "transfer-encoding", "upgrade"))
@@ -268,6 +268,7 @@ class _Relay:
             await self.tell(text)
         if self._connection.closed_s:  # a silent connection does not even close
             return
+        self._connection.fall_silent()  # before the bot's answer to the close, which would look like its own wish
         if (last := self._last_message) and last.type is WSMsgType.CLOSE:
             await self._socket.close(code=last.data, message=(last.extra or "").encode())
         self._interference.cut(self._connection)

@@ -14,8 +14,8 @@ from matchengine.gateways.web.limits import too_many
 from matchengine.gateways.web.numbers import NS_IN_MS
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import require_recent
-from matchengine.tools.drill.schedule import LOSSES, DrillFault, DrillFaultKind
-from matchengine.tools.drill.traffic import BotRequest, BotStream, BotTraffic, error_in, news_of, order_ids_in
+from matchengine.tools.faults.kinds import LOSSES, DrillFault, DrillFaultKind
+from matchengine.tools.faults.traffic import BotRequest, BotStream, BotTraffic, error_in, news_of, order_ids_in
 
 #: A limit ends this early, so that a timer which is a little fast does not break it.
 _EARLY_S: Final = 0.1

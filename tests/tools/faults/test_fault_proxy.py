@@ -1,22 +1,23 @@
-"""The drill's proxy before a real gateway: what the bot gets, and what is recorded, by REST and by WebSocket."""
+"""The proxy for faults before a real gateway: what the bot gets, and what is recorded, by REST and by WebSocket."""
 
 import asyncio
+import contextlib
 import json
 import time
 import urllib.error
 import urllib.request
 
 import pytest
-from running_gateway import LIMIT, Trader, acme_trader, trade
+from running_gateway import LIMIT, Trader, acme_trader, another_gateway, trade
 from websockets.asyncio.client import connect
 from websockets.exceptions import ConnectionClosedError, InvalidStatus
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web.server import listen
 from matchengine.gateways.web.signatures import payloads_of, sign
-from matchengine.tools.drill.interference import Interference
-from matchengine.tools.drill.proxy import proxying
-from matchengine.tools.drill.schedule import DrillFault, DrillFaultKind, proxy_fault
+from matchengine.tools.faults.interference import Interference
+from matchengine.tools.faults.kinds import DrillFault, DrillFaultKind, proxy_fault
+from matchengine.tools.faults.proxy import proxying
 
 BID = {"symbol": "ACME", "side": "BUY", "quantity": 1, "price": 5, "recvWindow": 60_000, **LIMIT}
 LOSS = DrillFault(DrillFaultKind.LOST_ANSWER, 0)
@@ -136,6 +137,16 @@ async def lag(bot, interference):
             assert json.loads(await socket.recv())["error"]["code"] == -1021
             await place(socket, bot, told[0]["serverTime"])
             assert json.loads(await socket.recv())["result"]["status"] == "NEW"
+
+
+async def test_a_stream_that_the_gateway_closes_is_broken():
+    async with acme_trader() as direct, contextlib.AsyncExitStack() as stack:
+        address, interference = free_addresses(1)[0], Interference()
+        async with another_gateway(direct.directory, direct.node) as closing:
+            await stack.enter_async_context(proxying(listen(address), closing.address, interference))
+            stream = await stack.enter_async_context(connect(f"ws://{address}/ws/acme@trade"))
+        await stream.wait_closed()
+        assert interference.traffic.streams[0].broken_s
 
 
 async def test_faults_meet_both_ways_to_the_gateway(caplog):
