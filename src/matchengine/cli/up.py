@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import importlib
 import os
 import shlex
 import shutil
@@ -65,9 +66,10 @@ def run_venue(file: VenueFile, welcome: Callable[[DeclaredVenue], str], *, as_js
     """Print ``welcome`` when the venue is open, and then its events, until Ctrl-C or SIGTERM."""
     require_fresh()
     try:
-        from matchengine.tools.up.embedded import open_test_venue  # noqa: PLC0415 - it needs the extra web
+        importlib.import_module("matchengine.gateways.web.server")  # now, and not when the nodes run
     except ModuleNotFoundError as error:
         raise missing_package(error, "web") from error
+    from matchengine.tools.up.embedded import open_test_venue  # noqa: PLC0415 - it needs that extra
 
     is_open = False
 

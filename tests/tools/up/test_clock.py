@@ -14,6 +14,7 @@ import pytest
 from running_gateway import WebCaller
 from websockets.sync.client import connect
 
+from command_line import run_here
 from fix_client import FixClient
 from matchengine import BUY, SELL, InputError
 from matchengine.gateways.web.signatures import payloads_of, sign
@@ -55,12 +56,13 @@ async def test_timers_act_in_the_order_of_their_times():
 
 async def test_a_fast_clock_waits_for_its_timers_and_never_passes_the_stored_time(tmp_path):
     clock, seen, times = VenueClock(SECOND, 1_000_000), [], range(2 * SECOND, 200 * SECOND, SECOND)
-    alarms, stored = Alarms(clock, "a", times, seen), StoredTime(tmp_path / "clock", clock)
+    alarms, stored = Alarms(clock, "a", times, seen), StoredTime(tmp_path, clock)
     clock.add(stored)
+    stored.store()
     running = asyncio.create_task(clock.run())
     while alarms.times:
         await asyncio.sleep(0)
-        assert clock.now_ns() <= max(stored.read_ns(), SECOND)
+        assert clock.now_ns() <= int((tmp_path / "clock").read_text())
     async with clock.held():
         assert clock.now_ns() == clock.now_ns()
     running.cancel()
@@ -101,6 +103,13 @@ def test_the_default_clock_stands_at_a_midnight_ahead_and_a_restart_does_not_go_
     (tmp_path / "clock").unlink()  # as if it was killed before it had stored the end of the advance
     with Venue(directory=tmp_path) as venue:
         assert venue.now() == start + timedelta(days=3)
+
+
+def test_an_ordinary_venue_refuses_a_directory_whose_time_is_ahead(tmp_path):
+    with Venue(directory=tmp_path / "venue-data"):
+        (tmp_path / "venue.toml").write_text("venue = { nodes = 1, port = 1 }")
+    refused = run_here("up", tmp_path / "venue.toml")
+    assert (refused.code, "a test venue has moved the market's time" in refused.err) == (1, True)
 
 
 # --- the web gateway -----------------------------------------------------------------------

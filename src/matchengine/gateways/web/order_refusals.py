@@ -7,7 +7,6 @@ still hold when the command arrives, unless the account also trades through anot
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Sequence
 from contextlib import suppress
 from decimal import Decimal
@@ -20,7 +19,7 @@ from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_tickers import average_price
 from matchengine.gateways.web.markets import Market, decimals, market_of
-from matchengine.gateways.web.numbers import ZERO, milliseconds
+from matchengine.gateways.web.numbers import ZERO
 from matchengine.gateways.web.order_answers import is_stop
 from matchengine.gateways.web.order_requests import WITH_STOP, Target
 from matchengine.gateways.web.parameters import Parameters
@@ -118,7 +117,7 @@ async def _failure(
 ) -> ApiError | None:
     proposal = filters.Proposal(orders, await _price(gateway, status.instrument.symbol, orders[0]), counts)
     # Binance checks the window again before it forwards a request.
-    require_recent(call.parameters, milliseconds(time.time_ns()))
+    require_recent(call.parameters, gateway.clock.signer_ms(call.parameters))
     rows = filters.of_market(status, gateway.settings.strict)
     return _too_precise(call.parameters, _market(gateway, status)) or filters.first_failure(rows, proposal)
 

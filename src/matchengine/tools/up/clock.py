@@ -16,6 +16,7 @@ from typing import Final, Protocol
 from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.host.clock_watch import ClockWatch
 from matchengine.replication.host.raft_node import RaftNode
+from matchengine.replication.storage.data_dir import is_used
 from matchengine.util.durable_files import replace_file
 from matchengine.venue.server.node_exchange import engine_of, pass_time
 
@@ -23,6 +24,7 @@ from matchengine.venue.server.node_exchange import engine_of, pass_time
 _POLL_S: Final = 0.05
 #: How far the stored time of a running clock is ahead, in the machine's time.
 _RESERVE_NS: Final = 2 * 10**9
+_FILE: Final = "clock"
 
 
 class Timer(Protocol):
@@ -166,21 +168,22 @@ class ExchangeTimer:
         await pass_time(self._node)
 
 
+def stored_time_ns(directory: Path) -> int:
+    """What :class:`StoredTime` has left in the directory of a venue; 0 if no test venue has its data there."""
+    with suppress(FileNotFoundError):
+        return int((directory / _FILE).read_text()) if is_used(directory / "node1") else 0
+    return 0
+
+
 class StoredTime:
     """A file with a time that ``clock`` has not passed, so that the next start does not go back, even after a crash.
 
     It is a timer, because a running clock has to wait until a later time is stored.
     """
 
-    def __init__(self, path: Path, clock: VenueClock) -> None:
-        self._path, self._clock = path, clock
+    def __init__(self, directory: Path, clock: VenueClock) -> None:
+        self._path, self._clock = directory / _FILE, clock
         self._stored_ns = clock.now_ns()
-
-    def read_ns(self) -> int:
-        """The time in the file; 0 without one."""
-        with suppress(FileNotFoundError):
-            return int(self._path.read_text())
-        return 0
 
     def store(self, ahead_ns: int = 0) -> None:
         """Store the present time, or one that is so far ahead."""

@@ -29,10 +29,9 @@ from matchengine.gateways.web.server import certificate_in, listen, serving
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.settings import FAST
 from matchengine.replication.server.sessions import sessions_of
-from matchengine.replication.storage.data_dir import is_used
 from matchengine.tools.faults.interference import Interference
 from matchengine.tools.faults.proxy import proxying
-from matchengine.tools.up.clock import ExchangeTimer, StoredTime, VenueClock
+from matchengine.tools.up.clock import ExchangeTimer, StoredTime, VenueClock, stored_time_ns
 from matchengine.tools.up.control_routes import control_operations
 from matchengine.tools.up.controls import Controls
 from matchengine.tools.up.declared import DeclaredVenue
@@ -98,7 +97,7 @@ class EmbeddedVenue(DeclaredVenue):
         self.fix_gateway: FixGateway | None = None
         interference = self._interference = Interference(is_recording=False)
         self.controls = Controls(self.address, self.clock, self._flows, interference, self.settle, self.advance_to)
-        self._stored_time = StoredTime(self.directory / "clock", self.clock)
+        self._stored_time = StoredTime(self.directory, self.clock)
 
     # --- for the controls ------------------------------------------------------------------
 
@@ -106,7 +105,7 @@ class EmbeddedVenue(DeclaredVenue):
         """Let everything happen that is due up to a time, and :meth:`settle`."""
         await self._catch_up()
         await self.clock.advance_to(time_ns)
-        self._stored_time.store()
+        await self._stored_time.run_due()
         await pass_time(self.node)
         await self.settle()
 
@@ -130,8 +129,7 @@ class EmbeddedVenue(DeclaredVenue):
         """Return when everything answers, and the books are filled.  ``stack`` stops the gateways, then the node."""
         up, node, clock = self.file.up, self.node, self.clock
         certificate = certificate_in(str(up.https)) if up.https else None
-        if is_used(Path(node.config.data_dir)):
-            await clock.advance_to(self._stored_time.read_ns())
+        await clock.advance_to(stored_time_ns(self.directory))
         await self._trade_the_past(node.config, clock.now_ns)
         stack.push_async_callback(node.stop, has_clients=False)
         await node.start()

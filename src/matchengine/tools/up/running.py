@@ -15,8 +15,9 @@ from typing import Final
 
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import PROGRAM, ChildProcess
-from matchengine.errors import ClusterError
+from matchengine.errors import ClusterError, RefusedError
 from matchengine.replication.config import NodeConfig
+from matchengine.tools.up.clock import stored_time_ns
 from matchengine.tools.up.declared import DeclaredVenue
 from matchengine.tools.up.directory import VenueAddresses, locked, settle_addresses
 from matchengine.tools.up.events import OnEvent, VenueEvent
@@ -38,6 +39,11 @@ async def open_venue(file: VenueFile, on_event: OnEvent = lambda _: None) -> Asy
     RefusedError if its directory is in use, and ClusterError if a process cannot start.
     """
     async with locked(file, on_event) as lock:
+        if stored_time_ns(file.up.directory) > time.time_ns():
+            raise RefusedError(
+                f"{file.up.directory}: a test venue has moved the market's time there into the future; "
+                "add test = true to [venue] again, or remove that directory"
+            )
         venue = RunningVenue(file, settle_addresses(file), on_event)
         try:
             await venue.start(lock)
