@@ -11,7 +11,6 @@ from decimal import Decimal
 from itertools import pairwise
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from matchengine.exchange.types import MAX_INT64, MAX_PARTS
 from matchengine.gateways.web.api_errors import ApiError, filter_failure
 from matchengine.gateways.web.market_tickers import AVERAGE_MINUTES
 from matchengine.gateways.web.markets import Market
@@ -23,6 +22,10 @@ from matchengine.v1 import exchange_pb2 as pb
 #: A filter as JSON.
 Row: TypeAlias = dict[str, Any]
 
+#: Of ticks and of lots.
+_MOST_UNITS: Final = 2**63 - 1
+#: Of an iceberg, at the exchange and at Binance.
+_MAX_PARTS: Final = 100
 #: The maximum of a filter without a rule, and with one.  Clients with fixed-point numbers drop a market that has more:
 #: nautilus_trader from 9.2e9 on in its builds with 64 bits, and from 1.7e13 on in the others.
 _MOST_WITHOUT_RULE: Final = Decimal(9 * 10**9)
@@ -35,7 +38,7 @@ _MOST_WITH_RULE: Final = Decimal(9 * 10**12)
 def of_market(status: pb.InstrumentStatusResponse, strict: StrictRules | None) -> list[Row]:
     """The filters of a market."""
     rules, listed, lot = status.rules, status.instrument, Decimal(status.instrument.lot_size)
-    most = _text(max(min(_units(_most(rules.max_quantity), lot), MAX_INT64), 1), lot)
+    most = _text(max(min(_units(_most(rules.max_quantity), lot), _MOST_UNITS), 1), lot)
     found: dict[str, Row] = {
         "PRICE_FILTER": _price_filter(Decimal(listed.tick_size), rules, status.last_price),
         "LOT_SIZE": {"minQty": fixed(rules.min_quantity or lot), "maxQty": most, "stepSize": fixed(lot)},
@@ -46,7 +49,7 @@ def of_market(status: pb.InstrumentStatusResponse, strict: StrictRules | None) -
             "applyMaxToMarket": bool(rules.max_amount),
             "avgPriceMins": AVERAGE_MINUTES if strict else 0,
         },
-        "ICEBERG_PARTS": {"limit": MAX_PARTS},
+        "ICEBERG_PARTS": {"limit": _MAX_PARTS},
         "TRAILING_DELTA": _trailing_delta(1, MAX_TRAILING_DELTA),
     }
     if strict:
@@ -109,7 +112,7 @@ def _price_filter(tick: Decimal, rules: pb.InstrumentRules, last_price: str) -> 
     which its multiples are valid.
     """
     low = _units(Decimal(rules.low_price or tick), tick)
-    high = max(min(_units(_most(rules.high_price), tick), MAX_INT64), low)
+    high = max(min(_units(_most(rules.high_price), tick), _MOST_UNITS), low)
     price = min(max(_units(Decimal(last_price or rules.reference_price or 0), tick), low), high)
     table = _tick_table(tick, rules)
     step = next(size for start, size in reversed(table) if start <= price)
@@ -125,7 +128,7 @@ def _tick_table(tick: Decimal, rules: pb.InstrumentRules) -> list[tuple[int, int
     if rules.price_steps:
         entries = (entry.partition(":") for entry in rules.price_steps.split())
         return [(0, 1), *((_units(Decimal(start), tick), _units(Decimal(step), tick)) for start, _, step in entries)]
-    zeros = range(1, len(str(MAX_INT64))) if rules.price_digits else ()
+    zeros = range(1, len(str(_MOST_UNITS))) if rules.price_digits else ()
     return [(0, 1), *((10 ** (rules.price_digits + each - 1), 10**each) for each in zeros)]
 
 

@@ -69,7 +69,7 @@ def error_of(
 
 
 async def of_orders(gateway: WebGateway, call: Call, *orders: pb.NewOrder) -> ApiError | None:
-    """The error of a strict gateway for one new order, or the two of a list, but for their rate."""
+    """The error of a strict gateway for one new order, or the two of a list.  Their rate is checked apart."""
     if gateway.settings.strict is None:
         return None
     reader, symbol = gateway.reader_of(call), orders[0].symbol
