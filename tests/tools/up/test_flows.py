@@ -15,6 +15,7 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.server import serve
 from matchengine.replication.sessions import SessionMachine
+from matchengine.testing import Venue
 from matchengine.tools.demo.agents import OrderGrid
 from matchengine.tools.demo.market import order_grid
 from matchengine.tools.up.flows import RecordedOrders, SimulatedTraders
@@ -158,6 +159,24 @@ async def test_a_recording_meets_the_orders_of_users_and_goes_on_where_it_was(tm
         ]
         assert (await play(1), len(founder.events)) == ([], 1)
     assert "BTCUSD: the recording has ended" in founder.events[0].text
+
+
+def test_flows_stand_with_a_test_clock_and_trade_the_same_in_each_advance(tmp_path):
+    (orders := tmp_path / "orders.csv").write_text(
+        "action,cl_ord_id,side,price,quantity\n" + "".join(f"new,{at},buy,5,1\n" for at in range(1, 1501))
+    )
+
+    def trade():
+        with Venue(f'instruments.ACME.flow = {{ price = "100" }}\ninstruments.TAPE.flow.file = "{orders}"') as venue:
+            reader = venue.reader(1)
+            assert int(reader.depth("TAPE").bids[0].quantity) == 11
+            venue.advance(minutes=10)
+            assert int(reader.depth("TAPE").bids[0].quantity) == 1500
+            return [candle.close for candle in reader.candles("ACME", "1m").candles]
+
+    closes = trade()
+    assert len(closes) >= 10
+    assert trade() == closes
 
 
 def test_a_lobster_day_keeps_its_times_and_prices(tmp_path):

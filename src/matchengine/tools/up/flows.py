@@ -119,7 +119,7 @@ class InstrumentFlow(ABC):
                 await self.run_due()
         finally:
             await self.close()
-        await asyncio.Event().wait()
+        await asyncio.Event().wait()  # a flow that has ended does not end its venue
 
     def follow(self, addresses: Sequence[str], clock: VenueClock | _MachineClock) -> None:
         """Be due by this clock from now on.  :meth:`close` ends the connection that a turn makes."""
