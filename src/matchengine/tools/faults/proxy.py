@@ -85,6 +85,7 @@ async def proxying(
         # The default resolver leaves a thread behind if aiodns is installed, as it is with ccxt.
         connector=aiohttp.TCPConnector(force_close=True, limit=0, resolver=aiohttp.ThreadedResolver()),
         timeout=aiohttp.ClientTimeout(),
+        middlewares=[_keep_refusal],
     )
     async with session, serving_http(listening, answer, stop_timeout_s, certificate=certificate):
         try:
@@ -92,6 +93,25 @@ async def proxying(
         finally:
             interference.cut_all()
             spared.cut_all()
+
+
+class _HandshakeRefusedError(aiohttp.ClientError):
+    """The gateway has refused a WebSocket with ``response``."""
+
+    def __init__(self, response: web.Response) -> None:
+        self.response = response
+
+
+async def _keep_refusal(request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
+    """Aiohttp's own error for a refused handshake lacks the body, which tells the bot the reason."""
+    answer = await send(request)
+    if "Upgrade" in request.headers and not answer.ok:
+        raise _HandshakeRefusedError(_copy_of(answer, await answer.read()))
+    return answer
+
+
+def _copy_of(answer: aiohttp.ClientResponse, body: bytes) -> web.Response:
+    return web.Response(body=body, status=answer.status, headers=_end_to_end(answer.headers))
 
 
 def _decoded(text: bytes | str) -> Any:
@@ -126,7 +146,7 @@ class _RestCall:
                 content = await answer.read()
         except aiohttp.ClientError as error:
             raise ConnectionError(error) from error
-        self._answer = web.Response(body=content, status=answer.status, headers=_end_to_end(answer.headers))
+        self._answer = _copy_of(answer, content)
         return answer.status, _decoded(content)
 
     def change_time(self, time_ms: int) -> None:
@@ -171,7 +191,7 @@ class _Relay:
             self._upstream = await session.ws_connect(self._request.rel_url, autoping=False, max_msg_size=0)
         except aiohttp.ClientError as error:
             self._interference.closed(self._connection)
-            refusal = web.Response(status=error.status if isinstance(error, aiohttp.WSServerHandshakeError) else 502)
+            refusal = error.response if isinstance(error, _HandshakeRefusedError) else web.Response(status=502)
             refusal.force_close()
             return refusal
         async with self._upstream:
