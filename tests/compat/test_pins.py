@@ -26,8 +26,10 @@ ACCEPTED = {
     "2d6f9aa: matchengine.testing.simulator:Plan has lost nodes=3",
     "2d6f9aa: matchengine simulate has lost --nodes=3",
     # The default is still all kinds, of which there are more now.  The old value can be given.
-    "263a4f69: matchengine drill has lost "
-    "--faults='lost-answer,slow-answers,dropped-streams,rate-limit,halt,price-gap,killed-leader'",
+    (
+        "263a4f69: matchengine drill has lost "
+        "--faults='lost-answer,slow-answers,dropped-streams,rate-limit,halt,price-gap,killed-leader'"
+    ),
     # An amendment that does not name a protection keeps it now.  The old values can be given.
     *(
         f"{release}: {name} has lost {default}"

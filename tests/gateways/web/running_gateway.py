@@ -111,7 +111,7 @@ async def another_gateway(directory, node):
 
 def shorten_journal(monkeypatch, max_bytes):
     """Let the nodes of venues remember only so much."""
-    monkeypatch.setattr(past, "RecordedExchange", lambda seed, retention: RecordedExchange(seed, max_bytes))
+    monkeypatch.setattr(past, "RecordedExchange", lambda seed, *_, **__: RecordedExchange(seed, max_bytes))
 
 
 def found_at(monkeypatch, levels):

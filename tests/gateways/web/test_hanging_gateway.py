@@ -9,6 +9,7 @@ import grpc
 
 from matchengine.gateways.web import cluster_watch
 from matchengine.gateways.web.gateway import Settings, WebGateway
+from matchengine.gateways.web.keys import KeyFile
 from matchengine.replication.client.channel_pool import ClusterIdentity
 from matchengine.replication.client.member_status import ClusterStatus
 from matchengine.v1 import exchange_pb2 as pb
@@ -32,11 +33,12 @@ class EndlessTrades(services.FeedsServicer, services.MarketDataServicer):
         return pb.DepthResponse()
 
 
-async def test_a_node_soon_sends_nothing_to_a_gateway_that_does_not_read():
+async def test_a_node_soon_sends_nothing_to_a_gateway_that_does_not_read(tmp_path):
     node, server = EndlessTrades(), grpc.aio.server()
     services.add_FeedsServicer_to_server(node, server)
     services.add_MarketDataServicer_to_server(node, server)
-    gateway = WebGateway(Settings([f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"], None))
+    address = f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
+    gateway = WebGateway(Settings([address], KeyFile(tmp_path / "keys.json")))
     await server.start()
     try:
         async with aclosing(gateway.reader.trade_batches("ACME")) as batches:

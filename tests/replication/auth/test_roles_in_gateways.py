@@ -83,7 +83,6 @@ SIGNED = {
     "myTrades": ACME,
     "account.status": {},
     "account.rateLimits.orders": {},
-    "myFilters": {"symbol": "ACME"},
     **{f"/sapi/v1/account/{path}": {} for path in ("apiRestrictions", "status", "apiTradingStatus", "info")},
     **{f"/sapi/v1/asset/{path}": {} for path in ("tradeFee", "assetDetail", "get-funding-asset")},
     **{f"/sapi/{path}": {} for path in ("v1/bnbBurn", "v1/capital/config/getall", "v3/asset/getUserAsset")},
@@ -159,7 +158,9 @@ def test_every_route_of_the_web_gateway_has_a_row():
     }
     paths = {route.path for route in make_application(None).routes}
     of_binance = {"/ws-api/v3", *(urljoin("/api/v3/", operation.path) for operation in OPERATIONS)}
-    assert paths == {*WITHOUT_KEYS, *of_binance, *FOR_THE_PAGE, *(each.path for each in OPERATOR_OPERATIONS)}
+    # The controls exist only in a test venue, which has no certificates; here their route only says so.
+    of_operators = {"/operator/test/{name:path}", *(each.path for each in OPERATOR_OPERATIONS)}
+    assert paths == {*WITHOUT_KEYS, *of_binance, *FOR_THE_PAGE, *of_operators}
 
 
 @pytest.mark.parametrize("way", [WebClient.by_rest, WebClient.by_socket])

@@ -7,7 +7,6 @@ import threading
 from contextlib import aclosing, asynccontextmanager
 
 import grpc
-import msgspec
 import pytest
 from feed_market import Market, cancel, order, take
 
@@ -16,6 +15,7 @@ from matchengine.exchange.full_reports import MIN_FULL_BYTES, unpack_full_report
 from matchengine.exchange.grants import pack_grants
 from matchengine.exchange.layout import BOOK_UPDATE
 from matchengine.exchange.types import Listing, Side
+from matchengine.replication.admission.quotas import Subscriptions
 from matchengine.replication.raft.types import Entry
 from matchengine.service import exchange_services
 from matchengine.v1 import exchange_pb2
@@ -254,10 +254,11 @@ async def test_batches_end_with_a_gap(journal):
     assert [(each.index, each.complete_since, len(each.batches)) for each in told] == [(2, 2_001, 0)]
 
 
-async def test_batches_count_as_a_subscription(journal, failing):
-    async with journal() as (exchange, stub):
-        node = exchange.nodes[0]
-        node.config = msgspec.structs.replace(node.config, subscriptions=1)
+async def test_batches_count_as_a_subscription(make_node, serving, failing):
+    node = make_node()
+    node.admission.subscriptions = Subscriptions(client_limit=0, limit=1)
+    async with serving(Market([node]).nodes[0], exchange_services) as channel:
+        stub = JournalStub(channel)
         first = stub.Batches(pb.BatchesRequest())
         await first.read()
         text, _ = await failing(stub.Batches(pb.BatchesRequest()).read(), grpc.StatusCode.RESOURCE_EXHAUSTED)
