@@ -7,6 +7,19 @@ import pytest
 
 from matchengine.cli.main import main
 
+
+@pytest.fixture
+def _no_venue_starts(monkeypatch):
+    """If a refusal is missing, these commands would serve on the default ports, and never return."""
+
+    def refuse(work):
+        work.close()
+        pytest.fail("the command was not refused")
+
+    for command in "up", "demo", "web":
+        monkeypatch.setattr(f"matchengine.cli.{command}.run", refuse)
+
+
 CASES = [
     ("cancel café", "ID 'café' is not a number from 1 on, or 1 to 36 printable ASCII characters"),
     ("order --order-id x", "--order-id: 'x' is not a whole number"),
@@ -104,6 +117,7 @@ def test_a_gateway_explains_why_it_cannot_listen(capsys):
 
 
 @pytest.mark.parametrize("command", ["web", "up", "demo --web 127.0.0.1:1"])
+@pytest.mark.usefixtures("_no_venue_starts")
 def test_a_missing_package_is_named(tmp_path, monkeypatch, capsys, command):
     monkeypatch.chdir(tmp_path)
     for module in ("gateways.web.server", "gateways.web.connection_limits", "tools.up.embedded"):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import importlib
 import os
 import shlex
 import shutil
@@ -66,10 +65,10 @@ def run_venue(file: VenueFile, welcome: Callable[[DeclaredVenue], str], *, as_js
     """Print ``welcome`` when the venue is open, and then its events, until Ctrl-C or SIGTERM."""
     require_fresh()
     try:
-        importlib.import_module("matchengine.gateways.web.server")  # now, and not when the nodes run
+        # For every venue, so that a missing package is named now, and not when the nodes run.
+        from matchengine.tools.up.embedded import open_test_venue  # noqa: PLC0415 - its packages are optional
     except ModuleNotFoundError as error:
         raise missing_package(error, "web") from error
-    from matchengine.tools.up.embedded import open_test_venue  # noqa: PLC0415 - it needs that extra
 
     is_open = False
 
