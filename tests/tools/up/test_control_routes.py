@@ -51,6 +51,8 @@ def test_routes_take_the_parameters_of_the_controls_from_operators_only(venue):
         ("advance", {"hour": 1}, -1104, "'hour' is unknown"),
         ("advance", {"hours": "soon"}, -1102, "hours 'soon' cannot be read"),
         ("advance", {"hours": -1}, -1102, "never goes back"),
+        ("advance", {"to": "soon"}, -1102, "is not a time such as"),
+        ("halt", {"symbol": "GOLD"}, -1102, "parameter 'symbol' was"),
         ("set-book", {"symbol": "BTCUSDT", "bids": "[[1]]"}, -1102, "length 2"),
         ("move-price", {"symbol": "BTCUSDT"}, -1102, "price is missing"),
         ("fill", {"order_id": 99}, -1130, "does not exist"),
@@ -59,6 +61,7 @@ def test_routes_take_the_parameters_of_the_controls_from_operators_only(venue):
         refusal = post(venue, name, **values)
         assert (refusal["code"], text in f"{refusal['msg']} {refusal.get('detail')}") == (code, True), refusal
     assert post(venue, "now") == {"time": "2030-01-08T00:00:00Z"}
+    assert post(venue, "advance", to="2030-01-09") == {"time": "2030-01-09T00:00:00Z"}
 
 
 def test_commands_have_the_exit_codes_of_their_outcomes(venue):

@@ -78,5 +78,5 @@ def proxy_fault(name: str, *, seconds: float | None = None, has_error: bool = Fa
     if seconds is not None and not low < seconds <= high:
         raise ValueError(f"seconds: {seconds} is not above {low} and at most {high}, as {kind} requires")
     if has_error and kind not in LOSSES:
-        raise ValueError(f"only {' and '.join(LOSSES)} can be answered with an error, and not {kind}")
+        raise ValueError(f"error: only {' and '.join(LOSSES)} can be answered with an error, and not {kind}")
     return DrillFault(kind, 0, seconds or PROXY_FAULTS[kind], has_error)

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import inspect
 import json
+import re
 from collections.abc import Awaitable, Callable
+from datetime import datetime
 from functools import partial
 from typing import Any, get_type_hints
 
@@ -48,13 +50,16 @@ async def _answer(
     try:
         await control(**arguments)
     except (ValueError, TypeError) as error:
-        raise missing(str(error).partition(":")[0], str(error)) from error
+        # The text begins with the name of the parameter.
+        raise missing(re.split(r"\W", str(error))[0], str(error)) from error
     return {"time": await controls.now()}
 
 
 def _argument(parameters: Parameters, name: str, kind: object) -> object:
     """A list is JSON.  Its numbers stay as they are written, because a price is no float."""
     text = parameters.text(name)
+    if kind == datetime | None:
+        return text  # the control reads all the spellings that a venue file can have
     try:
         value = json.loads(text, parse_int=str, parse_float=str) if text.startswith("[") else text
         return msgspec.convert(value, kind, strict=False)

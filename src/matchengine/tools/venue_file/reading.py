@@ -401,8 +401,6 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str], strict: 
     engine = ClusterEngine(table.choice("engine", [each.value for each in ClusterEngine], "matchengine"))
     start, speed = _test_settings(table, nodes, engine)
     profile = table.choice("profile", [*PROFILES]) if "profile" in table else None
-    size, days, memory = (
-        table.whole(key, low, high, unit=unit) if key in table else None for key, (low, high, unit) in _KEPT.items()
-    )
-    more = is_test, start, speed, profile, size, days, memory, strict
-    return UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine, *more)
+    kept = {key: table.whole(key, low, high, unit=unit) for key, (low, high, unit) in _KEPT.items() if key in table}
+    up = UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine, is_test, start, speed)
+    return replace(up, profile=profile, strict=strict, **kept)
