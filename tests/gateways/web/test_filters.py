@@ -272,7 +272,7 @@ async def test_the_limits_of_an_account_are_in_its_own_filters():
 def seconds(monkeypatch):
     """The time by which orders are counted."""
     now = [0]
-    monkeypatch.setattr(order_counts, "IntervalCounts", lambda length_s: IntervalCounts(length_s, lambda: now[0]))
+    monkeypatch.setattr(order_counts, "IntervalCounts", lambda length_s, _: IntervalCounts(length_s, lambda: now[0]))
     return now
 
 

@@ -17,6 +17,7 @@ from websockets.sync.client import connect
 from command_line import run_here
 from fix_client import FixClient
 from matchengine import BUY, SELL, InputError
+from matchengine.gateways.web.clocks import MovableClock
 from matchengine.gateways.web.signatures import payloads_of, sign
 from matchengine.testing import Venue
 from matchengine.tools.up.clock import StoredTime, VenueClock
@@ -164,6 +165,7 @@ def test_an_advance_closes_each_candle_at_its_time_and_rolls_the_day(venue):
     day = get(venue, "ticker/24hr", symbol="BTCUSDT")
     assert (Decimal(day["lowPrice"]), day["closeTime"]) == (101, START_MS + 24 * HOUR_MS + MINUTE_MS)
     assert get(venue, "time") == {"serverTime": day["closeTime"]}
+    assert WebCaller(None, venue.url.removeprefix("http://")).get("/markets")["time"] == day["closeTime"]
 
 
 def test_a_control_returns_when_streams_and_caches_have_its_effects(venue):
@@ -227,6 +229,47 @@ def test_bots_sign_with_any_clock_after_an_advance_and_a_repetition_is_not_execu
             assert place(venue, timestamp)["code"] == -1021
         assert place(venue, first, newClientOrderId="first", recvWindow=60_000)["code"] == -1007
         assert len(venue.open_orders("alice")) == 6
+
+
+@pytest.mark.parametrize("start", [START, datetime(2020, 1, 1, tzinfo=UTC)])
+def test_a_repetition_is_not_executed_after_an_advance_and_a_restart(tmp_path, start):
+    with Venue(clock_start=start, directory=tmp_path) as venue:
+        first = machine_ms()
+        venue.fill(place(venue, first, recvWindow=60_000)["orderId"])
+        venue.advance(hours=1)
+    with Venue(clock_start=start, directory=tmp_path) as venue:
+        for timestamp in machine_ms(), get(venue, "time")["serverTime"]:
+            assert place(venue, timestamp)["status"] == "NEW"
+        assert place(venue, first, recvWindow=60_000).get("code") == -1007
+        assert len(venue.open_orders("alice")) == 2
+
+
+def test_an_advance_begins_a_new_interval_of_the_limit_of_orders():
+    text = """
+    venue.strict.orders_per_day = 1
+    instruments.BTCUSDT = {}
+    accounts.alice = { number = 1, key = true }
+    """
+    with Venue(text) as venue:
+        for _ in range(2):
+            assert [place(venue, machine_ms(), price=price).get("code") for price in (99, 100)] == [None, -1015]
+            venue.advance(days=1)
+
+
+def test_the_time_of_limits_passes_while_the_clock_stands_and_is_the_markets_while_it_runs(monkeypatch):
+    standing, running = (MovableClock(lambda: 100 * SECOND, speed) for speed in (0, 1))
+    later_ms = machine_ms() + 10_000
+    monkeypatch.setattr("matchengine.gateways.web.clocks._machine_ms", lambda: later_ms)
+    assert (standing.limits_s() >= 110, running.limits_s()) == (True, 100)
+
+
+def test_orders_at_a_far_price_pass_once_the_average_price_has_followed(venue):
+    venue.move_price("BTCUSDT", "60000")
+    venue.client("bob").market_order("BTCUSDT", BUY, "1", cl_ord_id="weighs")
+    venue.move_price("BTCUSDT", "100")
+    assert place(venue, machine_ms())["msg"] == "Filter failure: PERCENT_PRICE_BY_SIDE"
+    venue.advance(minutes=5)
+    assert place(venue, machine_ms(), price=99)["status"] == "NEW"
 
 
 def test_a_bot_that_asks_for_a_standing_time_before_each_request_can_send_equal_ones(venue):

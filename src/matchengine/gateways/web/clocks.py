@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from matchengine.gateways.web.numbers import milliseconds
 from matchengine.gateways.web.parameters import Parameters
-from matchengine.gateways.web.signatures import MAX_AHEAD_MS
+from matchengine.gateways.web.signatures import MAX_AHEAD_MS, MAX_WINDOW_MS
 from matchengine.v1 import exchange_pb2 as pb
 
 #: Of the offsets, and of the keys of requests, that a gateway remembers.
@@ -38,6 +38,10 @@ class GatewayClock:
         """The same for a client, which may set the clock with which it signs by it."""
         return self.now_ms()
 
+    def limits_s(self) -> float:
+        """The time in whose intervals request weight and orders are counted."""
+        return time.time()
+
     def signer_ms(self, _parameters: Parameters) -> int:
         """The time by the clock with which a request was signed."""
         return _machine_ms()
@@ -59,7 +63,7 @@ class _DatedKey(NamedTuple):
 
 
 class MovableClock(GatewayClock):
-    """The clock of a test venue, which ``read_ns`` reads.
+    """The clock of a test venue, which ``read_ns`` reads, and which runs ``speed`` times as fast as real time.
 
     A client signs with the machine's clock, or adds the offset that it has seen in a ``serverTime``.  It cannot know
     that the market's time has stood or jumped since, so each offset that was told stays valid.
@@ -68,8 +72,9 @@ class MovableClock(GatewayClock):
     #: An advance passes all its candles.
     most_late_ms = 2**63
 
-    def __init__(self, read_ns: Callable[[], int]) -> None:
-        self._read_ns = read_ns
+    def __init__(self, read_ns: Callable[[], int], speed: float = 0) -> None:
+        self._read_ns, self._speed = read_ns, speed
+        self._started_ms = _machine_ms()
         #: In ascending order.
         self._offsets_ms = [0]
         #: The keys that the nodes have got, by the names that their requests have.
@@ -93,6 +98,10 @@ class MovableClock(GatewayClock):
             self._offsets_ms = sorted({0, *offsets[::2]})
         return now_ms
 
+    def limits_s(self) -> float:
+        """See :class:`GatewayClock`.  It follows the market's time, but is never slower than real time: bots wait."""
+        return (self.now_ms() + (_machine_ms() - self._started_ms) * max(0, 1 - self._speed)) / 1000
+
     def signer_ms(self, parameters: Parameters) -> int:
         """See :class:`GatewayClock`.  It is the earliest clock of which the ``timestamp`` is not too far ahead."""
         machine_ms, offsets = _machine_ms(), self._offsets_ms
@@ -104,9 +113,12 @@ class MovableClock(GatewayClock):
 
     def dated(self, key: pb.IdempotencyKey) -> pb.IdempotencyKey:
         """See :class:`GatewayClock`.  It is the market's time at which the request came first."""
-        dated = self._keys.get(key.name)
+        dated, signed_ms = self._keys.get(key.name), milliseconds(key.made_time)
+        # Signed by the machine's clock before this start, so it may have come first at any time of the market.
+        if dated is None and 0 < self._started_ms - signed_ms <= MAX_WINDOW_MS < abs(self.now_ms() - signed_ms):
+            return pb.IdempotencyKey(name=key.name, made_time=1)
         # A client that signs with a new serverTime means a new request, even if a standing clock makes it an equal one.
-        is_signed_anew = dated and milliseconds(key.made_time) == self.now_ms() and dated.times_told < self._times_told
+        is_signed_anew = dated and signed_ms == self.now_ms() and dated.times_told < self._times_told
         if dated is None or is_signed_anew:
             # Later than all others, also while the clock stands: the nodes refuse what is not after a forgotten key.
             self._last_made_ns = max(self._read_ns(), self._last_made_ns + 1)

@@ -101,8 +101,8 @@ class WebGateway:
         self.backlog = Backlog()
         #: Each is called when an operator has revoked a key.
         self.on_revoked: set[Callable[[], None]] = set()
-        self.limiter = RequestLimiter(settings.limits)
-        self.unfilled = UnfilledOrders(settings.strict)
+        self.limiter = RequestLimiter(settings.limits, clock.limits_s)
+        self.unfilled = UnfilledOrders(settings.strict, clock.limits_s)
         #: By account; a strict gateway holds it during a request that changes something.
         self.turns = defaultdict[int, asyncio.Lock](asyncio.Lock)
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
@@ -160,7 +160,7 @@ class WebGateway:
                 self._identity.id = successor
                 self._symbols, self._looked_s = [], -_LOOK_AGAIN_S
                 self.history.forget()
-                self.unfilled = UnfilledOrders(self.settings.strict)
+                self.unfilled = UnfilledOrders(self.settings.strict, self.clock.limits_s)
 
     async def _check_journal(self) -> None:
         """Log an error as soon as nodes answer, if one has no journal."""

@@ -6,7 +6,8 @@ off.  Fills are read before the count is judged or raised, so a fill never earns
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import time
+from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from matchengine.gateways.web.api_errors import ApiError
@@ -29,10 +30,10 @@ class _OrderLimit(NamedTuple):
 class UnfilledOrders:
     """The counts of all accounts at this gateway; without ``strict`` rules there are none."""
 
-    def __init__(self, strict: StrictRules | None) -> None:
+    def __init__(self, strict: StrictRules | None, clock: Callable[[], float] = time.time) -> None:
         rules = strict or StrictRules(0, 0)
-        short = _OrderLimit(10, "SECOND", rules.orders_per_10s, IntervalCounts(10))
-        daily = _OrderLimit(1, "DAY", rules.orders_per_day, IntervalCounts(86_400))
+        short = _OrderLimit(10, "SECOND", rules.orders_per_10s, IntervalCounts(10, clock))
+        daily = _OrderLimit(1, "DAY", rules.orders_per_day, IntervalCounts(86_400, clock))
         self._limits = [each for each in (short, daily) if each.limit]
         #: By account: the first report that has not been read, and the last order that has been counted.
         self._unread: dict[int, int] = {}

@@ -40,7 +40,7 @@ async def markets(gateway: WebGateway, call: Call) -> dict[str, Any]:
     symbols = await gateway.symbols()
     gateway.limiter.charge(call.client, len(symbols))
     rows = [_market_row(status, gateway.settings.quote) for status in await gateway.statuses(symbols)]
-    return {"hasRanking": bool(gateway.settings.ranking), "markets": rows}
+    return {"hasRanking": bool(gateway.settings.ranking), "markets": rows, "time": gateway.clock.now_ms()}
 
 
 async def who_am_i(gateway: WebGateway, call: Call) -> dict[str, Any]:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 _DEFAULT_WINDOW_MS: Final = Decimal(5000)
-_MAX_WINDOW_MS: Final = 60_000
+MAX_WINDOW_MS: Final = 60_000
 MAX_AHEAD_MS: Final = 1000
 #: Text that percent-encoding leaves as it is.
 _UNESCAPED: Final = re.compile(r"[\w.~-]*", re.ASCII)
@@ -139,8 +139,8 @@ def require_recent(parameters: Parameters, now_ms: int) -> None:
     """Raise ApiError unless the ``timestamp`` of a request is within its ``recvWindow``."""
     timestamp = Decimal(parameters.time_ns("timestamp")) / NS_IN_MS
     window = parameters.decimal("recvWindow") if parameters.has("recvWindow") else _DEFAULT_WINDOW_MS
-    if window > _MAX_WINDOW_MS:
-        raise ApiError(-1102, f"'recvWindow' contains unexpected value. Cannot be greater than {_MAX_WINDOW_MS}.")
+    if window > MAX_WINDOW_MS:
+        raise ApiError(-1102, f"'recvWindow' contains unexpected value. Cannot be greater than {MAX_WINDOW_MS}.")
     if not window or window * 1000 % 1:
         raise missing("recvWindow", wrong("recvWindow", str(window), "is not above 0, with at most 3 decimals"))
     if timestamp > now_ms + MAX_AHEAD_MS:

@@ -153,7 +153,7 @@ class EmbeddedVenue(DeclaredVenue):
             ranking=ranked,
             ranking_asset=up.ranking_asset,
             strict=up.strict,
-            clock=MovableClock(clock.now_ns),
+            clock=MovableClock(clock.now_ns, clock.speed),
         )
         await self._serve_web(stack, settings, certificate)
         if self.fix:

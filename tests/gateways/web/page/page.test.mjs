@@ -212,7 +212,7 @@ test("the page begins whatever its address names, and tells what is wrong with a
   clockOf(context);
   location.hash = "#%";
   await import(`${PAGE}/main.js`);
-  await answer("markets", { hasRanking: false, markets: [ACME, { ...ACME, symbol: "BTCUSD" }] });
+  await answer("markets", { hasRanking: false, time: Date.now(), markets: [ACME, { ...ACME, symbol: "BTCUSD" }] });
   assert.match(document.title, /^ACME/);
   assert.equal(byId("to-ranking").hidden, true);
   for (const [code, advice] of [[-1022, /secret does not belong/], [-2015, /another directory/]]) {
@@ -255,6 +255,15 @@ test("the cluster shows a node that is gone, and who has led", () => {
   assert.match(byId("nodes").textContent, /a does not answer +b leader 3 0 entries +✓ 01234567$/);
   assert.match(byId("leaders").textContent, /^a since .+ no leader since .+ b since /);
   assert.equal(byId("health").textContent, "No node may fail.");
+});
+
+test("a time has its date unless it is on the market's day", async () => {
+  const { setMarketTime, timeOf } = await import(`${PAGE}/dom.js`);
+  const noon = new Date(2020, 0, 7, 12).getTime();
+  const hasDate = (ms) => timeOf(ms).includes(",");
+  setMarketTime(noon);
+  assert.deepEqual([noon - 3_600_000, noon - 86_400_000, Date.now()].map(hasDate), [false, true, true]);
+  setMarketTime(Date.now());
 });
 
 test("rates compare the readings of one leader", async () => {

@@ -32,7 +32,13 @@ export const inWords = (name) => name[0].toUpperCase() + name.slice(1).toLowerCa
 
 const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
 const calendar = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
-const isToday = (ms) => new Date(ms).toDateString() === new Date().toDateString();
+let aheadMs = 0;
+const isToday = (ms) => new Date(ms).toDateString() === new Date(Date.now() + aheadMs).toDateString();
+
+/** The market's time decides which day is today.  On a test venue, it is not the browser's time. */
+export function setMarketTime(ms) {
+  aheadMs = ms - Date.now();
+}
 
 /** The time of the day, after the date unless that is today. */
 export const timeOf = (ms) => (isToday(ms) ? clock.format(ms) : `${calendar.format(ms)}, ${clock.format(ms)}`);

@@ -2,7 +2,7 @@
 
 import { get } from "./api.js";
 import { watchCluster } from "./cluster.js";
-import { byId, setOptions, setText } from "./dom.js";
+import { byId, setMarketTime, setOptions, setText } from "./dom.js";
 import { dismiss } from "./forms.js";
 import { offerLogin } from "./login.js";
 import { Market, showTerms, tell, tellFailure } from "./market.js";
@@ -21,6 +21,7 @@ let trader, operator, pressedPrice;
 async function readMarkets() {
   const found = await get("/markets");
   markets = found.markets;
+  setMarketTime(found.time);
   byId("to-ranking").hidden = !found.hasRanking;
   setOptions(symbols, markets.map(({ symbol }) => symbol));
   if (!markets.length) tell("There is no market yet. List one as an operator, or with: matchengine instrument add");
