@@ -1,6 +1,7 @@
 """The routes under /sapi say what is true for the key, the account and the venue."""
 
 import asyncio
+import urllib.request
 from decimal import Decimal
 
 import pytest
@@ -65,7 +66,10 @@ async def test_the_coins_are_all_assets_and_the_names_in_markets(trader):
     }
     assert [*await ask(trader, "v1/asset/assetDetail")] == [row["coin"] for row in coins]
     assert [*await ask(trader, "v1/asset/assetDetail", asset="ETH")] == ["ETH"]
-    assert await asyncio.to_thread(trader.get, "/sapi/v1/capital/config/getall") == []
+    # Some clients send their key with every request.
+    for headers in {}, {"X-MBX-APIKEY": trader.own_key.key}:
+        unsigned = urllib.request.Request(f"{trader.base}/sapi/v1/capital/config/getall", headers=headers)
+        assert await asyncio.to_thread(trader.request, unsigned) == []
 
 
 async def test_owned_assets_have_their_value_in_btc_where_prices_lead_to_it(trader):

@@ -132,8 +132,8 @@ async def _body_of(request: web.BaseRequest) -> str:
 
 
 async def _operate(gateway: WebGateway, operation: ApiOperation, request: web.BaseRequest, client: str) -> web.Response:
-    if operation.path == COINS and "x-mbx-apikey" not in request.headers:
-        return json_response([])  # as up to version 0.3.0, where this route needed no key
+    if operation.path == COINS and "signature" not in request.query:
+        return json_response([])  # as up to version 0.3.0, where this route needed no signature
     call: Call | None = None
 
     async def handle() -> Any:
