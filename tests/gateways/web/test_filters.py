@@ -13,7 +13,7 @@ from bot_day import bot_day, code_of, sign
 from running_gateway import LIMIT, Trader, acme_trader, signed_request
 from websockets.asyncio.client import connect
 
-from matchengine.gateways.web import order_counts
+from matchengine.gateways.web import operations, order_counts, order_refusals
 from matchengine.gateways.web.limits import IntervalCounts
 from matchengine.gateways.web.signatures import payloads_of
 from matchengine.gateways.web.signatures import sign as signature_of
@@ -193,6 +193,20 @@ async def test_the_minimum_of_a_market_order_is_at_the_average_price_or_the_midd
         assert (await place(bot, SALE | {"quantity": "0.05"}))["status"] == "FILLED"
 
 
+@pytest.mark.parametrize("start", ["12:00", "23:59"])
+async def test_the_band_is_around_the_average_price_whatever_the_prices_of_the_day_are(start):
+    file = f"venue.strict = true\n{MARKET}"
+    async with Venue(file, clock_start=f"2030-01-07T{start}:00Z") as venue, venue.async_client("bob") as other:
+        for quantity, price in ("899", "100"), ("1", "1000"):
+            for side in SELL, BUY:
+                await other.new_order("ACME", side, quantity, price, cl_ord_id=f"{side}-{price}")
+            await asyncio.to_thread(venue.advance, minutes=1)
+        bot = Bot(venue.directory, venue.url.removeprefix("http://"), venue.address)
+        assert (await bot.ask("avgPrice"))["price"] == "101.00000000"
+        orders = (BID | {"price": "20.19"}, BID | {"price": "20.2"}, ASK | {"price": 505}, ASK | {"price": "505.01"})
+        assert [code_of(await place(bot, order)) for order in orders] == [-1013, None, None, -1013]
+
+
 async def test_filters_apply_to_stop_prices_iceberg_quantities_and_changed_prices():
     async with market(rules='high_price = "400"') as (bot, _):
         assert (await place(bot, STOP | {"side": "BUY", "stopPrice": 401}))["msg"] == "Filter failure: PRICE_FILTER"
@@ -239,6 +253,15 @@ async def test_open_orders_count_on_every_route(route, name, order):
         assert (await route(bot, order))["msg"] == f"Filter failure: {name}"
         await bot.clear()
         assert code_of(await route(bot, order)) is None
+
+
+async def test_requests_that_wait_for_reads_or_for_their_turn_end_at_their_deadline(monkeypatch):
+    async with market() as (bot, _), asyncio.timeout(20):
+        monkeypatch.setattr(operations, "TIMEOUT_S", 0.1)
+        monkeypatch.setattr(order_refusals, "read_status", lambda *_: asyncio.Event().wait())
+        assert [*map(code_of, await asyncio.gather(*(place(bot, BID) for _ in range(3))))] == [-1001] * 3
+        monkeypatch.undo()
+        assert (await place(bot, BID))["status"] == "NEW"
 
 
 async def test_a_repetition_gets_the_first_answer_whatever_the_count_is_now():
@@ -293,6 +316,13 @@ async def test_each_announced_rate_of_orders_holds_for_its_interval(seconds):
         request = signed_request("POST", "/api/v3/order", bot.own_key, **ACME, **BID)(bot.base)
         with await asyncio.to_thread(urllib.request.urlopen, request) as response:
             assert [response.headers[f"X-MBX-ORDER-COUNT-{interval}"] for interval in ("10S", "1D")] == ["2", "2"]
+
+
+@pytest.mark.usefixtures("seconds")
+async def test_of_orders_that_are_sent_together_only_the_announced_rate_passes():
+    async with market("{ orders_per_10s = 3 }") as (bot, _):
+        answers = await asyncio.gather(*(route(bot, BID) for route in (place, place_by_socket) * 4))
+        assert sorted(code_of(answer) or 0 for answer in answers) == [-1015] * 5 + [0] * 3
 
 
 @pytest.mark.usefixtures("seconds")

@@ -2,10 +2,11 @@
 
 import pytest
 from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, STOP, A, code_of, open_market, sign
-from running_gateway import acme_trader
+from running_gateway import Trader, acme_trader
 
 from matchengine.replication.client.command_queue import CommandQueue
 from matchengine.replication.client.read_queue import ReadQueue
+from matchengine.testing import Venue
 
 OLD_OCO = ACME | {"side": "SELL", "quantity": 1, "price": 110, "stopPrice": 80, "limitClientOrderId": "profit"}
 SIGNED = {
@@ -68,6 +69,15 @@ async def test_a_signed_request_is_one_round_trip(trips):
         await open_market(trader.node)
         requests = {name: lambda it=it: sign(trader, it[0], **it[1])() for name, it in SIGNED.items()}
         assert await least_trips(trips, requests) == dict.fromkeys(SIGNED, 1)
+
+
+async def test_a_strict_gateway_adds_one_round_trip_to_an_order(trips):
+    async with Venue("venue.strict = true\ninstruments.ACME = {}", clock_start="2030-01-07T12:00:00Z") as venue:
+        trader = Trader(venue.directory, venue.url.removeprefix("http://"), venue.address)
+        await open_market(trader.node)
+        orders = {"one that trades": BID | {"price": 100, "quantity": 1}, "a resting one": BID}
+        requests = {name: lambda it=it: sign(trader, "POST order", **it)() for name, it in orders.items()}
+        assert await least_trips(trips, requests) == dict.fromkeys(orders, 2)
 
 
 async def test_a_list_is_found_by_its_id_in_one_round_trip(trips):

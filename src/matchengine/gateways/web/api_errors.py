@@ -42,6 +42,11 @@ def illegal(name: str, pattern: str, detail: str) -> ApiError:
     )
 
 
+def invalid(name: str, detail: str = "") -> ApiError:
+    """The error for a parameter that has its form, but no allowed value."""
+    return ApiError(-1130, f"Data sent for parameter '{name}' is not valid.", detail=detail)
+
+
 def filter_failure(name: str, detail: str) -> ApiError:
     """The error for an order that fails a filter."""
     return ApiError(-1013, f"Filter failure: {name}", detail=detail)

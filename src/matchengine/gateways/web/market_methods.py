@@ -14,7 +14,7 @@ from matchengine.errors import MatchEngineError
 from matchengine.gateways.web import commissions, filters, markets
 from matchengine.gateways.web import market_answers as answers
 from matchengine.gateways.web import market_tickers as tickers
-from matchengine.gateways.web.api_errors import ApiError, missing, unsupported, wrong
+from matchengine.gateways.web.api_errors import ApiError, invalid, missing, unsupported, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.candles import DAY_MS, INTERVALS, interval_start, start_of_latest
 from matchengine.gateways.web.gateway import WebGateway
@@ -139,7 +139,8 @@ async def trade_fees(gateway: WebGateway, call: Call) -> list[dict[str, str]]:
 async def order_rate(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The account's limits of orders, and what it has used of them at this gateway."""
     reader = gateway.reader_of(call)
-    account, _ = await asyncio.gather(reader.account_status(), gateway.unfilled.read_fills(reader))
+    account, last_report = await asyncio.gather(reader.account_status(), reader.last_report())
+    await gateway.unfilled.read_fills(reader, last_report)
     limit = account.limits.max_rate
     row = {"rateLimitType": "ORDERS", "interval": "SECOND", "intervalNum": 1, "limit": limit}
     own = [row | {"count": gateway.orders.counts.present()[call.account]}] if limit else []
@@ -243,7 +244,9 @@ async def rolling_window(gateway: WebGateway, call: Call) -> Any:
     """The last minutes, hours or days of one market, or of several."""
     size, now = call.parameters.optional("windowSize") or "1d", gateway.clock.now_ms()
     if size not in _WINDOWS_MS:
-        raise _not_valid("windowSize", size, "is not from 1m to 59m, from 1h to 23h, or from 1d to 7d")
+        raise invalid(
+            "windowSize", wrong("windowSize", size, "is not from 1m to 59m, from 1h to 23h, or from 1d to 7d")
+        )
     return await _windows(gateway, call, tickers.start_of_window(_WINDOWS_MS[size], now), now)
 
 
@@ -261,11 +264,7 @@ def _offset_ms(zone: str) -> int:
         offset = int(f"{sign}{60 * int(hours) + int(minutes)}")
         if -12 * 60 <= offset <= 14 * 60:
             return offset * INTERVALS["1m"]
-    raise _not_valid("timeZone", zone, "is not an offset from -12:00 to 14:00, such as 8 or 05:45")
-
-
-def _not_valid(name: str, text: str, rule: str) -> ApiError:
-    return ApiError(-1130, f"Data sent for parameter '{name}' is not valid.", detail=wrong(name, text, rule))
+    raise invalid("timeZone", wrong("timeZone", zone, "is not an offset from -12:00 to 14:00, such as 8 or 05:45"))
 
 
 async def _windows(gateway: WebGateway, call: Call, start_ms: int, close_ms: int) -> Any:

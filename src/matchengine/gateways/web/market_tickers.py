@@ -30,6 +30,11 @@ def start_of_window(length_ms: int, time_ms: int) -> int:
     return interval_start("1m", time_ms - length_ms)
 
 
+def start_of_average(time_ms: int) -> int:
+    """Where the minutes of the average price begin."""
+    return start_of_latest("1m", time_ms, AVERAGE_MINUTES)
+
+
 class TickerStream(NamedTuple):
     """The ``name`` of a stream's events, the ``letters`` of their fields, and the ``start`` of its window at a time."""
 
@@ -58,7 +63,7 @@ TICKERS: Final = {
 
 async def average_price(history: MarketHistory, last: LastTrade, now_ms: int) -> tuple[str, int]:
     """The mean price of the last minutes, or the last price if they had no trade, and the time of the last trade."""
-    window = await history.window(last, start_of_latest("1m", now_ms, AVERAGE_MINUTES))
+    window = await history.window(last, start_of_average(now_ms))
     return answers.average(window) if window.trades else fixed(window.close), milliseconds(last.trade.exchange_time)
 
 

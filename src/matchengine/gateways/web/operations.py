@@ -19,7 +19,7 @@ from matchengine.gateways.web import wallet_methods as wallet
 from matchengine.gateways.web.api_errors import ApiError, unsupported, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.order_session import TIMEOUT_S
+from matchengine.gateways.web.order_session import TIMEOUT_S, before_sending
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import ApiKey, authenticate, require_recent
 from matchengine.gateways.web.strict import check_parameters
@@ -61,9 +61,15 @@ class ApiOperation(NamedTuple):
         check_parameters(self.path, call.parameters)
         if self.method == "GET" or self.is_for_operators:
             return await self.handle(gateway, call)
-        # Otherwise orders that are sent together would all be checked against the same counts.
-        async with gateway.turns[call.account]:
+        # Otherwise orders that are sent together would all be checked against the same counts, and a cancellation
+        # would overtake its order.
+        turn = gateway.turns[call.account]
+        async with before_sending(call.deadline_s):
+            await turn.acquire()
+        try:
             return await self.handle(gateway, call)
+        finally:
+            turn.release()
 
 
 OPERATIONS: Final = (

@@ -58,8 +58,7 @@ async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
     requests.response_type(call.parameters)
     wants_rates = call.parameters.flag("computeCommissionRates")
     call.parameters.require_all_read()
-    # The first read is refused if the account is not granted.
-    _, market = await asyncio.gather(reader.last_report(), read_status(reader, request.symbol))
+    _, market = await asyncio.gather(gateway.require_grant(call), read_status(reader, request.symbol))
     if market is None:
         raise not_listed(request.symbol)
     if failure := await refusals.of_orders(gateway, call, request) or refusals.broken_term(

@@ -1,7 +1,8 @@
 """Why the gateway refuses an order, or an amendment, before it sends it.
 
 Rules of this file.  A strict gateway handles the changes of an account one at a time, so the counts that are read here
-still hold when the command arrives, unless the account also trades through another gateway.
+still hold when the command arrives, unless the account also trades through another gateway.  The reads for a usual
+order travel together, in one round trip.
 """
 
 from __future__ import annotations
@@ -16,12 +17,14 @@ from matchengine.errors import GapError
 from matchengine.gateways.web import filters
 from matchengine.gateways.web.api_errors import ApiError, rejection, wrong
 from matchengine.gateways.web.call import Call
+from matchengine.gateways.web.candles import interval_start
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.market_tickers import average_price
+from matchengine.gateways.web.market_tickers import average_price, start_of_average
 from matchengine.gateways.web.markets import Market, decimals, market_of
-from matchengine.gateways.web.numbers import ZERO
+from matchengine.gateways.web.numbers import ZERO, milliseconds
 from matchengine.gateways.web.order_answers import is_stop
 from matchengine.gateways.web.order_requests import WITH_STOP, Target
+from matchengine.gateways.web.order_session import before_sending
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import require_recent
 from matchengine.v1 import exchange_pb2 as pb
@@ -30,7 +33,7 @@ from matchengine.venue.client.order_checks import broken_rule, find_order, read_
 from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection
-from matchengine.venue.typed_records import AnyReport, ReportType
+from matchengine.venue.typed_records import ReportType
 
 #: The exchange has these reasons for more decimals than the tick or the lot has, whatever the asset has.
 IMPRECISE: Final = ("PRICE_TOO_PRECISE", "QUANTITY_TOO_PRECISE")
@@ -73,11 +76,12 @@ async def of_orders(gateway: WebGateway, call: Call, *orders: pb.NewOrder) -> Ap
     if gateway.settings.strict is None:
         return None
     reader, symbol = gateway.reader_of(call), orders[0].symbol
-    status, present, _ = await asyncio.gather(
-        read_status(reader, symbol), _open_orders(reader, symbol), gateway.unfilled.read_fills(reader)
-    )
+    async with before_sending(call.deadline_s):
+        status, pages = await asyncio.gather(read_status(reader, symbol), _order_pages(reader))
+        await gateway.unfilled.read_fills(reader, pages[-1].sequence)
     if status is None:
         return None  # the exchange rejects it
+    present = [row for page in pages for row in open_rows(page) if row.symbol == symbol]
     counts = {"MAX_NUM_ORDERS": len(present) + len(orders)}
     if any(order.ord_type in WITH_STOP for order in orders):
         counts["MAX_NUM_ALGO_ORDERS"] = sum(map(is_stop, present)) + 1
@@ -91,15 +95,11 @@ async def of_amendment(gateway: WebGateway, call: Call, target: Target, changes:
     if gateway.settings.strict is None:
         return None
     reader = gateway.reader_of(call)
-    status, found = await asyncio.gather(read_status(reader, target.symbol), find_order(reader, *target))
-    if status is None or not found.found:
-        return None  # the exchange rejects it
-    reports: list[pb.Report] = []
-    with suppress(GapError):  # an order that is older than the journal can still be amended
-        pages = reader.pages(reader.past_reports, order_id=found.order_id)
-        reports = [report async for page in pages for report in page.reports]
-    # The stop of a list is renamed in the entry in which it arrives.
-    amendments = sum(each.exec_type == ReportType.REPLACED and each.index != reports[0].index for each in reports)
+    async with before_sending(call.deadline_s):
+        status, found = await asyncio.gather(read_status(reader, target.symbol), find_order(reader, *target))
+        if status is None or not found.found:
+            return None  # the exchange rejects it
+        amendments = await _amendments(reader, found.order_id)
     order = report_of(found)
     terms = pb.NewOrder(side=found.side, ord_type=order.ord_type, price=changes.price)
     # With its present price an order stays valid, wherever the market has moved.  The exchange checks its notional.
@@ -115,25 +115,47 @@ async def _failure(
     orders: Sequence[pb.NewOrder],
     counts: dict[str, int],
 ) -> ApiError | None:
-    proposal = filters.Proposal(orders, await _price(gateway, status.instrument.symbol, orders[0]), counts)
+    rows, failure = filters.of_market(status, gateway.settings.strict), None
+
+    def failure_at(price: str | Decimal) -> ApiError | None:
+        return filters.first_failure(rows, filters.Proposal(orders, Decimal(price), counts))
+
+    # What passes at two prices passes at each one between them, so few orders need the reads of the average price.
+    if not _day_includes_average(status, gateway.clock.now_ms()) or failure_at(status.low) or failure_at(status.high):
+        async with before_sending(call.deadline_s):
+            failure = failure_at(await _price(gateway, status.instrument.symbol, orders[0]))
     # Binance checks the window again before it forwards a request.
     require_recent(call.parameters, gateway.clock.signer_ms(call.parameters))
-    rows = filters.of_market(status, gateway.settings.strict)
-    return _too_precise(call.parameters, _market(gateway, status)) or filters.first_failure(rows, proposal)
+    return _too_precise(call.parameters, _market(gateway, status)) or failure
+
+
+def _day_includes_average(status: pb.InstrumentStatusResponse, now_ms: int) -> bool:
+    """Whether the day's ``low`` and ``high`` include all trades of the average price.  Sessions have their own days."""
+    midnight_ms = interval_start("1d", milliseconds(status.exchange_time))
+    return bool(status.low) and not status.phase_ends and midnight_ms <= start_of_average(now_ms)
 
 
 async def _price(gateway: WebGateway, symbol: str, order: pb.NewOrder) -> Decimal:
     """The average price.  Before the first trade it is the middle of the book, or what a market order would get."""
-    average, _ = await average_price(gateway.history, await gateway.last_trade(symbol), gateway.clock.now_ms())
+    average, _ = await average_price(gateway.history, await gateway.history.last_trade(symbol), gateway.clock.now_ms())
     if Decimal(average):
         return Decimal(average)
-    book = await gateway.depth(symbol)
+    book = await gateway.reader.depth(symbol, 1)
     best = [Decimal(side[0].price) for side in (book.bids, book.asks) if side]
     return sum(best, ZERO) / len(best) if len(best) == 2 or (best and not order.price) else ZERO
 
 
-async def _open_orders(reader: ExchangeReader, symbol: str) -> list[AnyReport]:
-    return [row async for page in reader.order_pages(packed=True) for row in open_rows(page) if row.symbol == symbol]
+async def _amendments(reader: ExchangeReader, order_id: int) -> int:
+    reports: list[pb.Report] = []
+    with suppress(GapError):  # an order that is older than the journal can still be amended
+        pages = reader.pages(reader.past_reports, order_id=order_id)
+        reports = [report async for page in pages for report in page.reports]
+    # The stop of a list is renamed in the entry in which it arrives.
+    return sum(each.exec_type == ReportType.REPLACED and each.index != reports[0].index for each in reports)
+
+
+async def _order_pages(reader: ExchangeReader) -> list[pb.OpenOrdersResponse]:
+    return [page async for page in reader.order_pages(packed=True)]
 
 
 def _market(gateway: WebGateway, status: pb.InstrumentStatusResponse) -> Market:

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 from typing import Final
 
 from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError, UnknownOutcomeError
@@ -32,6 +33,16 @@ def has_keys(cluster: ClusterIdentity) -> bool:
 
 def _not_sent() -> ApiError:
     return ApiError(-1001, "Internal error; unable to process your request.", 503, detail="the cluster does not answer")
+
+
+@asynccontextmanager
+async def before_sending(deadline_s: float) -> AsyncIterator[None]:
+    """End a wait that precedes a command at the event loop's ``deadline_s``, with ApiError -1001: nothing was sent."""
+    try:
+        async with asyncio.timeout_at(deadline_s):
+            yield
+    except TimeoutError as error:
+        raise _not_sent() from error
 
 
 def _unknown(detail: str) -> ApiError:

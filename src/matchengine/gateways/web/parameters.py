@@ -8,7 +8,7 @@ from decimal import Decimal
 from typing import Final, TypeVar
 from urllib.parse import unquote_plus
 
-from matchengine.gateways.web.api_errors import ApiError, illegal, missing, wrong
+from matchengine.gateways.web.api_errors import ApiError, illegal, invalid, missing, wrong
 from matchengine.gateways.web.numbers import NS_IN_MS
 
 #: More than any method takes.
@@ -52,10 +52,6 @@ def parse_form(*texts: str) -> dict[str, str]:
             found[name] = value
         values = found | values
     return values
-
-
-def _invalid(name: str, detail: str = "") -> ApiError:
-    return ApiError(-1130, f"Data sent for parameter '{name}' is not valid.", detail=detail)
 
 
 class Parameters:
@@ -107,7 +103,7 @@ class Parameters:
         detail = wrong(name, text, f"is not a whole number from {low} to {high}")
         if default is None:
             raise missing(name, detail)
-        raise _invalid(name, detail) if is_whole else illegal(name, _WHOLE_RANGE, detail)
+        raise invalid(name, detail) if is_whole else illegal(name, _WHOLE_RANGE, detail)
 
     def time_ns(self, name: str) -> int:
         """A required time, which is sent in milliseconds or in microseconds."""
@@ -145,7 +141,7 @@ class Parameters:
         """The value that ``choices`` has for the text; raises ``error``, by default -1130, for any other text."""
         text = self.text(name)
         if text not in choices:
-            error = error or _invalid(name)
+            error = error or invalid(name)
             raise ApiError(error.code, error.text, detail=wrong(name, text, f"is not one of {', '.join(choices)}"))
         return choices[text]
 
