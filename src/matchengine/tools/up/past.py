@@ -26,6 +26,7 @@ from matchengine.tools.up.flows import InstrumentFlow
 from matchengine.tools.up.past_writer import PastWriter
 from matchengine.tools.venue_file.model import UpSettings
 from matchengine.util.durable_files import sync_directory
+from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.journal.journal import MEMORY_BYTES
 from matchengine.venue.journal.retention import Retention
@@ -63,7 +64,9 @@ async def found_in_the_past(
         await node.start()
         stack.push_async_callback(node.stop)
         stack.callback(asyncio.create_task(_tell_progress(clock, end_ns, on_event)).cancel)
-        await declare()
+        # A session opens only after the entry that sets the feature level, which `declare` reads.
+        async with ExchangeClient(founder.address, name="past"):
+            await declare()
         clock.add(ExchangeTimer(node))
         for flow, begin_ns in begins_ns.items():
             stack.push_async_callback(flow.close)
