@@ -1,7 +1,9 @@
 """What users have stored with a release opens, and gives the answers that the release gave."""
 
 import json
+import re
 import tarfile
+from decimal import Decimal
 
 import pytest
 from exchange_under_test import Exchange, lines_of, must
@@ -12,7 +14,9 @@ pytestmark = pytest.mark.ci
 
 
 def as_known_to(old, new):
-    """``new`` without the keys that were added after ``old``."""
+    """``new`` without the keys that were added after ``old``, and without the zeros that fill up Binance's numbers."""
+    if isinstance(old, str) and re.fullmatch(r"-?\d+(\.\d+)?", old) and new == f"{Decimal(old):.8f}":
+        return old if Decimal(old) == Decimal(new) else new
     if isinstance(old, dict) and isinstance(new, dict):
         return {key: as_known_to(old[key], value) for key, value in new.items() if key in old}
     if isinstance(old, list) and isinstance(new, list) and len(old) == len(new):

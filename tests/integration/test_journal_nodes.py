@@ -67,6 +67,12 @@ async def test_every_node_has_every_trade_after_kills_and_a_replacement(tmp_path
                     await cluster.admin.snapshot(other.address)
                 victim.start()
                 await cluster.caught_up(victim)
+            # A leader keeps its log for a member that is down, and the new node must not be able to replay it.
+            await client.add_instrument("OTHER", "0.01", "1")
+            for node in cluster.nodes:
+                await cluster.caught_up(node)
+            for node in cluster.nodes:
+                await cluster.admin.snapshot(node.address)
         settings = {"engine": cluster.nodes[0].engine, "profile": "fast", "tls": str(certs / "node4")}
         new = NodeProcess("node4", free_addresses(1)[0], tmp_path, bootstrap=False, **settings)
         await cluster.replace(cluster.nodes[0], new)
