@@ -15,6 +15,7 @@ from rich.text import Text
 
 from matchengine.util.printable import json_line, printable
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client import arguments
 from matchengine.venue.client.complete_reports import report_of
 
 _EXEC_TYPES: Final = {
@@ -204,7 +205,7 @@ def moment(time_ns: int) -> str:
 
 def phase_name(phase: int) -> str:
     """A phase of an instrument in words."""
-    return pb.Phase.Name(phase).removeprefix("PHASE_").lower().replace("_", " ")
+    return arguments.phase_name(phase).replace("-", " ")
 
 
 def clock(time_ns: int) -> str:

@@ -59,7 +59,6 @@ async def run_drill(file: VenueFile, settings: DrillSettings, on_progress: Calla
     faults = [FaultOutcome(fault) for fault in plan_faults(settings.seed, settings.kinds)]
     with listen(settings.listen) as listening, work_directory(settings.work_dir) as directory:
         up = replace(file.up, directory=directory, port=0, web="127.0.0.1:0", fix="", https=None, insecure=False)
-        up = replace(up, profile=None)  # a killed leader is replaced as fast as in production
         async with open_venue(replace(file, up=up), lambda event: on_progress(event.text)) as venue:
             key, interrupted = venue.keys[settings.account], _interruption()
             variables = {

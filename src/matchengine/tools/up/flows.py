@@ -223,7 +223,7 @@ class SimulatedTraders(InstrumentFlow):
     def continue_from(self, price: str) -> None:
         """Start afresh at the next turn, with this value."""
         self._flow, self._instrument = replace(self._flow, price=price), pb.Instrument()
-        self._bookmark.write_text(price)
+        write_bookmark(self._bookmark, price)
 
     def _enter(self, status: pb.InstrumentStatusResponse) -> None:
         flow, listed = self._flow, self._instrument

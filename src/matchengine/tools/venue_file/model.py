@@ -62,7 +62,6 @@ class UpSettings(msgspec.Struct, frozen=True):
     clock_start: int | None
     clock_speed: float | None
     #: The nodes' options of these names; None leaves a node its default.
-    profile: str | None = None
     journal_size: int | None = None
     journal_days: int | None = None
     feed_memory: int | None = None
@@ -77,7 +76,7 @@ class UpSettings(msgspec.Struct, frozen=True):
     @property
     def node_options(self) -> list[str]:
         """For the command line of each node."""
-        given = {name: getattr(self, name) for name in ("profile", "journal_size", "journal_days", "feed_memory")}
+        given = {name: getattr(self, name) for name in ("journal_size", "journal_days", "feed_memory")}
         return [f"--{name.replace('_', '-')}={value}" for name, value in given.items() if value is not None]
 
     @property

@@ -24,7 +24,6 @@ from matchengine.gateways.web.signatures import ApiKey, parse_public_key
 from matchengine.gateways.web.strict import StrictRules
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.config import check_address, is_loopback
-from matchengine.replication.raft.settings import PROFILES
 from matchengine.tools.demo.market import USUAL_SIZE
 from matchengine.tools.replay.replay import RecordingFormat
 from matchengine.tools.venue_file.model import (
@@ -400,7 +399,6 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str], strict: 
             raise table.wrong(key, f"can be reached from other machines, without encryption; add {remedy} = true")
     engine = ClusterEngine(table.choice("engine", [each.value for each in ClusterEngine], "matchengine"))
     start, speed = _test_settings(table, nodes, engine)
-    profile = table.choice("profile", [*PROFILES]) if "profile" in table else None
     kept = {key: table.whole(key, low, high, unit=unit) for key, (low, high, unit) in _KEPT.items() if key in table}
     up = UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine, is_test, start, speed)
-    return replace(up, profile=profile, strict=strict, **kept)
+    return replace(up, strict=strict, **kept)
