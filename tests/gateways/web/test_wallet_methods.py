@@ -66,6 +66,7 @@ async def test_the_coins_are_all_assets_and_the_names_in_markets(trader):
     }
     assert [*await ask(trader, "v1/asset/assetDetail")] == [row["coin"] for row in coins]
     assert [*await ask(trader, "v1/asset/assetDetail", asset="ETH")] == ["ETH"]
+    assert await ask(trader, "v1/capital/config/getall", unknown="1") == coins
     # Some clients send their key with every request.
     for headers in {}, {"X-MBX-APIKEY": trader.own_key.key}:
         unsigned = urllib.request.Request(f"{trader.base}/sapi/v1/capital/config/getall", headers=headers)

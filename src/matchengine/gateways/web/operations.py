@@ -26,9 +26,9 @@ from matchengine.gateways.web.strict import check_parameters
 
 #: The weight of a method that answers with up to 1,000 rows.
 _LIST: Final = 5
-#: No parameter could change their answers, and monitors add some to get past caches.
-_PROBES: Final = ("ping", "time")
 COINS: Final = "/sapi/v1/capital/config/getall"
+#: No parameter could change their answers, and programs add some, such as monitors to get past caches.
+_IGNORING_PARAMETERS: Final = ("ping", "time", COINS)
 #: ccxt signs some requests that need no key.
 _OF_SIGNATURES: Final = ("apiKey", "signature", "timestamp", "recvWindow")
 
@@ -53,7 +53,7 @@ class ApiOperation(NamedTuple):
         with gateway.limiter.admitted(call.client, self.weight, is_signed=self.is_signed):
             answer = await (self._handle_strictly if gateway.settings.strict else self.handle)(gateway, call)
         # A method that changes something has to ask this before it does.
-        if self.method == "GET" and self.path not in _PROBES:
+        if self.method == "GET" and self.path not in _IGNORING_PARAMETERS:
             call.parameters.require_all_read()
         return answer
 
