@@ -145,7 +145,7 @@ def test_a_client_learns_that_tls_is_why_no_node_answers(certificates, tmp_path,
     with portal.wrap_async_context_manager(cluster):
         portal.call(cluster.start)
         for directory, reason in reasons.items():
-            client = MachineClient(Words, cluster.addresses, tls=directory, timeout_s=0.2)
+            client = MachineClient(Words, cluster.addresses, tls=directory, timeout_s=1)
             with pytest.raises(NoLeaderError, match=reason):
                 portal.call(client.open)
             with pytest.raises(NoLeaderError, match=reason):

@@ -422,6 +422,24 @@ async def test_a_read_in_vain_reports_what_the_nodes_that_run_said():
     await nodes.close()
 
 
+async def test_a_read_whose_time_ends_during_a_retry_still_reports_why_the_connection_failed(monkeypatch):
+    refusals = [grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), grpc.aio.Metadata(), "refused")]
+
+    async def fails_and_then_connects(channel):
+        if refusals:
+            raise refusals.pop()
+        await asyncio.Event().wait()
+
+    async def explain(self, address):
+        return "the certificate is not accepted"
+
+    monkeypatch.setattr(Channels, "explain_silence", explain)
+    nodes = KnownNodes(free_addresses(1), Channels())
+    with pytest.raises(NoLeaderError, match="the certificate is not accepted"):
+        await ReadsInTurn(nodes, 0.3).ask(nodes.given, fails_and_then_connects, lambda channel: channel)
+    await nodes.close()
+
+
 async def test_queries_go_to_any_node_that_answers(memory_cluster, monkeypatch):
     from matchengine.replication.client import client as session
 

@@ -174,6 +174,6 @@ class _Read(Generic[T]):
         reasons = [
             f"{address} has not answered in time: it hangs, or the read needs a longer timeout_s" for address in silent
         ]
-        if self._reason or not reasons:
+        if self._error or not reasons:
             reasons.append(self._reason or await no_answer(nodes.given, nodes.channels))
         return NoLeaderError(f"no node could answer within {self._reads.timeout_s:g} s: {'; '.join(reasons)}")
