@@ -3,8 +3,9 @@
 docs/layout.md describes the bytes.  Prices are ticks and quantities are lots.  A value that does not fit its field, and
 bytes that do not have the layout, raise ValueError.  Whether a command is valid is for the exchange to say.
 
-Rules of this file.  Outside the matching kernel and the reference book, no other module knows where a field of these
-records is.  The names that ``__all__`` leaves out are for the node, which looks through many records without unpacking.
+Rules of this file.  No module outside this package knows where a field of these records is; compiled code finds them in
+``kernel/records.pxd``.  The names that ``__all__`` leaves out are for the node, which looks through many records
+without unpacking.
 """
 
 from __future__ import annotations

@@ -22,6 +22,8 @@ from matchengine.exchange.types import WHOLE_RATE, ExecType, OrderFlag, OrdStatu
 HEAD: Final = struct.Struct("<QQqqqHBBBBBx")
 #: Offsets of the fields by which a reader finds its way.
 SEQUENCE_AT, INDEX_AT, TIME_AT, ENTRY_TIME_AT, SIZE_AT = 88, 96, 104, 120, 128
+#: What reports are searched by: exec_type, instrument, account, order_id, cl_ord_id, trade_id, sequence, index, time
+SEARCH_FIELDS: Final = struct.Struct("<B7xIIqQ8xq40xqqq")
 MIN_FULL_BYTES: Final = REPORT.size + HEAD.size
 #: With all parts, and two texts of the greatest length.
 MAX_FULL_BYTES: Final = 448
@@ -269,6 +271,18 @@ def count_full_reports(records: bytes | memoryview) -> int:
         at = _end(records, at)
         count += 1
     return count
+
+
+def moved_assets(record: bytes) -> tuple[int, ...]:
+    """The assets that a settlement or a movement in one whole record has moved; it unpacks nothing else."""
+    parts = record[_PARTS_AT]
+    settlement = len(record) - MOVEMENT.size * bool(parts & HAS_MOVEMENT)
+    settlement -= SETTLEMENT.size * bool(parts & HAS_SETTLEMENT)
+    balance = settlement - BALANCE.size
+    if not parts & (HAS_SETTLEMENT | HAS_MOVEMENT) or balance < MIN_FULL_BYTES:
+        return ()
+    paid = BALANCE.unpack_from(record, balance)[0]
+    return (paid, SETTLEMENT.unpack_from(record, settlement)[4]) if parts & HAS_SETTLEMENT else (paid,)
 
 
 def _end(records: bytes | memoryview, start: int) -> int:

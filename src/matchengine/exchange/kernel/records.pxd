@@ -55,6 +55,14 @@ cdef packed struct BookUpdate:
     int64_t price, quantity
     uint64_t trade_id
 
+cdef packed struct PublicTrade:
+    uint64_t trade_id
+    int64_t price, quantity
+    uint64_t index
+    int64_t time
+    uint8_t taker_side
+    uint8_t reserved[7]
+
 # How an order was sent, and which parts its full reports have.
 cdef packed struct Description:
     uint8_t parts, ord_type, time_in_force, flags

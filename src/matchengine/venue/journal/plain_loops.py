@@ -14,18 +14,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import groupby
-from struct import Struct, pack
+from struct import pack
 from typing import Final
 
-from matchengine.exchange.full_reports import (
-    BALANCE,
-    HAS_MOVEMENT,
-    HAS_SETTLEMENT,
-    MIN_FULL_BYTES,
-    MOVEMENT,
-    SETTLEMENT,
-    SIZE_AT,
-)
+from matchengine.exchange.full_reports import MIN_FULL_BYTES, SEARCH_FIELDS, SIZE_AT, moved_assets
 from matchengine.exchange.layout import BOOK_UPDATE, TRADE
 from matchengine.exchange.types import MAX_INT64, ExecType, Side, UpdateAction
 from matchengine.venue.journal.records import (
@@ -47,8 +39,6 @@ from matchengine.venue.journal.records import (
     Step,
 )
 
-#: exec_type, instrument, account, order_id, cl_ord_id, trade_id, sequence, index, time
-_REPORT: Final = Struct("<B7xIIqQ8xq40xqqq")
 #: The longest record, in words.
 _MAX_WORDS: Final = 64
 _MASK: Final = 2**64 - 1
@@ -87,19 +77,19 @@ def _report_bytes(size: int) -> int:
 
 def _key(record: bytes, column: int) -> int:
     if column != REPORTS:
-        return int.from_bytes(record[4:8], "little")
-    _, _, account, _, _, _, sequence, _, _ = _REPORT.unpack_from(record)
+        return int(MARK.unpack(record)[0])
+    _, _, account, _, _, _, sequence, _, _ = SEARCH_FIELDS.unpack_from(record)
     return int(account) if sequence else UNNUMBERED
 
 
 def _trade_id(report: bytes) -> int:
-    return _REPORT.unpack_from(report)[5] if report[0] == _FILL else 0
+    return SEARCH_FIELDS.unpack_from(report)[5] if report[0] == _FILL else 0
 
 
 def _position(record: bytes, column: int) -> tuple[int, ...]:
     """The sequence, index and time of a report or a mark; empty for a book update."""
     if column == REPORTS:
-        return _REPORT.unpack_from(record)[6:]
+        return SEARCH_FIELDS.unpack_from(record)[6:]
     return () if record[0] else MARK.unpack(record)[2:]
 
 
@@ -183,11 +173,11 @@ def _mix(word: int) -> int:
     return word ^ word >> 31
 
 
-def partition(terms: bytes) -> list[bytes]:
+def partition(hashes: bytes) -> list[bytes]:
     """The fingerprints of hashes, which are their upper halves, in the partitions that their lowest bits name."""
     found = [bytearray() for _ in range(PARTITIONS)]
-    for at in range(0, len(terms) - 7, 8):
-        found[terms[at] % PARTITIONS] += terms[at + 4 : at + 8]
+    for at in range(0, len(hashes) - 7, 8):
+        found[hashes[at] % PARTITIONS] += hashes[at + 4 : at + 8]
     return [*map(bytes, found)]
 
 
@@ -291,7 +281,7 @@ class Runs:
     def _ids(self, record: bytes) -> tuple[int, int]:
         """The order id of a report, and the trade id of a report or an update; otherwise 0."""
         if self._column == REPORTS:
-            return _REPORT.unpack_from(record)[3], _trade_id(record)
+            return SEARCH_FIELDS.unpack_from(record)[3], _trade_id(record)
         return 0, BOOK_UPDATE.unpack(record)[7] if record[0] in _TRADED else 0
 
     def _bounds(self, block: list[bytes]) -> bytes:
@@ -314,7 +304,7 @@ class Runs:
         has_trades = False
         for record in run:
             if is_reports:
-                exec_type, _, account, order_id, cl_ord_id, *_ = _REPORT.unpack_from(record)
+                exec_type, _, account, order_id, cl_ord_id, *_ = SEARCH_FIELDS.unpack_from(record)
                 is_old = key != UNNUMBERED and order_id and not 0 < self.first_order_id <= order_id
                 if is_old:
                     yield term(OLD_ORDER, 0, order_id & _MASK)
@@ -337,21 +327,17 @@ def _is_within(match: Match, sequence: int, index: int, time: int) -> bool:
 
 
 def _moves(report: bytes, asset: int) -> bool:
-    parts = report[SIZE_AT + 2]
-    settlement = len(report) - MOVEMENT.size * bool(parts & HAS_MOVEMENT)
-    settlement -= SETTLEMENT.size * bool(parts & HAS_SETTLEMENT)
-    balance = settlement - BALANCE.size
-    if settlement == len(report) or balance < MIN_FULL_BYTES:
-        return False
-    received = SETTLEMENT.unpack_from(report, settlement)[4] if parts & HAS_SETTLEMENT else ANY
-    return asset in (ANY, BALANCE.unpack_from(report, balance)[0], received)
+    assets = moved_assets(report)
+    return bool(assets) if asset == ANY else asset in assets
 
 
 def select(records: bytes, match: Match) -> bytes:
     """The reports that match."""
     found = []
     for record in split(records):
-        exec_type, instrument, account, order_id, cl_ord_id, _, sequence, index, time = _REPORT.unpack_from(record)
+        exec_type, instrument, account, order_id, cl_ord_id, _, sequence, index, time = SEARCH_FIELDS.unpack_from(
+            record
+        )
         if (
             (match.key in (ANY, account) if sequence else match.key == UNNUMBERED)
             and _is_within(match, sequence, index, time)
@@ -378,7 +364,7 @@ def last_before(records: bytes, size: int) -> tuple[int, int]:
 def last_of_orders(records: bytes, last: dict[int, bytes]) -> None:
     """Replace the value of each order id in ``last`` by the last of the reports that tells the state of that order."""
     for record in split(records):
-        if (order_id := _REPORT.unpack_from(record)[3]) in last and record[0] != _BUST:
+        if (order_id := SEARCH_FIELDS.unpack_from(record)[3]) in last and record[0] != _BUST:
             last[order_id] = record
 
 
