@@ -59,6 +59,8 @@ cdef inline tuple encoded(const Index* index, Py_ssize_t block_bytes):
                     prefetch(records[number + last - first])
                     prefetch(records[number + last - first] + 64)
                     prefetch(records[number + last - first] + 128)
+                    prefetch(records[number + last - first] + 192)
+                    prefetch(records[number + last - first] + 256)
                 pack_record(&packer, records[number], size_of(records[number], column) // 8)
             end_packing(&packer, ends[blocks])
             add_terms(&terms, records + first, last - first, column)
