@@ -31,7 +31,7 @@ from benchmarks import (
 )
 from benchmarks.cluster import Plan
 from benchmarks.flow import ROOT, full_flow, generated_flow
-from benchmarks.pages import HEADLINES, Samples, headlines, rewrite, table
+from benchmarks.pages import Samples, filled, headlines, rewrite, table
 from benchmarks.releases import earlier_release
 from matchengine.cli.loop import run
 
@@ -113,8 +113,6 @@ def main(arguments: list[str]) -> None:
     options = parser.parse_args(arguments)
     if unknown := [part for part in options.parts if part not in PARTS]:
         parser.error(f"PART: {unknown[0]!r} is not one of {', '.join(PARTS)}")
-    if options.write and (quoted := [part for part, _, _ in HEADLINES.values() if part in options.parts]):
-        parser.error(f"--write: the README quotes the part {quoted[0]!r}, so only a run of all parts writes it")
     try:
         beside = earlier_release(options.beside) if options.beside else None
     except ValueError as error:
@@ -144,7 +142,7 @@ def main(arguments: list[str]) -> None:
         # The conditions at the top of the page remain those of the other parts.
         blocks = {part: f"{blocks[part]}\n\n{blocks['conditions']}" for part in options.parts}
     scaling = {part: blocks.pop(part) for part in SCALING if part in blocks}
-    readme = {} if options.parts else {"headlines": headlines(samples)}
+    readme = {"headlines": headlines(filled((ROOT / "docs/performance.md").read_text(), blocks))}
     pages = {"docs/performance.md": blocks, "docs/scaling.md": scaling, "README.md": readme}
     rewrite({ROOT / name: own for name, own in pages.items()})
     print(f"wrote {', '.join(name for name, own in pages.items() if own)}", file=sys.stderr)

@@ -6,6 +6,7 @@ import asyncio
 import os
 import time
 from collections.abc import Iterator
+from functools import partial
 from itertools import cycle, islice
 from unittest.mock import patch
 
@@ -15,13 +16,16 @@ from benchmarks.cluster import (
     Plan,
     Rows,
     batch_client,
+    compared,
     has_go_programs,
     running_cluster,
     submit_all,
     subscriber,
 )
-from benchmarks.flow import BATCH, FEE_ACCOUNT, ONE_ACCOUNT, VENUE, WITHOUT_BALANCES, engine_after
+from benchmarks.flow import BATCH, DEEP, FEE_ACCOUNT, LONE, ONE_ACCOUNT, VENUE, engine_after
 from benchmarks.pages import Figures
+from benchmarks.releases import THIS, Release
+from benchmarks.single_orders import closed_loop
 from matchengine.cluster.local import ClusterEngine
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES
 from matchengine.replication.client.client import Client
@@ -29,34 +33,35 @@ from matchengine.replication.client.client import Client
 
 async def cluster(plan: Plan) -> Rows:
     """Each figure on new nodes."""
+    yield VENUE, await compared(plan, partial(_throughput, plan, VENUE))
     with patch.dict(os.environ, MATCHENGINE_NODE_JOURNAL="off"):
         without_journal = await _throughput(plan, VENUE)
-    rate = await _throughput(plan, VENUE)
-    unfunded = await _compared(plan, WITHOUT_BALANCES)
-    cost = 100 * unfunded["messages/s"] / rate
-    yield VENUE, {"messages/s": rate, "% of the time without balances": cost, "with `--journal off`": without_journal}
-    yield WITHOUT_BALANCES, unfunded
-    yield ONE_ACCOUNT, await _compared(plan, ONE_ACCOUNT)
-    yield "one account, with TLS", {"messages/s": await _throughput(plan, ONE_ACCOUNT, tls=True)}
-    for name in (VENUE, ONE_ACCOUNT):
-        result = NEEDS_GO
-        if has_go_programs():
-            result = {"messages/s": await _throughput(plan, name, backend=ClusterEngine.HASHICORP)}
-        yield f"{name}, HashiCorp backend", result
+    yield f"{VENUE}, `--journal off`", without_journal
+    yield (
+        f"{VENUE}, HashiCorp backend",
+        await _throughput(plan, VENUE, backend=ClusterEngine.HASHICORP) if has_go_programs() else NEEDS_GO,
+    )
+    yield DEEP, await compared(plan, partial(_throughput, plan, DEEP))
+    yield LONE, await compared(plan, partial(_one_at_a_time, plan))
 
 
-async def _compared(plan: Plan, name: str) -> Figures:
-    """The rate of a flow that earlier releases can run as well."""
-    rate = await _throughput(plan, name)
-    if plan.beside is None:
-        return {"messages/s": rate}
-    return {"messages/s": rate} | plan.beside.compared(rate, await _throughput(plan, name, release=plan.beside))
+async def _throughput(plan: Plan, name: str, release: Release = THIS, **options) -> Figures:
+    preparation, batches = plan.load(name)
+    async with running_cluster(release=release, **options) as (nodes, _), batch_client(nodes, preparation) as client:
+        rate, _ = await _full_load(plan, client, batches)
+    return {"messages/s": rate}
 
 
-async def _throughput(plan: Plan, name: str, **options) -> float:
-    async with running_cluster(**options) as (nodes, _), batch_client(nodes, flow.settings(name)) as client:
-        rate, _ = await _full_load(plan, client, plan.flow.batches[name])
-    return rate
+async def _one_at_a_time(plan: Plan, release: Release) -> Figures:
+    preparation, batches = plan.load(LONE)
+    endless = cycle(batches)
+    async with running_cluster(release=release) as (nodes, _), batch_client(nodes, preparation) as client:
+
+        async def send(_number: int) -> None:
+            await (await client.submit(next(endless)))
+
+        figures = await closed_loop(plan, [send], "messages")
+    return {column: figures[column] for column in ("messages/s", "ms, median")}
 
 
 async def _full_load(plan: Plan, client: Client, batches: list[bytes]) -> tuple[float, int]:

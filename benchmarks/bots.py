@@ -12,9 +12,9 @@ from itertools import cycle
 from typing import NamedTuple
 from urllib.parse import parse_qsl
 
-from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, compared, has_go_programs
 from benchmarks.flow import SYMBOL
-from benchmarks.gateways import Gateway, compared, running_gateway
+from benchmarks.gateways import Gateway, running_gateway
 from benchmarks.pages import Figures
 from benchmarks.releases import THIS, Release
 from benchmarks.web_clients import Requests, Stream, signed

@@ -12,9 +12,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from subprocess import PIPE, Popen
 
-from benchmarks.flow import ROOT, SYMBOL, Flow
-from benchmarks.pages import Figures, Result
-from benchmarks.releases import Release
+from benchmarks.deep_flow import deep_flow
+from benchmarks.flow import DEEP, ROOT, SYMBOL, Flow, settings
+from benchmarks.pages import RATIO, Figures, Result
+from benchmarks.releases import THIS, Release
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine, LocalCluster, engine_of
 from matchengine.cluster.processes import ChildProcess, NodeProcess, free_addresses, node_command
@@ -30,6 +31,10 @@ GO_PROGRAMS = ROOT / "build" / "engine"
 NEEDS_GO = "needs Go"
 BACKENDS = {"native backend": ClusterEngine.MATCHENGINE, "HashiCorp backend": ClusterEngine.HASHICORP}
 Rows = AsyncIterator[tuple[str, Result]]
+
+
+class UnsupportedError(RuntimeError):
+    """A release cannot take a load.  That is an error for this version, and an empty cell for an earlier one."""
 
 
 @dataclass(frozen=True)
@@ -54,6 +59,24 @@ class Plan:
         """For figures that vary little from call to call."""
         return replace(self, seconds=self.seconds / 2)
 
+    def load(self, name: str) -> tuple[list[bytes], list[bytes]]:
+        """The batches that prepare the flow of this name, and those that are measured."""
+        book, batches = deep_flow(self.resting_orders) if name == DEEP else ([], self.flow.batches[name])
+        return settings(name) + book, batches
+
+
+async def compared(plan: Plan, measure: Callable[[Release], Awaitable[Figures]]) -> Figures:
+    """The figures of this version, and directly afterwards the rate of the release beside it."""
+    figures = await measure(THIS)
+    if plan.beside is None:
+        return figures
+    try:
+        its_figures = await measure(plan.beside)
+    except UnsupportedError:
+        return figures
+    rate = next(iter(figures))
+    return figures | {plan.beside.name: its_figures[rate], RATIO: 100 * figures[rate] / its_figures[rate]}
+
 
 def has_go_programs() -> bool:
     """Whether ``make engine`` has built them."""
@@ -71,7 +94,7 @@ async def running_cluster(
     tls: bool = False,
     order_entry: bool = False,
     nonvoters: int = 0,
-    release: Release | None = None,
+    release: Release = THIS,
 ) -> AsyncIterator[tuple[LocalCluster, ExchangeClient]]:
     """Three new voters with one instrument, and a client of theirs; everything is gone afterwards.
 
@@ -80,7 +103,7 @@ async def running_cluster(
     with work_directory(None) as directory:
         certificates = _certify(directory / "certificates") if tls else None
         cluster = LocalCluster(3, directory, backend, order_entry=order_entry, certificates=certificates)
-        if release is not None:
+        if release is not THIS:
             cluster.nodes = [_ReleasedNode(release, node, directory) for node in cluster.nodes]
         try:
             await cluster.start()
@@ -142,13 +165,13 @@ async def subscriber(*arguments: str) -> AsyncIterator[Callable[[], Awaitable[Fi
 
 
 @asynccontextmanager
-async def batch_client(cluster: LocalCluster, settings: list[bytes]) -> AsyncIterator[Client]:
-    """A client that has sent the settings, but for the first instrument, which every cluster has.
+async def batch_client(cluster: LocalCluster, preparation: list[bytes]) -> AsyncIterator[Client]:
+    """A client that has sent the preparation, but for the first instrument, which every cluster has.
 
     It puts batches of any kind into the log, also at earlier releases.  An ExchangeClient packs no text ids.
     """
     async with Client(cluster.addresses, tls=cluster.tls) as client:
-        await submit_all(client, settings[1:])
+        await submit_all(client, preparation[1:])
         yield client
 
 

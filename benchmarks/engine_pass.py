@@ -1,6 +1,6 @@
 """One pass of a new matching engine: engine_pass.py SETTINGS [--recorded] < BATCHES
 
-Standard input has batches, each behind its size as a u32.  The first SETTINGS of them are not measured.  Prints what
+Standard input has batches, each after its size as a u32.  The first SETTINGS of them are not measured.  Prints what
 the others have cost, as JSON.  Earlier releases run this file too, so it uses only names that they have.
 """
 
@@ -34,9 +34,12 @@ def main(settings: int, *, is_recorded: bool) -> None:
 
     execute(batches[:settings])
     bytes_before, cpu_before, began = resident_bytes(), time.process_time(), time.perf_counter()
-    execute(batches[settings:])
+    # The last batch of a flow may empty the books.
+    execute(batches[settings:-1])
+    open_orders, _, _ = engine.totals()
+    execute(batches[-1:])
     cost = {"wall_s": time.perf_counter() - began, "cpu_s": time.process_time() - cpu_before}
-    open_orders, _, trades = engine.totals()
+    open_orders, trades = max(open_orders, engine.totals()[0]), engine.totals()[2]
     print(json.dumps(cost | {"bytes": resident_bytes() - bytes_before, "open_orders": open_orders, "trades": trades}))
 
 

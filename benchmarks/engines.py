@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 import json
 import subprocess
+from functools import partial
 
 from benchmarks import flow
-from benchmarks.cluster import Plan, Rows
+from benchmarks.cluster import Plan, Rows, compared
 from benchmarks.pages import Figures
 from benchmarks.releases import THIS, Release
 
 _PASS = str(flow.ROOT / "benchmarks" / "engine_pass.py")
-_RECORDED = "recorded, as in a node"
 _DRIVER = str(flow.ROOT / "benchmarks" / "exchange_core" / "Driver.java")
 _JARS = flow.ROOT / "build" / "exchange-core"
 #: exchange-core's libraries were written for Java 8, and reach into these packages.
@@ -21,28 +21,24 @@ _JAVA = ("java", "-XX:+UseParallelGC", "-Xms1g", *(f"--add-opens=java.base/{each
 
 
 async def speed(plan: Plan) -> Rows:
-    """One pass of the flow, in CPU time."""
-    rows: dict[str, Figures] = {}
-    trades = {}
-    for name, batches in plan.flow.batches.items():
-        messages, settings = len(batches) * flow.BATCH, flow.settings(name)
-        ours = await _engine_pass(THIS, settings, batches)
-        figures = {"messages/s": messages / ours["cpu_s"]}
-        if plan.beside is not None and name != flow.VENUE:
-            theirs = await _engine_pass(plan.beside, settings, batches)
-            if theirs["trades"] != ours["trades"]:
-                raise RuntimeError(f"{name}: {plan.beside.name} has {theirs['trades']} trades, not {ours['trades']}")
-            figures |= plan.beside.compared(figures["messages/s"], messages / theirs["cpu_s"])
-        recorded = await _engine_pass(THIS, settings, batches, "--recorded")
-        rows[name] = figures | {_RECORDED: messages / recorded["cpu_s"]}
-        trades[name] = ours["trades"]
-    if trades[flow.VENUE] != trades[flow.WITHOUT_BALANCES]:
-        raise RuntimeError(f"balances have changed the trades: {trades}")
-    funded, unfunded = rows[flow.VENUE], rows[flow.WITHOUT_BALANCES]
-    funded["% of the time without balances"] = 100 * unfunded["messages/s"] / funded["messages/s"]
-    funded["recorded, % of the time without"] = 100 * unfunded[_RECORDED] / funded[_RECORDED]
-    for row in rows.items():
-        yield row
+    """One pass of each flow through a recorded engine, in CPU time."""
+    for name in (flow.VENUE, flow.DEEP, flow.LONE):
+        yield name, await compared(plan, partial(_recorded_pass, plan, name, {}))
+
+
+async def _recorded_pass(plan: Plan, name: str, trades: dict[str, float], release: Release) -> Figures:
+    """``trades`` collects those of each release, because only equal work can be compared."""
+    preparation, batches = plan.load(name)
+    messages = len(batches) * (1 if name == flow.LONE else flow.BATCH)
+    cost = await _engine_pass(release, preparation, batches, "--recorded")
+    trades[release.name] = cost["trades"]
+    if len(set(trades.values())) > 1:
+        raise RuntimeError(f"{name}: the releases differ in their trades: {trades}")
+    return {
+        "messages/s": messages / cost["cpu_s"],
+        "resting orders": cost["open_orders"],
+        "messages for a trade": messages / cost["trades"],
+    }
 
 
 async def exchange_core(plan: Plan) -> Rows:

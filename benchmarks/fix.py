@@ -10,9 +10,9 @@ import time
 from collections import deque
 from functools import partial
 
-from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, compared, has_go_programs
 from benchmarks.flow import SYMBOL
-from benchmarks.gateways import compared, running_gateway
+from benchmarks.gateways import running_gateway
 from benchmarks.pages import Figures
 from benchmarks.releases import THIS, Release
 from matchengine.cluster.local import ClusterEngine

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from functools import cache, partial
 from itertools import chain, islice
 from pathlib import Path
+from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -24,7 +25,7 @@ from matchengine.tools.replay.flash import load_flash
 
 ROOT = Path(__file__).resolve().parents[1]
 SYMBOL = "BENCH"
-VENUE, WITHOUT_BALANCES, ONE_ACCOUNT = "a venue", "a venue without balances", "one account"
+VENUE, DEEP, LONE, ONE_ACCOUNT = "a venue", "a venue with deep books", "lone orders", "one account"
 #: Messages in a batch; the attributes of an order do not count.
 BATCH = 1_000
 ACCOUNTS = range(1, 1_001)
@@ -38,11 +39,13 @@ _CASH, _CENTS, _SHARES = 1, 10**15, 10**10
 FEE_ACCOUNT = 0
 
 #: Of so many orders of a venue that may rest, one is a stop order and one an iceberg.
-_SPECIAL = 50
+SPECIAL, _STOP, _ICEBERG = 50, 0, 1
 #: How far a stop price is from the order's limit, in ticks.
 _STOP_DISTANCE = 500
-_PREVENT_SELF_TRADE = SelfTrade.CANCEL_OLDEST * OrderFlag.SELF_TRADE
+PREVENT_SELF_TRADE = SelfTrade.CANCEL_OLDEST * OrderFlag.SELF_TRADE
+_LONE_MESSAGES = 50_000
 
+_T = TypeVar("_T")
 _order = partial(
     CommandRecord, CommandType.NEW, ord_type=OrdType.LIMIT, time_in_force=TimeInForce.GTC, instrument=1, account=1
 )
@@ -50,10 +53,10 @@ _order = partial(
 
 @dataclass(frozen=True)
 class Flow:
-    """The same messages twice, in full batches.  They leave empty books, so they can repeat."""
+    """The same messages in three forms.  The full batches leave empty books, so they can repeat."""
 
     name: str
-    #: Of VENUE, of WITHOUT_BALANCES, which are the same, and of ONE_ACCOUNT.
+    #: Of VENUE and of ONE_ACCOUNT; LONE has the first messages of the venue, each in a batch of its own.
     batches: dict[str, list[bytes]]
 
 
@@ -61,16 +64,16 @@ def full_flow(data: Path) -> Flow:
     """The published flow if the test data is there, or else a generated one of its size."""
     path = data / "flash" / "normal.bin.xz"
     if path.exists():
-        return _kept("normal", lambda: _flow("`normal`", load_flash(path).workload.commands))
-    return _kept("generated", lambda: generated_flow(1_000_000))
+        return kept("normal", lambda: _flow("`normal`", load_flash(path).workload.commands))
+    return kept("generated", lambda: generated_flow(1_000_000))
 
 
-def _kept(name: str, make: Callable[[], Flow]) -> Flow:
-    """A flow takes many seconds to make, so it is kept in build/ until this file changes."""
-    digest = hashlib.sha256(Path(__file__).read_bytes()).digest()
+def kept(name: str, make: Callable[[], _T]) -> _T:
+    """A flow takes many seconds to make, so it is kept in build/ until the code of the flows changes."""
+    digest = hashlib.sha256(b"".join(map(Path.read_bytes, sorted(Path(__file__).parent.glob("*flow.py"))))).digest()
     path = ROOT / "build" / "flows" / name
-    if path.exists() and (kept := path.read_bytes()).startswith(digest):
-        return pickle.loads(memoryview(kept)[len(digest) :])
+    if path.exists() and (stored := path.read_bytes()).startswith(digest):
+        return pickle.loads(memoryview(stored)[len(digest) :])
     flow = make()
     path.parent.mkdir(parents=True, exist_ok=True)
     unfinished = path.with_suffix(".new")
@@ -104,11 +107,12 @@ def _flow(name: str, commands: bytes) -> Flow:
     parts = [commands[start : start + size] for start in range(0, len(commands) - size + 1, size)][:-1]
     cancels = [CommandRecord(CommandType.CANCEL_ALL, account=account).pack() for account in ACCOUNTS]
     last = codec.pack_batch(b"".join(cancels))
-    venue = [*(_text_batch(map(_at_a_venue, codec.unpack_commands(part))) for part in parts), last]
-    return Flow(name, {VENUE: venue, WITHOUT_BALANCES: venue, ONE_ACCOUNT: [*map(codec.pack_batch, parts), last]})
+    venue = [*(text_batch(map(_at_a_venue, codec.unpack_commands(part))) for part in parts), last]
+    lone = [text_batch([_at_a_venue(command)]) for command in islice(codec.unpack_commands(commands), _LONE_MESSAGES)]
+    return Flow(name, {VENUE: venue, LONE: lone, ONE_ACCOUNT: [*map(codec.pack_batch, parts), last]})
 
 
-def _instruments_of(account: int) -> range:
+def instruments_of(account: int) -> range:
     """The four instruments of a venue in which an account trades."""
     return VENUE_INSTRUMENTS[account % 4 :: 4]
 
@@ -116,30 +120,34 @@ def _instruments_of(account: int) -> range:
 def _at_a_venue(command: CommandRecord) -> tuple[CommandRecord, str]:
     """The command as a venue gets it, and the text of a new id.  The order's id decides all that is added."""
     name = command.orig_cl_ord_id or command.cl_ord_id
-    account, text = ACCOUNTS[name % len(ACCOUNTS)], _text(name)
+    account, text = ACCOUNTS[name % len(ACCOUNTS)], text_id(name)
     number = number_of(text)
-    instrument, kind = _instruments_of(account)[number % 4], number // 4 % _SPECIAL
-    is_stop, is_iceberg = kind == 0, kind == 1
+    instrument, kind = instruments_of(account)[number % 4], number // 4 % SPECIAL
     command = replace(command, account=account, instrument=instrument)
     if command.type != CommandType.NEW:
-        # An amendment names self-trade prevention anew, but below machine level 7 that of a waiting stop must not.
-        prevention = _PREVENT_SELF_TRADE if command.type == CommandType.REPLACE and not is_stop else 0
+        # An amendment names self-trade prevention anew; a waiting stop keeps its own.
+        prevention = PREVENT_SELF_TRADE if command.type == CommandType.REPLACE and kind != _STOP else 0
         return replace(command, orig_cl_ord_id=number, flags=command.flags | prevention), ""
-    command = replace(command, cl_ord_id=number, flags=_PREVENT_SELF_TRADE)
-    if is_stop and command.time_in_force == TimeInForce.GTC:
-        stop_price = command.price + (_STOP_DISTANCE if command.side == Side.BUY else -_STOP_DISTANCE)
-        command = replace(command, ord_type=OrdType.STOP_LIMIT, attributes=Attributes(stop_price=stop_price))
-    elif is_iceberg and command.time_in_force == TimeInForce.GTC:
-        command = replace(command, attributes=Attributes(display_quantity=1 + command.quantity // 4))
-    return command, text
+    command = replace(command, cl_ord_id=number, flags=PREVENT_SELF_TRADE)
+    return with_attributes(command, kind) if command.time_in_force == TimeInForce.GTC else command, text
 
 
-def _text(name: int) -> str:
+def with_attributes(order: CommandRecord, kind: int) -> CommandRecord:
+    """The order as a stop order, as an iceberg or unchanged, by its kind, which is below SPECIAL."""
+    if kind == _STOP:
+        stop_price = order.price + (_STOP_DISTANCE if order.side == Side.BUY else -_STOP_DISTANCE)
+        return replace(order, ord_type=OrdType.STOP_LIMIT, attributes=Attributes(stop_price=stop_price))
+    if kind == _ICEBERG:
+        return replace(order, attributes=Attributes(display_quantity=1 + order.quantity // 4))
+    return order
+
+
+def text_id(name: int) -> str:
     """A client id of 16 characters.  With UUIDs, a full batch would be too large."""
     return f"ORD-{name:012}"
 
 
-def _text_batch(commands: Iterable[tuple[CommandRecord, str]]) -> bytes:
+def text_batch(commands: Iterable[tuple[CommandRecord, str]]) -> bytes:
     records, texts = [], []
     for command, text in commands:
         records.append(command.pack())
@@ -173,11 +181,11 @@ def settings(name: str) -> list[bytes]:
     records += [
         codec.pack_setting(CommandType.SET_LIMIT, limit, _MAX_SIZE, instrument, account)
         for account in ACCOUNTS
-        for instrument in _instruments_of(account)
+        for instrument in instruments_of(account)
         for limit in (Limit.MAX_ORDER_QUANTITY, Limit.MAX_ORDER_AMOUNT, Limit.MAX_POSITION)
     ]
-    batches = listings(VENUE_INSTRUMENTS) + [codec.pack_batch(b"".join(part), KIND_RULES) for part in _parts(records)]
-    return batches + _money() if name == VENUE else batches
+    batches = listings(VENUE_INSTRUMENTS) + [codec.pack_batch(b"".join(part), KIND_RULES) for part in parts_of(records)]
+    return batches + _money()
 
 
 def _money() -> list[bytes]:
@@ -189,24 +197,24 @@ def _money() -> list[bytes]:
     deposits = (
         FundingRequest(MovementKind.DEPOSIT, "bank", account=account, asset=asset, amount=amount)
         for account in ACCOUNTS
-        for asset, amount in ((_CASH, _CENTS), *((_CASH + number, _SHARES) for number in _instruments_of(account)))
+        for asset, amount in ((_CASH, _CENTS), *((_CASH + number, _SHARES) for number in instruments_of(account)))
     )
-    return [*batches, *map(pack_funding, _parts(deposits))]
+    return [*batches, *map(pack_funding, parts_of(deposits))]
 
 
 @cache
 def large_book(orders: int) -> list[bytes]:
     """Orders at 100 prices in each instrument; bids are below all offers."""
-    parts = _parts(_resting_order(name).pack() for name in range(1, orders + 1))
+    parts = parts_of(_resting_order(name).pack() for name in range(1, orders + 1))
     return [codec.pack_batch(b"".join(part)) for part in parts]
 
 
 @cache
 def large_book_with_texts(orders: int) -> list[bytes]:
     """The same with texts as client ids, in smaller batches that have room for them."""
-    texts = ((name, _text(name)) for name in range(1, orders + 1))
+    texts = ((name, text_id(name)) for name in range(1, orders + 1))
     commands = ((replace(_resting_order(name), cl_ord_id=number_of(text)), text) for name, text in texts)
-    return [*map(_text_batch, _parts(commands, BATCH // 2))]
+    return [*map(text_batch, parts_of(commands, BATCH // 2))]
 
 
 def _resting_order(name: int) -> CommandRecord:
@@ -225,6 +233,6 @@ def engine_after(*batches: Iterable[bytes]) -> MatchingEngine:
     return engine
 
 
-def _parts(things: Iterable, size: int = BATCH) -> Iterator[list]:
+def parts_of(things: Iterable, size: int = BATCH) -> Iterator[list]:
     remaining = iter(things)
     return iter(lambda: [*islice(remaining, size)], [])

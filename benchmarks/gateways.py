@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from benchmarks.cluster import Plan, running_cluster
+from benchmarks.cluster import Plan, UnsupportedError, running_cluster
 from benchmarks.pages import Figures
 from benchmarks.releases import THIS, Release
 from benchmarks.single_orders import Caller, closed_loop
@@ -21,10 +21,6 @@ from matchengine.venue.client.exchange import ExchangeClient
 _CPU_FIELDS = (11, 12)
 
 P = TypeVar("P", bound=asyncio.Protocol)
-
-
-class UnsupportedError(RuntimeError):
-    """The gateway cannot take a load.  That is an error for this version, and an empty cell for an earlier one."""
 
 
 @dataclass
@@ -80,7 +76,7 @@ async def running_gateway(
 ) -> AsyncIterator[Gateway]:
     """The command with these arguments; everything is gone afterwards."""
     (address,) = free_addresses(1)
-    async with running_cluster(backend, release=None if release is THIS else release) as (cluster, client):
+    async with running_cluster(backend, release=release) as (cluster, client):
         options = ("--listen", address, "--addresses", ",".join(cluster.addresses))
         command = release.python("-m", "matchengine.cli.main", *arguments, *options)
         process = ChildProcess("gateway", command, cluster.nodes[0].log.with_name("gateway.log"))
@@ -92,16 +88,3 @@ async def running_gateway(
             process.kill()
             for transport in gateway.transports:
                 transport.close()
-
-
-async def compared(plan: Plan, measure: Callable[[Release], Awaitable[Figures]]) -> Figures:
-    """The figures of this version, and directly afterwards the rate of the release beside it."""
-    figures = await measure(THIS)
-    if plan.beside is None:
-        return figures
-    try:
-        its_figures = await measure(plan.beside)
-    except UnsupportedError:
-        return figures
-    rate = next(iter(figures))
-    return figures | plan.beside.compared(figures[rate], its_figures[rate])

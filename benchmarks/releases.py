@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from benchmarks.flow import ROOT
-from benchmarks.pages import Figures
 
 
 @dataclass(frozen=True)
@@ -22,10 +21,6 @@ class Release:
     def python(self, *arguments: str) -> list[str]:
         """The command that runs its Python on its source."""
         return ["env", f"PYTHONPATH={self.directory / 'src'}", self.interpreter, "-P", *arguments]
-
-    def compared(self, rate: float, its_rate: float) -> Figures:
-        """The columns for its rate, and for the ratio of ours to it."""
-        return {self.name: its_rate, "% of that": 100 * rate / its_rate}
 
 
 THIS = Release("matchengine", ROOT, sys.executable)

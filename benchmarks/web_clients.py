@@ -12,7 +12,7 @@ import re
 import struct
 import time
 
-from benchmarks.gateways import UnsupportedError
+from benchmarks.cluster import UnsupportedError
 
 _LENGTH = re.compile(rb"(?i)\r\ncontent-length: (\d+)")
 _END_OF_HEAD = b"\r\n\r\n"

@@ -8,23 +8,21 @@ import sys
 
 import pytest
 from benchmarks import __main__ as bench
-from benchmarks import flow, pages, releases
+from benchmarks import deep_flow, flow, pages, releases
 from tests.docs.page_blocks import ROOT
 
 from matchengine.exchange.codec import CommandType, unpack_batch
 from matchengine.exchange.layout import MAX_BATCH_BYTES
-from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
 
 
-@pytest.mark.parametrize(("name", "level"), [(flow.WITHOUT_BALANCES, 6), (flow.VENUE, NEWEST_LEVEL)])
-def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule(name, level):
-    *batches, last = flow.generated_flow(5_000).batches[name]
+def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule():
+    *batches, last = flow.generated_flow(5_000).batches[flow.VENUE]
     assert max(map(len, batches)) <= MAX_BATCH_BYTES
     assert {len(unpack_batch(batch)) for batch in [*batches, last]} == {flow.BATCH}
-    venue = MatchingEngine(level=level)
-    for batch in [*flow.settings(name), *batches]:
+    venue = MatchingEngine()
+    for batch in [*flow.settings(flow.VENUE), *batches]:
         venue.execute(batch, 0)
     assert set(venue.reasons()) == {Reason.UNKNOWN_ORDER, Reason.IOC_REMAINDER, Reason.SELF_TRADE_PREVENTED}
     news = [command for batch in batches for command in unpack_batch(batch) if command.type == CommandType.NEW]
@@ -34,9 +32,29 @@ def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule(name, level):
     assert any(new.attributes and new.attributes.display_quantity for new in resting)
     for instrument in flow.VENUE_INSTRUMENTS:
         positions = filter(None, (venue.position(account, instrument) for account in flow.ACCOUNTS))
-        assert any((position.quote_fees if name == flow.VENUE else position.fees) > 0 for position in positions)
+        assert any(position.quote_fees > 0 for position in positions)
     venue.execute(last, 0)
     assert venue.totals()[0] == 0
+
+
+def test_the_deep_flow_keeps_its_books_and_its_trades_when_it_repeats():
+    book, batches = deep_flow.deep_flow(10_000)
+    assert max(map(len, book + batches)) <= MAX_BATCH_BYTES
+    assert [len(unpack_batch(batch)) for batch in batches] == [flow.BATCH] * 20
+    venue = flow.engine_after(flow.settings(flow.DEEP), book)
+    assert venue.totals() == (10_000, 10_000, 0)
+    for batch in batches * 3:
+        before = venue.totals()[2]
+        venue.execute(batch, 0)
+        resting, _, trades = venue.totals()
+        assert resting == pytest.approx(10_000, rel=0.01)
+        assert trades - before == pytest.approx(flow.BATCH / 5, rel=0.15)
+    assert not venue.reasons()
+
+
+def test_a_ratio_has_its_range():
+    rounds = [{"orders/s": 30, "old": old, pages.RATIO: 3000 / old} for old in (10, 20, 30)]
+    assert pages.table({"ours": rounds}).endswith("| ours | 30.0 (30.0 to 30.0) | 20.0 | 150 (100 to 300) |")
 
 
 def test_a_table_has_medians_and_says_what_was_not_run():
@@ -62,9 +80,10 @@ def test_pages_are_written_together_or_not_at_all(tmp_path):
     assert page.read_text() == old.replace("old", "\nnew\n")
 
 
-def test_one_part_is_written_with_its_own_conditions(tmp_path, monkeypatch, capsys):
+def test_one_part_is_written_with_its_own_conditions_and_its_headline(tmp_path, monkeypatch):
     async def part(_plan):
-        yield "a row", {"calls/s": 7}
+        yield "native backend", {"ms": 7}
+        yield "HashiCorp backend", "needs Go"
 
     names = ("docs/performance.md", "docs/scaling.md", "README.md")
     (tmp_path / "docs").mkdir()
@@ -73,14 +92,12 @@ def test_one_part_is_written_with_its_own_conditions(tmp_path, monkeypatch, caps
     monkeypatch.setattr(bench, "ROOT", tmp_path)
     monkeypatch.setattr(bench, "full_flow", lambda _data: flow.generated_flow(0))
     monkeypatch.setattr(bench, "run", asyncio.run)
-    monkeypatch.setitem(bench.PARTS, "store", part)
-    bench.main(["store", "--rounds", "2", "--write"])
+    monkeypatch.setitem(bench.PARTS, "failover", part)
+    bench.main(["failover", "--rounds", "2", "--write"])
     before, after = ({n: b for name in names for n, b in blocks_of(root / name).items()} for root in (ROOT, tmp_path))
-    assert [name for name in before if before[name] != after[name]] == ["store"]
-    assert "| a row | 7.0 (7.0 to 7.0) |\n\nMeasured on " in after["store"] and "Rounds: 2." in after["store"]
-    with pytest.raises(SystemExit, match="2"):
-        bench.main(["fix", "--write"])
-    assert "the README quotes the part 'fix'" in capsys.readouterr().err
+    assert [name for name in before if before[name] != after[name]] == ["failover", "headlines"]
+    assert "| native backend | 7.0 (7.0 to 7.0) |" in after["failover"] and "Rounds: 2." in after["failover"]
+    assert "acknowledged order | 7.0 ms | not run: needs Go |" in after["headlines"]
 
 
 def blocks_of(page):
@@ -93,11 +110,9 @@ def test_the_pages_have_a_place_for_each_part():
 
 
 def test_the_readme_has_the_figures_of_the_page_for_both_backends():
-    blocks, headlines = blocks_of("docs/performance.md"), blocks_of("README.md")["headlines"]
-    for words, (part, _, rows) in pages.HEADLINES.items():
-        cells = re.search(rf"\| {words} \|(.*)\|", headlines)[1].split("|")
-        for row, cell in zip(rows, cells, strict=True):
-            assert cell.split()[0] in re.search(rf"\| {row} \|(.*)", blocks[part])[1].split()
+    expected = pages.headlines((ROOT / "docs/performance.md").read_text())
+    # The first line has the cores of the machine that wrote it.
+    assert blocks_of("README.md")["headlines"].strip().splitlines()[1:] == expected.splitlines()[1:]
 
 
 @pytest.mark.parametrize(
@@ -131,6 +146,5 @@ def test_the_parts_run():
     printed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
     assert re.findall(r"^(\w+)\n\| ", printed, re.MULTILINE) == parts
     assert printed.count(f"| {ROOT.name} | % of that |") == 5
-    assert printed.count("| % of the time without balances |") == 2
     for _, _, (row, _) in pages.HEADLINES.values():
         assert re.search(rf"^\| {row} \| [1-9]", printed, re.MULTILINE)
