@@ -276,8 +276,8 @@ def count_full_reports(records: bytes | memoryview) -> int:
 def moved_assets(record: bytes) -> tuple[int, ...]:
     """The assets that a settlement or a movement in one whole record has moved; it unpacks nothing else."""
     parts = record[_PARTS_AT]
-    settlement = len(record) - MOVEMENT.size * bool(parts & HAS_MOVEMENT)
-    settlement -= SETTLEMENT.size * bool(parts & HAS_SETTLEMENT)
+    end = len(record) - FEE_ROUNDING.size * bool(parts & HAS_FEE_ROUNDING)
+    settlement = end - MOVEMENT.size * bool(parts & HAS_MOVEMENT) - SETTLEMENT.size * bool(parts & HAS_SETTLEMENT)
     balance = settlement - BALANCE.size
     if not parts & (HAS_SETTLEMENT | HAS_MOVEMENT) or balance < MIN_FULL_BYTES:
         return ()

@@ -91,3 +91,10 @@ def test_reports_are_selected_by_the_assets_that_they_move(module):
     for asset, expected in {ANY: [BUY, FEE, SELL, BUST], USD: [BUY, FEE, SELL, BUST], ACME: [BUY, SELL], 3: []}.items():
         found = module.select(runs.read(ANY, 0, 99), Match(key=ANY, asset=asset))
         assert found == b"".join(each.pack() for each in expected)
+
+
+@pytest.mark.parametrize("module", [loops, plain_loops], ids=["chosen", "plain"])
+def test_a_fee_rounding_after_the_balances_hides_no_asset(module):
+    fill, bust = (replace(each, fee=1, position=1, fee_rounding=3).pack() for each in (BUY, BUST))
+    for asset, expected in {ANY: fill + bust, USD: fill + bust, ACME: fill, 0: b"", 3: b""}.items():
+        assert module.select(fill + bust, Match(key=ANY, asset=asset)) == expected

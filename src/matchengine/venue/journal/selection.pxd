@@ -3,7 +3,7 @@
 from libc.stdint cimport int64_t, uint8_t, uint64_t
 from libc.string cimport memcpy, memset
 
-from matchengine.exchange.kernel.codes cimport BUY, CROSSED, HAS_MOVEMENT, HAS_SETTLEMENT, SELL
+from matchengine.exchange.kernel.codes cimport BUY, CROSSED, HAS_FEE_ROUNDING, HAS_MOVEMENT, HAS_SETTLEMENT, SELL
 from matchengine.exchange.kernel.records cimport (
     BookUpdate, FullReport, Movement, PublicTrade, Report, ReportedBalance, Settlement, Sum, add_to, integer_of,
     uint128_t,
@@ -33,8 +33,8 @@ cdef inline bint _is_within(const Range* wanted, const Position* position) noexc
 cdef inline bint _moves(Record record, int64_t asset) noexcept:
     cdef uint8_t parts = (<const FullReport*> record).description.parts
     cdef bint is_settled = parts & HAS_SETTLEMENT != 0, has_movement = parts & HAS_MOVEMENT != 0
-    cdef Py_ssize_t settlement = size_of(record, REPORTS) - sizeof(Movement) * has_movement
-    settlement -= sizeof(Settlement) * is_settled
+    cdef Py_ssize_t end = size_of(record, REPORTS) - sizeof(uint64_t) * (parts & HAS_FEE_ROUNDING != 0)
+    cdef Py_ssize_t settlement = end - sizeof(Movement) * has_movement - sizeof(Settlement) * is_settled
     cdef Py_ssize_t balance = settlement - sizeof(ReportedBalance)
     if not (is_settled or has_movement) or balance < min_size(REPORTS):
         return False
