@@ -136,6 +136,16 @@ def test_an_account_with_few_orders_cancels_them_at_once():
 
 
 @needs_kernel
+def test_a_mass_cancel_skips_the_instruments_in_which_the_account_has_no_orders():
+    engine = listed(MatchingEngine(), 70)
+    engine.execute(batch(*(new(name, BUY, 5, name, account=2) for name in range(1, 1000))), 0)
+    run(engine, *(new(number, BUY, 5, 100, instrument=number) for number in (70, 2, 66)))
+    steps, answer = in_steps(engine, batch(COMMAND.pack(CommandType.CANCEL_ALL, 0, 0, 0, 0, 1, *(5 * (0,)))), 10)
+    assert [report.cl_ord_id for report in reports(answer)] == [2, 66, 70, 0]
+    assert steps < 10
+
+
+@needs_kernel
 def test_what_comes_and_goes_leaves_no_room_taken():
     engine, chance, sizes = listed(MatchingEngine()), random.Random(5), []
     run(engine, new(1, SELL, 5, 10**6), new(2, BUY, 5, 1))

@@ -1,10 +1,11 @@
 # Ends many orders: those of one account, of all, or for the day.  First those in the books, then the waiting stops,
 # then the hidden orders.
 #
-# The reports come in the order of the queues, so it walks through those.  It stops behind the last order that can be
-# meant, and so at once if there is none.
+# The reports come in the order of the queues, so it walks through those.  It skips the instruments in which the account
+# has no orders, and stops after the last order that can be meant.
 
 from libc.stdint cimport uint8_t, uint32_t
+from libc.string cimport memset
 
 from matchengine.exchange.kernel cimport book, report, rules
 from matchengine.exchange.kernel.codes cimport *
@@ -13,7 +14,13 @@ from matchengine.exchange.kernel.state cimport *
 
 cdef inline void begin(State* state, uint32_t account, uint32_t instrument, uint8_t side) noexcept:
     """``account`` is a slot.  0 stands for all accounts, all instruments, and both sides."""
-    state.mass_cancel = MassCancel(account, instrument, side, False, 0, 0, 0)
+    cdef MassCancel* task = &state.mass_cancel
+    memset(task, 0, sizeof(MassCancel))
+    task.account, task.instrument, task.side = account, instrument, side
+    if account and not instrument:
+        task.unsurveyed = account_at(state, account).newest_order
+    else:
+        memset(task.instruments, 0xFF, sizeof(task.instruments))
     state.tasks |= CANCELING
 
 
@@ -26,6 +33,11 @@ cdef inline void go_on(State* state) noexcept:
     cdef MassCancel* task = &state.mass_cancel
     cdef uint32_t slot = task.order
     cdef Order* order = order_at(state, slot)
+    if task.unsurveyed:
+        order = order_at(state, task.unsurveyed)
+        task.instruments[order.kind] |= 1ULL << order.instrument % 64
+        task.unsurveyed = order.older
+        return
     if not _may_find_more(state) or (not slot and not _open_next_list(state)):
         _finish(state)
         return
@@ -57,7 +69,9 @@ cdef inline bint _open_next_list(State* state) noexcept:
     if task.lists == KINDS * instruments:
         return False
     cdef const Instrument* instrument = instrument_at(state, task.instrument or task.lists % instruments + 1)
-    task.order = book.first_of(state, instrument, task.lists // instruments, 0)
+    cdef uint8_t kind = task.lists // instruments
+    if task.instruments[kind] >> instrument.number % 64 & 1:
+        task.order = book.first_of(state, instrument, kind, 0)
     task.lists += 1
     return True
 

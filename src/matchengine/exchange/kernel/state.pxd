@@ -215,6 +215,9 @@ cdef struct MassCancel:
     bint ends_day
     # How many orders it has canceled, how many lists of one kind and instrument it has opened, and its next order.
     uint32_t count, lists, order
+    # The next of the account's orders to survey; and by kind, the instruments that may have any, as bits modulo 64.
+    uint32_t unsurveyed
+    uint64_t instruments[KINDS]
 
 # One side of a book, as far as it has not been paired: what is left at a price, or 0, and the next level.
 cdef struct Crossing:
