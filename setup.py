@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -25,9 +26,10 @@ from setuptools.command.build_py import build_py
 
 SOURCES = sorted(Path("src").rglob("*.pyx"))
 COMPILE = os.environ.get("MATCHENGINE_COMPILE", "")
+USER_FLAGS = shlex.split(os.environ.get("CFLAGS", ""))
 #: Hash codes rely on overflows that wrap around, and records are read through pointers of several types.  The last
 #: flags count, so those of the user are repeated.
-FLAGS = ["-O2", "-g0", "-fwrapv", "-fno-strict-aliasing", "-Wno-unused-function", *os.environ.get("CFLAGS", "").split()]
+FLAGS = ["-O2", "-g0", "-fwrapv", "-fno-strict-aliasing", "-Wno-unused-function", *USER_FLAGS]
 #: A directive in a ``.pyx`` file does not hold for the ``.pxd`` files that it imports.
 DIRECTIVES = {"language_level": 3, "cdivision": True}
 

@@ -93,3 +93,24 @@ def test_what_is_forgotten_never_changes(monkeypatch):
         block = b"".join(pack_text(*each) for each in texts)
         digest.update((len(block).to_bytes(4, "little") + block if block else b"") + bytes(4))
     assert digest.hexdigest()[:16] == "96248f510ac6b568"
+
+
+@every_build
+@pytest.mark.parametrize("count", [1, 2, 3, 4, 5, 31, 32, 33, 2 * MAX_TEXT_ID])
+def test_texts_of_any_size_get_their_numbers_in_batches_of_any_size(build, count):
+    """The kernel hashes several at a time."""
+    engine, chance = with_instrument(build()), random.Random(count)
+    texts = ["".join(chance.choices("!~aZ-", k=1 + (count + n) % MAX_TEXT_ID)) for n in range(count)]
+    engine.execute(text_batch([(1, text) for text in texts]), 0)
+    assert [engine.text_id(1, number_of(text)) for text in texts] == texts
+
+
+@every_build
+@pytest.mark.parametrize("neighbour", [b"!", b"~"])
+def test_each_character_of_a_text_has_to_be_printable(build, neighbour):
+    """The kernel checks eight at a time."""
+    engine, record = with_instrument(build()), pack_text(1, "x" * 18)[:-18]
+    for at in range(18):
+        texts = (neighbour * at + bytes([byte]) + neighbour * (17 - at) for byte in range(256))
+        accepted = [text[at] for text in texts if not reports(engine.execute(text_batch([]) + record + text, 0))]
+        assert accepted == [*range(ord("!"), ord("~") + 1)]

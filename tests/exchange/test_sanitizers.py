@@ -17,6 +17,8 @@ from tiers import ci, nightly
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 SANITIZERS = "-fsanitize=address,undefined"
+#: The code for processors without AVX2 runs in no other test, and has to give the results of the usual build.
+WITHOUT_AVX2 = "'-D__builtin_cpu_supports(feature)=0'"
 KERNEL = Path("src/matchengine/exchange/kernel")
 
 
@@ -44,7 +46,7 @@ def test_the_compiled_kernel_keeps_to_its_memory(seeds, tmp_path):
         if source.parent != tmp_path / KERNEL:
             source.unlink()
     # No optimization, because compiling takes longer than the test.
-    flags = {"CFLAGS": f"-O0 {SANITIZERS} -fno-sanitize-recover=undefined", "LDFLAGS": SANITIZERS}
+    flags = {"CFLAGS": f"-O0 {SANITIZERS} -fno-sanitize-recover=undefined {WITHOUT_AVX2}", "LDFLAGS": SANITIZERS}
     subprocess.run(
         [sys.executable, "setup.py", "--quiet", "build_ext", "--inplace"],
         cwd=tmp_path,

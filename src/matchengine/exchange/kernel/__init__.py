@@ -8,7 +8,8 @@ Each imports only those above it in this list:
 * the stages of a command, from the last to the first: ``report``, ``reserve``, ``settle``, ``book``, ``match``,
   ``check``
 * work that may outlast a step: ``fill_check``, ``triggers``, ``mass_cancel``, ``auction``
-* ``commands`` decodes a batch and runs all this; ``freeze`` and ``load`` write and read snapshots
+* ``lookahead`` prefetches the rows of the next commands, and ``commands`` decodes a batch and runs all this
+* ``freeze`` and ``load`` write and read snapshots
 
 Words that all files use:
 

@@ -7,7 +7,7 @@ from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memset
 
 from matchengine.exchange.kernel cimport (
-    auction, book, check, fill_check, mass_cancel, match, names, report, reserve, rules, triggers,
+    auction, book, check, fill_check, lookahead, mass_cancel, match, names, report, reserve, rules, triggers,
 )
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Level
@@ -59,6 +59,10 @@ cdef inline void _go_on_with_task(State* state) noexcept:
 
 cdef inline void _decode(State* state) noexcept:
     cdef const Command* record = state.unread
+    # A lone command has nothing to overlap with.
+    if record >= state.unfetched and state.end - record > 1:
+        state.unfetched = record + min(state.end - record, WINDOW)
+        lookahead.fetch_rows(state, record, state.unfetched - record)
     state.unread += 1
     if record.type == TERMS:
         _read_terms(state, record)

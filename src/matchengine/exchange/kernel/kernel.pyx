@@ -71,7 +71,7 @@ cdef class Kernel:
         state.is_from_operator = (<const BatchHeader*> PyBytes_AS_STRING(batch)).kind == KIND_RULES
         commands.begin(state)
         # What has come about by time is not in the answer, because the sender has nothing to do with it.
-        state.unread = _first_command(batch)
+        state.unread = state.unfetched = _first_command(batch)
         state.end = state.unread if state.tasks else _end_of(batch)
 
     def step(self, int64_t work):

@@ -25,10 +25,15 @@ cdef struct Index:
     uint32_t capacity, buckets, mask
 
 cdef extern from *:
-    void prefetch "__builtin_prefetch" (const void*)
+    """
+    /* GCC takes a function that only prefetches for one without an effect, and drops its calls. */
+    #define PREFETCH(address) do { __builtin_prefetch(address); __asm__ volatile (""); } while (0)
+    """
+    void prefetch "PREFETCH" (const void*)
 
 cdef enum:
     MAX_ROWS = 1 << 30
+    CACHE_LINE = 64
     # With four buckets for a row, most searches end at an empty one, as the processor predicts.  In large tables the
     # time is that of cache misses, and memory matters more.
     MAX_SPARE_BUCKETS = 65536
@@ -39,6 +44,14 @@ cdef inline void* resized(void* memory, size_t size) except NULL:
     if memory == NULL:
         raise MemoryError
     return memory
+
+
+cdef inline void fetch(const void* start, size_t size) noexcept:
+    """Let the processor fetch memory while it does something else."""
+    cdef size_t line
+    for line in range((size + CACHE_LINE - 1) // CACHE_LINE):
+        prefetch(<const char*> start + line * CACHE_LINE)
+    prefetch(<const char*> start + size - 1)
 
 
 # --- pools -----------------------------------------------------------------------------------
@@ -131,9 +144,14 @@ cdef inline uint32_t first_with(const Index* index, uint32_t code) noexcept:
     return _skip_to(index, _head(index, code)[0], code)
 
 
-cdef inline void expect_search(const Index* index, uint32_t code) noexcept:
-    """Let the processor fetch a bucket while it does something else."""
+cdef inline void fetch_bucket(const Index* index, uint32_t code) noexcept:
+    """Let the processor fetch what a search reads first, while it does something else."""
     prefetch(_head(index, code))
+
+
+cdef inline void fetch_link(const Index* index, uint32_t code) noexcept:
+    """The same for what it reads second."""
+    prefetch(&index.links[_head(index, code)[0]])
 
 
 cdef inline uint32_t next_with(const Index* index, uint32_t slot) noexcept:

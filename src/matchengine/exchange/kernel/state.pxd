@@ -14,6 +14,8 @@ cdef enum:
     UNITS = 32, ROWS_PER_UNIT = 4, RECORDS_PER_UNIT = 8
     # To look at a group of hidden orders is less than a unit of work, but there may be hundreds.
     GROUPS_PER_UNIT = 4
+    # So many commands or texts go through each pass of a prefetch together, so that their cache misses overlap.
+    WINDOW = 32
     # Arrays by side leave their first item unused.
     SIDES = 3
     RULES = 37
@@ -123,8 +125,9 @@ cdef struct Assets:
 cdef struct Text:
     uint32_t account, older, newer
     uint8_t size
-    char characters[MAX_TEXT_ID]
     uint64_t number
+    # Filled up with zeros, to whole words for the hash.
+    char characters[MAX_TEXT_ID + 4]
 
 cdef struct PriceStep:
     int64_t start, step
@@ -272,6 +275,8 @@ cdef struct State:
     bint is_from_operator, is_expiring
     const Command* unread
     const Command* end
+    # The first command whose rows have not been prefetched.
+    const Command* unfetched
     # The command under way and its position.  Its attributes and its conditions are all 0 if it has no such record.
     Command command
     uint32_t command_position, commands_read

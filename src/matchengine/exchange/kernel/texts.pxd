@@ -1,15 +1,20 @@
 # The texts of client ids, from the oldest to the newest; matchengine.exchange.client_ids says which number each has.
 
 from libc.stdint cimport INT64_MAX, uint32_t, uint64_t
-from libc.string cimport memcpy
+from libc.string cimport memcpy, memset
 
 from matchengine.exchange.kernel cimport blake2b, names
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.pool cimport (
-    add_to_index, expect_search, first_with, free_row, grow_index, next_with, remove_from_index, reserve_rows, take_row,
+    add_to_index, fetch_bucket, fetch_link, first_with, free_row, grow_index, next_with, prefetch, remove_from_index,
+    reserve_rows, take_row,
 )
 from matchengine.exchange.kernel.records cimport TextHeader
 from matchengine.exchange.kernel.state cimport *
+
+# Eight characters at any address.
+cdef packed struct Word:
+    uint64_t value
 
 
 cdef inline const Text* find(const State* state, uint32_t account, uint64_t number) noexcept:
@@ -37,30 +42,32 @@ cdef inline int add(State* state, const char* records, uint32_t count) except -1
     """Let texts that have been counted be the newest ones, also those that are here already."""
     reserve_rows(&state.pools.texts, count)
     grow_index(&state.texts_by_name, &state.pools.texts)
-    cdef const TextHeader* header
-    cdef uint32_t slot = 0, before
-    cdef Text* text
-    for _ in range(count):
-        header, before, slot = <const TextHeader*> records, slot, take_row(&state.pools.texts)
-        records += sizeof(TextHeader) + header.size
-        text = text_at(state, slot)
-        memcpy(text.characters, header + 1, header.size)
-        text.account, text.size = header.account, header.size
-        text.number = blake2b.digest(<const char*> (header + 1), header.size) | 1ULL << 63
-        # Its bucket is seldom in the processor's cache, and comes while the next text is hashed.
-        expect_search(&state.texts_by_name, names.code_of(state, text.account, text.number))
-        if before:
-            _enter(state, before)
-    if slot:
-        _enter(state, slot)
+    cdef uint32_t slots[WINDOW]
+    cdef uint32_t size, at
+    while count:
+        size = min(count, <uint32_t> WINDOW)
+        for at in range(size):
+            slots[at] = take_row(&state.pools.texts)
+            records = _read(text_at(state, slots[at]), records)
+        for at in range(0, size, blake2b.LANES):
+            _give_numbers(state, &slots[at], size - at)
+        for at in range(size):
+            fetch_link(&state.texts_by_name, _code(state, slots[at]))
+        for at in range(size):
+            _enter(state, slots[at])
+        count -= size
     return 0
 
 
 cdef inline void forget(State* state, int64_t added) noexcept:
     """Drop the oldest texts beyond REMEMBERED, but for those of open orders, which become the newest."""
-    cdef uint32_t slot
     # Twice as many as have come, so that this ends soon, and gets on even if most are open.
-    for _ in range(min(<int64_t> state.pools.texts.count - REMEMBERED, 2 * added)):
+    cdef int64_t count = min(<int64_t> state.pools.texts.count - REMEMBERED, 2 * added)
+    cdef uint32_t slot
+    cdef int64_t done
+    for done in range(count):
+        if not done % WINDOW:
+            _fetch_oldest(state, min(count - done, WINDOW))
         slot = state.oldest_text
         if names.find_order(state, text_at(state, slot).account, text_at(state, slot).number):
             _unlink(state, slot)
@@ -69,12 +76,64 @@ cdef inline void forget(State* state, int64_t added) noexcept:
             _remove(state, slot)
 
 
+cdef inline void _fetch_oldest(const State* state, size_t count) noexcept:
+    """Prefetch what it takes to forget so many texts, at most WINDOW."""
+    cdef uint32_t codes[WINDOW]
+    cdef uint32_t slot = state.oldest_text, code
+    cdef size_t at
+    for at in range(count):
+        codes[at] = _code(state, slot)
+        fetch_bucket(&state.orders_by_name, codes[at])
+        fetch_bucket(&state.texts_by_name, codes[at])
+        prefetch(&state.texts_by_name.links[slot])
+        slot = text_at(state, slot).newer
+    for code in codes[:count]:
+        fetch_link(&state.orders_by_name, code)
+        fetch_link(&state.texts_by_name, code)
+    for code in codes[:count]:
+        prefetch(&order_at(state, first_with(&state.orders_by_name, code)).cl_ord_id)
+
+
+cdef inline const char* _read(Text* text, const char* record) noexcept:
+    """Returns the next record."""
+    cdef const TextHeader* header = <const TextHeader*> record
+    cdef const char* characters = record + sizeof(TextHeader)
+    cdef size_t size = header.size, at
+    text.account, text.size = header.account, size
+    memset(text.characters, 0, sizeof(text.characters))
+    # For one copy of this size, GCC chooses an instruction that is slow to start.
+    for at in range(size // 8):
+        memcpy(text.characters + 8 * at, characters + 8 * at, 8)
+    memcpy(text.characters + (size & ~7), characters + (size & ~7), size & 7)
+    return characters + size
+
+
+cdef inline void _give_numbers(State* state, const uint32_t* slots, int count) noexcept:
+    """Hash the first LANES texts, or all if there are fewer."""
+    cdef blake2b.Messages messages
+    cdef const Text* text
+    cdef int lane, word
+    for lane in range(blake2b.LANES):
+        text = text_at(state, slots[lane] if lane < count else 0)
+        messages.sizes[lane] = text.size
+        for word in range(blake2b.WORDS):
+            messages.words[word][lane] = (<const uint64_t*> text.characters)[word]
+    blake2b.digest(&messages)
+    for lane in range(min(count, blake2b.LANES)):
+        text_at(state, slots[lane]).number = messages.digests[lane] | 1ULL << 63
+        fetch_bucket(&state.texts_by_name, _code(state, slots[lane]))
+
+
+cdef inline uint32_t _code(const State* state, uint32_t slot) noexcept:
+    return names.code_of(state, text_at(state, slot).account, text_at(state, slot).number)
+
+
 cdef inline void _enter(State* state, uint32_t slot) noexcept:
     cdef const Text* text = text_at(state, slot)
     cdef uint32_t same = _find(state, text.account, text.number)
     if same:
         _remove(state, same)
-    add_to_index(&state.texts_by_name, slot, names.code_of(state, text.account, text.number))
+    add_to_index(&state.texts_by_name, slot, _code(state, slot))
     _append(state, slot)
 
 
@@ -109,7 +168,9 @@ cdef inline bint _is_text(const char* characters, Py_ssize_t size) noexcept:
     cdef bint is_printable = 1 <= size <= MAX_TEXT_ID
     cdef uint64_t number = 0
     cdef Py_ssize_t at
-    for at in range(size):
+    for at in range(size // 8):
+        is_printable &= _is_printable_word((<const Word*> characters)[at].value)
+    for at in range(size & ~7, size):
         is_printable &= <unsigned char> (characters[at] - c'!') <= c'~' - c'!'
     # Not with zeros in front: 007 and 7 are two texts.  With 20 digits a number is too large.
     if not is_printable or characters[0] == c'0' or size > 19:
@@ -119,3 +180,9 @@ cdef inline bint _is_text(const char* characters, Py_ssize_t size) noexcept:
             return True
         number = 10 * number + (characters[at] - c'0')
     return number > INT64_MAX
+
+
+cdef inline bint _is_printable_word(uint64_t word) noexcept:
+    """Any other byte has its highest bit set: by itself, after a subtraction of "!", or after an addition of 1."""
+    cdef uint64_t ones = 0x0101010101010101ULL
+    return not (word | word - ones * c'!' | word + ones) & ones << 7
