@@ -203,6 +203,7 @@ async def test_raft_dies_when_a_restore_is_done(nodes, monkeypatch):
 
         def dead_before_it_hears(self, kind, body=b""):
             os.kill(second.group.backend._process.pid, signal.SIGKILL)
+            assert self._connection.recv(1) == b""
             send(self, kind, body)
 
         patch.setattr(SnapshotConnection, "send", dead_before_it_hears)

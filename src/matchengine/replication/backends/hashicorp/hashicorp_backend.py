@@ -416,7 +416,10 @@ class HashicorpBackend:
     def _applied(self, entries: tuple[Entry, ...], results: Iterable[Answer], index: Index) -> None:
         self._proposals.keep(entries, results)
         if not entries:
-            self._snapshots.restored()
+            try:
+                self._snapshots.restored()
+            except BrokenOffError as error:
+                self._failed(error)
         self._send(frames.frame(FrameKind.APPLIED, frames.U64.pack(index)))
 
     def _captured(self) -> None:
