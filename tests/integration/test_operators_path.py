@@ -13,6 +13,7 @@ import ssl
 import subprocess
 import sys
 from collections import Counter
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -201,9 +202,15 @@ class Site:
         tls = ssl.create_default_context(cafile=alice / "ca.crt")
         tls.load_cert_chain(alice / "tls.crt", alice / "tls.key")
         client = FixClient(f"{self.gateway.host}:9879", "ALICE", tls=tls)
+
+        def log_on():
+            # After a restore, the gateway closes its connections until it has found the new cluster.
+            with suppress(ssl.SSLError, ConnectionError, AssertionError):
+                return client.log_on((141, "Y"))
+
         try:
             with self.operator.thread() as thread:
-                thread.submit(client.log_on, (141, "Y")).result()
+                thread.submit(until, log_on, "the gateway accepts a Logon").result()
             client.order(name, 1, 1, "1")
             while name not in client.reported("0"):
                 client.expect(1)
