@@ -9,7 +9,9 @@ Each imports only those above it in this list:
   ``check``
 * work that may outlast a step: ``fill_check``, ``triggers``, ``mass_cancel``, ``auction``
 * ``lookahead`` prefetches the rows of the next commands, and ``commands`` decodes a batch and runs all this
-* ``freeze`` and ``load`` write and read snapshots
+* ``chunks`` turns the output of a batch into bytes
+* snapshots: ``freeze`` writes their records, ``blocks`` frames those, and ``load`` reads them
+* between batches: ``admin`` makes the engine's changes, ``views`` answers queries, and ``invariants`` checks the state
 
 Words that all files use:
 

@@ -1,9 +1,11 @@
-# Takes in the orders of a snapshot, each of them checked.  The functions raise ValueError for what cannot be.
+# Takes in the records of a snapshot, each of them checked.  The functions raise ValueError for what cannot be.
 
 from libc.stdint cimport INT64_MAX, INT64_MIN, int32_t, int64_t, uint8_t, uint32_t, uint64_t
-from libc.string cimport memset
+from libc.string cimport memcpy, memset
 
-from matchengine.exchange.kernel cimport book, money, names, pegs, report, reserve, rules, triggers
+from matchengine.exchange.kernel cimport (
+    book, check, freeze, money, names, pegs, report, reserve, rules, texts, triggers,
+)
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.state cimport *
@@ -19,7 +21,94 @@ cdef inline int refuse(uint64_t order_id, str fault) except -1:
     raise ValueError("snapshot: order %d %s" % (order_id, fault))
 
 
-cdef inline Order* queued_order(
+# --- blocks of records -----------------------------------------------------------------------
+
+cdef inline int client_ids(State* state, bytes block) except -1:
+    cdef Py_ssize_t count = texts.count_in(block, len(block)), before = state.pools.texts.count
+    texts.add(state, block, max(count, 0))
+    if state.pools.texts.count != before + count:
+        raise ValueError("snapshot: a block has an invalid or repeated client id")
+    return 0
+
+
+cdef inline int queued_orders(
+    State* state, uint32_t number, bint is_stop, bytes orders, bytes all_terms, Previous* previous, dict legs
+) except -1:
+    cdef size_t size = freeze.rounded_size_at(state, sizeof(SavedOrder), 1), at, taken = 0
+    cdef size_t terms_size = freeze.size_at(state, sizeof(SavedTerms), sizeof(int64_t))
+    cdef SavedOrder saved
+    cdef SavedTerms terms
+    saved.marks, saved.fee_rounding, terms.hold_price = 0, PER_LOT, 0
+    for at in range(len(orders) // size):
+        memcpy(&saved, <char*> orders + at * size, size)
+        # The sign says that it has terms.
+        if saved.cum < 0:
+            if taken + terms_size > <size_t> len(all_terms):
+                refuse(saved.order_id, "lacks its terms")
+            memcpy(&terms, <char*> all_terms + taken, terms_size)
+            taken += terms_size
+            if terms.oco_leg:
+                legs[saved.order_id] = terms.oco_leg
+        _queued_order(state, number, is_stop, &saved, &terms if saved.cum < 0 else NULL, previous)
+    if taken != <size_t> len(all_terms):
+        raise ValueError("snapshot: there are more terms than orders with terms")
+    return 0
+
+
+cdef inline int hidden_orders(State* state, bytes block) except -1:
+    cdef size_t size = freeze.rounded_size_at(state, sizeof(SavedHiddenOrder), 1), at
+    cdef SavedHiddenOrder saved
+    saved.marks, saved.fee_rounding = 0, PER_LOT
+    for at in range(len(block) // size):
+        memcpy(&saved, <char*> block + at * size, size)
+        _hidden_order(state, &saved)
+    return 0
+
+
+cdef inline int endings(State* state, bytes block, Previous* previous) except -1:
+    cdef size_t at
+    for at in range(len(block) // sizeof(SavedEnding)):
+        _ending(state, <const SavedEnding*> <char*> block + at, previous)
+    return 0
+
+
+cdef inline int trails(State* state, bytes block) except -1:
+    cdef size_t at
+    for at in range(len(block) // sizeof(SavedTrail)):
+        _trail(state, <const SavedTrail*> <char*> block + at)
+    return 0
+
+
+cdef inline Py_ssize_t recorded_orders(State* state, bytes block, Previous* previous) except -1:
+    """Returns their number."""
+    cdef Py_ssize_t at = 0, count = 0
+    while at < len(block):
+        at += _recorded(state, <char*> block + at, len(block) - at, previous)
+        count += 1
+    return count
+
+
+cdef inline int check_fees(const State* state) except -1:
+    cdef uint32_t number
+    cdef int fee
+    for number in range(1, state.pools.instruments.used):
+        for fee in (MAKER_FEE, TAKER_FEE):
+            if not check.fits_assets(instrument_at(state, number), fee, instrument_at(state, number).rules[fee]):
+                raise ValueError("snapshot: the fees of instrument %d do not fit its assets" % number)
+    return 0
+
+
+cdef inline int check_balances(const State* state) except -1:
+    cdef uint32_t slot
+    for slot in range(1, state.pools.balances.used):
+        if balance_at(state, slot).free + balance_at(state, slot).locked >= MAX_AMOUNT_UNITS:
+            raise ValueError("snapshot: a balance is more than there can be")
+    return 0
+
+
+# --- single orders ---------------------------------------------------------------------------
+
+cdef inline Order* _queued_order(
     State* state, uint32_t number, bint is_stop, const SavedOrder* saved, const SavedTerms* terms, Previous* previous
 ) except NULL:
     """Take in an order of a book, or a waiting stop.  ``terms`` is NULL if it has none; its OCO leg comes later."""
@@ -108,7 +197,7 @@ cdef inline int pair_legs(State* state, uint64_t order_id, uint64_t leg_id, bint
     return 0
 
 
-cdef inline int hidden_order(State* state, const SavedHiddenOrder* saved) except -1:
+cdef inline int _hidden_order(State* state, const SavedHiddenOrder* saved) except -1:
     cdef bint is_for_close = saved.peg == FOR_CLOSE and not saved.peg_offset and saved.display >= 0 and saved.limit
     cdef bint is_floating = pegs.can_float(saved.peg, saved.peg_offset) and not saved.display
     cdef bint is_at_market = saved.peg == AT_MARKET and not (saved.peg_offset or saved.limit or saved.display)
@@ -136,7 +225,7 @@ cdef inline int hidden_order(State* state, const SavedHiddenOrder* saved) except
     return _lock(state, order)
 
 
-cdef inline int ending(State* state, const SavedEnding* saved, Previous* previous) except -1:
+cdef inline int _ending(State* state, const SavedEnding* saved, Previous* previous) except -1:
     make_room(state)
     cdef Order* order = order_at(state, names.find_order_id(state, saved.order_id))
     if not order.order_id or order.ending or order.marks & FOR_THE_DAY or saved.time < max(previous.key, 1):
@@ -148,7 +237,7 @@ cdef inline int ending(State* state, const SavedEnding* saved, Previous* previou
     return 0
 
 
-cdef inline int trail(State* state, const SavedTrail* saved) except -1:
+cdef inline int _trail(State* state, const SavedTrail* saved) except -1:
     make_room(state)
     cdef Order* order = order_at(state, names.find_order_id(state, saved.order_id))
     cdef const Terms* terms = terms_of(state, order)
@@ -205,7 +294,7 @@ cdef inline bint _can_be_terms(const SavedTerms* terms, bint is_stop, const Save
 
 # --- what full reports say about open orders -------------------------------------------------
 
-cdef inline Py_ssize_t recorded(State* state, const char* start, size_t left, Previous* previous) except -1:
+cdef inline Py_ssize_t _recorded(State* state, const char* start, size_t left, Previous* previous) except -1:
     """Take in the record at ``start``; returns its size."""
     cdef const RecordedOrder* saved = <const RecordedOrder*> start
     if left < sizeof(RecordedOrder) or left < _size_of(saved.description):

@@ -79,6 +79,12 @@ cdef inline uint32_t add_account(State* state, uint32_t number) noexcept:
     return slot
 
 
+cdef inline uint32_t open_account(State* state, uint32_t number) except 0:
+    """The same outside a batch, with room for what belongs to the account."""
+    make_room(state)
+    return add_account(state, number)
+
+
 cdef inline Account* listed_account(State* state, uint32_t slot) noexcept:
     """An account, which is part of the replicated state from now on."""
     cdef Account* account = account_at(state, slot)
@@ -177,3 +183,12 @@ cdef inline int64_t* position_limit(Position* position, int limit) noexcept:
     if limit == MAX_ORDER_QUANTITY:
         return &position.max_order_quantity
     return &position.max_order_notional if limit == MAX_ORDER_AMOUNT else &position.max_position
+
+
+# --- instruments -----------------------------------------------------------------------------
+
+cdef inline Instrument* instrument(const State* state, uint32_t number) except NULL:
+    """For numbers that come from Python."""
+    if not 0 < number < state.pools.instruments.used:
+        raise KeyError(number)
+    return instrument_at(state, number)
