@@ -246,6 +246,19 @@ def test_a_start_and_a_search_do_not_open_the_segments_of_a_catalog(fs, monkeypa
     assert {path.suffix for path in opened} == {".catalog"}
 
 
+@pytest.mark.parametrize("has_catalogs", [False, True])
+@pytest.mark.parametrize("newest", [False, True])
+def test_a_page_opens_no_file_beyond_its_last_row(fs, monkeypatch, has_catalogs, newest):
+    journal = written(fs, BATCHES, range(10, 121, 10), table_bytes=1)
+    if has_catalogs:
+        journal.tidy(0)
+    opened, really_open = [], fs.open
+    monkeypatch.setattr(fs, "open", lambda path: opened.append(path) or really_open(path))
+    assert search(journal, queries.reports, ReportQuery(account=1), Paging(1, newest=newest), END).rows
+    starts = {int(path.name[:20]) for path in opened}
+    assert min(starts) >= 90 if newest else max(starts) < 30
+
+
 def test_a_lack_of_descriptors_is_no_damage(fs, monkeypatch):
     journal = written(fs, BATCHES, ENDS)
 

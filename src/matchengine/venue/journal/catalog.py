@@ -18,6 +18,7 @@ import msgspec
 from matchengine.venue.journal.block_files import JournalDirectory
 from matchengine.venue.journal.records import FINGERPRINT_BYTES, PARTITIONS, Summary
 from matchengine.venue.journal.segment import JournalSegment
+from matchengine.venue.journal.table import Table
 
 SUFFIX: Final = ".catalog"
 #: Segments in a catalog.
@@ -73,19 +74,26 @@ class Catalog:
                         at = start + ends[member]
 
 
-def find(terms: Iterable[int], catalogs: Iterable[Catalog], segments: Iterable[JournalSegment]) -> set[str]:
-    """The names of those ``segments`` in which any of the hashed terms occurs, and rarely of another one."""
+def find(
+    terms: Iterable[int], catalogs: Iterable[Catalog], parts: Iterable[JournalSegment | Table]
+) -> Iterator[JournalSegment | Table]:
+    """The tables, and the segments in which any of the hashed terms occurs, and rarely another one.
+
+    A file is read only when the caller gets to it, because most searches end after a few parts.
+    """
     wanted = defaultdict[int, list[bytes]](list)
     for term in terms:
         wanted[term % PARTITIONS].append((term >> 32).to_bytes(FINGERPRINT_BYTES, "little"))
-    left, found = {segment.name: segment for segment in segments}, set[str]()
-    for catalog in catalogs if wanted else ():
-        # A list, so that all members are taken out.
-        if any([left.pop(member.name, None) for member in catalog.members]):  # noqa: C419
-            found.update(member.name for member in catalog.find(wanted))
-    for segment in left.values() if wanted else ():
-        first = min(wanted)
-        partitions = segment.fingerprints(first, max(wanted) - first + 1)
-        if any(each in partitions[number - first] for number, some in wanted.items() for each in some):
-            found.add(segment.name)
-    return found
+    catalog_of = {member.name: catalog for catalog in catalogs for member in catalog.members}
+    found = dict[Catalog, set[str]]()
+
+    def has_any(segment: JournalSegment) -> bool:
+        if (catalog := catalog_of.get(segment.name)) is None:
+            first = min(wanted)
+            partitions = segment.fingerprints(first, max(wanted) - first + 1)
+            return any(each in partitions[number - first] for number, some in wanted.items() for each in some)
+        if catalog not in found:
+            found[catalog] = {member.name for member in catalog.find(wanted)}
+        return segment.name in found[catalog]
+
+    return (part for part in parts if isinstance(part, Table) or (wanted and has_any(part)))

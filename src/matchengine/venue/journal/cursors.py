@@ -170,5 +170,5 @@ def _parts_behind(view: JournalView, column: int, match: Match, *, in_memory: bo
         # A part without the run counts too, which at worst makes the search end early.
         return last is None or last >= match.first_sequence
 
-    parts = view.having([loops.term(ACCOUNT if column == REPORTS else INSTRUMENT, key)], view.parts)
+    parts = [*view.having([loops.term(ACCOUNT if column == REPORTS else INSTRUMENT, key)], view.parts)]
     return parts[bisect_left(parts, True, key=may_reach) :]

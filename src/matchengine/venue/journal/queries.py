@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import islice
 from struct import Struct
 from typing import Final, Generic, TypeAlias, TypeVar, cast
@@ -140,6 +140,8 @@ class Page(msgspec.Struct, Generic[R]):
     complete_since: int = 0
 
 
+#: Yields those of the parts that are worth reading, in their order.
+_Filter: TypeAlias = Callable[[Iterable[Part]], Iterator[Part]]
 #: Yields the matching rows of a part, block by block, each with its log index, and the size of the block.
 _Reader: TypeAlias = Callable[[Part, Match, bool], Iterator[tuple[list[tuple[int, R]], int]]]
 
@@ -182,7 +184,7 @@ def reports(view: JournalView, query: ReportQuery, paging: Paging, until: int) -
     match = replace(match, key=order.account, last_order_id=order.order_id)
     match = replace(match, first_order_id=max(match.first_order_id, order.order_id))
     parts = {*_entered(view.parts, [order.order_id]), *_with_old_orders(view, view.parts, [order.order_id])}
-    page, passed = yield from _page(view, [part for part in view.parts if part in parts], match, paging, _read_reports)
+    page, passed = yield from _page(view, partial(filter, parts.__contains__), match, paging, _read_reports)
     return _with_gaps(view, page, [*gaps, *[gap for gap in passed if gap.after < order.index]], query)
 
 
@@ -260,12 +262,11 @@ def _report_match(query: ReportQuery, until: int) -> Match:
     )
 
 
-def _report_parts(view: JournalView, match: Match) -> Sequence[Part]:
-    parts = _overlapping(view.parts, match)
+def _report_parts(view: JournalView, match: Match) -> _Filter:
     if match.key == ANY:
-        return parts
+        return iter
     are_fills = match.exec_type == ExecType.TRADE or match.first_trade_id
-    return view.having([loops.term(FILLS if are_fills else ACCOUNT, match.key)], parts)
+    return partial(view.having, [loops.term(FILLS if are_fills else ACCOUNT, match.key)])
 
 
 def _read_reports(part: Part, match: Match, is_reversed: bool) -> Iterator[tuple[list[tuple[int, bytes]], int]]:
@@ -288,12 +289,12 @@ def _entered(parts: Sequence[Part], order_ids: Iterable[int]) -> dict[Part, list
     return found
 
 
-def _with_old_orders(view: JournalView, parts: Sequence[Part], order_ids: Sequence[int]) -> list[Part]:
-    """The parts that may have reports of orders that were entered before them."""
+def _with_old_orders(view: JournalView, parts: Sequence[Part], order_ids: Sequence[int]) -> Iterable[Part]:
+    """The parts that may have reports of orders that were entered before them, the newest first."""
     if not order_ids:
         return []
     later = _overlapping(parts, Match(key=ANY, first_order_id=min(order_ids)))
-    return view.having([loops.term(OLD_ORDER, 0, order_id) for order_id in order_ids], later)
+    return view.having([loops.term(OLD_ORDER, 0, order_id) for order_id in order_ids], reversed(later))
 
 
 def _later_reports(view: JournalView, account: int | None, ids: list[int], until: int) -> Iterator[dict[int, bytes]]:
@@ -312,10 +313,11 @@ def _later_reports(view: JournalView, account: int | None, ids: list[int], until
     for part, wanted in _entered(parts, ids).items():
         yield (found := look(part, wanted))
         left -= {order_id for order_id, report in found.items() if report[1] not in _OPEN}
-    for part in reversed(_with_old_orders(view, parts, [*left])):
-        if left:
-            yield (found := look(part, [*left]))
-            left -= found.keys()
+    for part in _with_old_orders(view, parts, [*left]):
+        yield (found := look(part, [*left]))
+        left -= found.keys()
+        if not left:
+            break
 
 
 def _find_order(view: JournalView, query: ReportQuery, until: int) -> tuple[bytes, list[Gap]]:
@@ -340,8 +342,8 @@ def _find_order(view: JournalView, query: ReportQuery, until: int) -> tuple[byte
 
 def _last_named(view: JournalView, account: int, match: Match) -> tuple[bytes, Part | None]:
     """The last matching report with a client id, and its part."""
-    parts = view.having([loops.term(CLIENT_ID, account, match.cl_ord_id)], _overlapping(view.parts, match))
-    for part in reversed(parts):
+    parts = reversed(_overlapping(view.parts, match))
+    for part in view.having([loops.term(CLIENT_ID, account, match.cl_ord_id)], parts):
         for block in part.blocks(REPORTS, match, is_reversed=True):
             if found := [row for row in loops.split(loops.select(block, match)) if row[0] not in _NAMELESS]:
                 return found[-1], part
@@ -400,7 +402,7 @@ def trades(view: JournalView, query: TradeQuery, paging: Paging, until: int) -> 
                 yield [(TRADE.unpack(trade)[3], (number, trade)) for trade in each], len(block)
 
     match = _match(query, until)
-    page, gaps = yield from _page(view, _trade_parts(view, query, match), match, paging, read)
+    page, gaps = yield from _page(view, _trade_parts(view, query), match, paging, read)
     return _with_gaps(view, page, gaps, query)
 
 
@@ -417,10 +419,9 @@ def candles(
     first = max(match.first_time, _token(paging)[0]) if paging.after else match.first_time
     match = replace(match, first_time=start(first), last_time=start(match.last_time + 1) - 1)
     found, more, scanned = dict[int, dict[int, TickCandle]](), False, 0
-    parts = _trade_parts(view, query, match)
-    for part in reversed(parts) if paging.newest else parts:
-        if not _overlapping([part], match):
-            continue
+    parts = _overlapping(view.parts, match)[:: -1 if paging.newest else 1]
+    # The match narrows as soon as the page is full.
+    for part in _trade_parts(view, query)(part for part in parts if _overlapping([part], match)):
         yield
         time = _only_interval(part, match, interval, origin)
         for number in query.instruments:
@@ -446,8 +447,8 @@ def candles(
     return page
 
 
-def _trade_parts(view: JournalView, query: TradeQuery, match: Match) -> list[Part]:
-    return view.having([loops.term(TRADES, number) for number in query.instruments], _overlapping(view.parts, match))
+def _trade_parts(view: JournalView, query: TradeQuery) -> _Filter:
+    return partial(view.having, [loops.term(TRADES, number) for number in query.instruments])
 
 
 def _add_candles(found: dict[int, dict[int, TickCandle]], more: Iterable[TickCandle]) -> None:
@@ -523,16 +524,16 @@ def _overlapping(parts: Sequence[Part], match: Match) -> list[Part]:
 
 
 def _page(
-    view: JournalView, parts: Sequence[Part], match: Match, paging: Paging, read: _Reader[R], *, needs_row: bool = False
+    view: JournalView, chosen: _Filter, match: Match, paging: Paging, read: _Reader[R], *, needs_row: bool = False
 ) -> Search[tuple[Page[R], list[Gap]]]:
     """A page of the matching rows, and the gaps that it passes.  With ``needs_row``, it is empty only at the end."""
     index, count = _token(paging)
     match = replace(match, first_index=max(index, 0))
-    parts = _overlapping(parts, match)
+    parts = chosen(_overlapping(view.parts, match)[:: -1 if paging.newest else 1])
     found = list[tuple[int, R]]()
     if paging.newest:
         # The rows that the token skips are the first ones, so they are known only when all are found.
-        for part in reversed(parts):
+        for part in parts:
             yield
             for rows, _ in read(part, match, True):
                 found += reversed(rows)
@@ -605,7 +606,7 @@ def _with_gaps(view: JournalView, page: Page[R], gaps: Sequence[Gap], query: Rep
     else:
         column, kind, keys = REPORTS, ACCOUNT, () if query.account is None else (query.account,)
     if gaps and keys:
-        parts = view.having([loops.term(kind, key) for key in keys], view.parts)
+        parts = [*view.having([loops.term(kind, key) for key in keys], view.parts)]
 
         def sequences(some: Sequence[Part], *, is_end: bool) -> list[int]:
             return [found for key in keys if (found := sequence_at(some, column, key, is_end=is_end)) is not None]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple, TypeAlias
@@ -122,7 +122,6 @@ class JournalView:
         """The size of its files."""
         return sum(each.disk_bytes for files in (self.segments, self.catalogs, self.checkpoints) for each in files)
 
-    def having(self, terms: Iterable[int], parts: Sequence[Part]) -> list[Part]:
-        """Those of ``parts`` in which any of the hashed terms may occur."""
-        names = catalog.find(terms, self.catalogs, [part for part in parts if isinstance(part, JournalSegment)])
-        return [part for part in parts if isinstance(part, Table) or part.name in names]
+    def having(self, terms: Iterable[int], parts: Iterable[Part]) -> Iterator[Part]:
+        """Those of ``parts`` in which any of the hashed terms may occur.  Files are read during the iteration."""
+        return catalog.find(terms, self.catalogs, parts)
