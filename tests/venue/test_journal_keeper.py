@@ -17,6 +17,7 @@ from matchengine.replication.raft.types import Entry, EntryType
 from matchengine.replication.storage.files import OsFileSystem
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.journal import queries
+from matchengine.venue.journal.pages import Paging, ReportQuery
 from matchengine.venue.journal.retention import Retention
 
 OURS, THEIRS = "00000000000000aa", "00000000000000bb"
@@ -197,7 +198,7 @@ def test_a_snapshot_of_machine_level_0_tells_queries_that_orders_without_a_seque
     old.execute(ORDER, 2)
     upgraded = Life(tmp_path, (2, [*old.snapshot()])).apply(3)
     journal = Life(tmp_path, upgraded.snapshot(3)).keeper.journal
-    *_, page = journal.search(queries.orders, queries.ReportQuery(account=7, sequence=0), queries.Paging(), 3)
+    *_, page = journal.search(queries.orders, ReportQuery(account=7, sequence=0), Paging(), 3)
     assert (page.rows, page.complete_since) == ([], 3)
 
 

@@ -11,7 +11,7 @@ from matchengine.replication.storage import files
 from matchengine.venue.journal import block_files, catalog, queries
 from matchengine.venue.journal.block_files import JournalDirectory
 from matchengine.venue.journal.journal import Journal
-from matchengine.venue.journal.queries import Paging, ReportQuery
+from matchengine.venue.journal.pages import Paging, ReportQuery
 from matchengine.venue.journal.segment import JournalSegment
 
 BATCHES = history(3, 30)

@@ -15,7 +15,7 @@ from matchengine.venue.journal import block_files, catalog, cursors, plain_loops
 from matchengine.venue.journal import journal as journal_module
 from matchengine.venue.journal.block_files import DamageError
 from matchengine.venue.journal.journal import Journal
-from matchengine.venue.journal.queries import Paging, ReportQuery
+from matchengine.venue.journal.pages import Paging, ReportQuery
 from matchengine.venue.journal.records import BOOKS, ExecutedBatch, pack_marks
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.journal_status import status_message

@@ -11,7 +11,7 @@ from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.venue.journal import plain_loops, queries
 from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.loops import loops
-from matchengine.venue.journal.queries import Paging, ReportQuery
+from matchengine.venue.journal.pages import Paging, ReportQuery
 from matchengine.venue.journal.records import ANY, REPORTS, ExecutedBatch, Match
 
 USD, ACME = 1, 2

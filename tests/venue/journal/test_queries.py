@@ -16,11 +16,12 @@ from matchengine.exchange.types import ExecType, Reason, Side
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.venue.exchange_machine import RecordedExchange
-from matchengine.venue.journal import catalog, cursors, queries, segment
+from matchengine.venue.journal import catalog, cursors, queries, segment, trade_queries
 from matchengine.venue.journal.journal import Journal
-from matchengine.venue.journal.queries import Paging, ReportQuery, TickCandle, TradeQuery
+from matchengine.venue.journal.pages import Page, Paging, ReportQuery, TradeQuery
 from matchengine.venue.journal.records import MARK
 from matchengine.venue.journal.retention import Retention
+from matchengine.venue.journal.trade_queries import TickCandle
 from tiers import nightly
 
 SEEDS = [*range(4), *nightly(range(4, 24))]
@@ -30,7 +31,8 @@ SEEDS = [*range(4), *nightly(range(4, 24))]
 def _small_parts(monkeypatch):
     monkeypatch.setattr(segment, "BLOCK_BYTES", 600)
     monkeypatch.setattr(catalog, "MEMBERS", 3)
-    monkeypatch.setattr(queries, "MAX_SCAN_BYTES", 600_000)
+    for module in ("pages", "trade_queries"):
+        monkeypatch.setattr(f"matchengine.venue.journal.{module}.MAX_SCAN_BYTES", 600_000)
 
 
 class Case:
@@ -261,8 +263,8 @@ def test_trades_and_candles_are_those_of_a_search(seed):
             stretches = groupby(found, lambda trade: (trade[5] - origin) // interval * interval + origin)
             return [candle_of(time, [*some]) for time, some in stretches if is_in_time(query, time)]
 
-        count += len(case.check_pages(queries.trades, query, trades, lambda row: (row[0], *TRADE.unpack(row[1]))))
-        case.check_pages(queries.candles, query, candles, lambda row: row, interval=interval, origin=origin)
+        count += len(case.check_pages(trade_queries.trades, query, trades, lambda row: (row[0], *TRADE.unpack(row[1]))))
+        case.check_pages(trade_queries.candles, query, candles, lambda row: row, interval=interval, origin=origin)
     assert count > 10
 
 
@@ -331,7 +333,7 @@ def test_a_token_holds_on_a_node_with_other_segments():
     batches = history(0)
     end = batches[-1].index
     nodes = [written(SimulatedFileSystem(), batches, [*range(step, end, step), end]) for step in (7, 31)]
-    rows, page = [], queries.Page([], more=True)
+    rows, page = [], Page([], more=True)
     while page.more:
         nodes.reverse()
         page = search(nodes[0], queries.reports, ReportQuery(account=None), Paging(5, page.next), end)
@@ -394,10 +396,10 @@ def test_queries_say_that_they_lack_what_happened_at_machine_level_0(kept_as):
     assert ask(queries.reports, ReportQuery(account=1, sequence=2, executions=True)) == (1, since)
     assert ask(queries.orders, ReportQuery(account=None)) == (2, since)
     assert ask(queries.orders, ReportQuery(account=1, sequence=2, cl_ord_id=1)) == (0, since)
-    assert ask(queries.trades, TradeQuery(instruments=[1], sequence=4)) == (1, since)
-    assert ask(queries.candles, TradeQuery(instruments=[1], sequence=4), interval=60 * SECOND) == (1, since)
+    assert ask(trade_queries.trades, TradeQuery(instruments=[1], sequence=4)) == (1, since)
+    assert ask(trade_queries.candles, TradeQuery(instruments=[1], sequence=4), interval=60 * SECOND) == (1, since)
     assert journal.read(queries.parties, 1, 3).complete_since == since
     assert ask(queries.reports, ReportQuery(account=1, cl_ord_id=2)) == (2, 0)
     assert ask(queries.reports, ReportQuery(account=1, from_time=since)) == (2, 0)
-    assert ask(queries.trades, TradeQuery(instruments=[1], first_trade_id=2)) == (1, 0)
+    assert ask(trade_queries.trades, TradeQuery(instruments=[1], first_trade_id=2)) == (1, 0)
     assert content(journal, 3)[1] == []

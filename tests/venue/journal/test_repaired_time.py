@@ -10,9 +10,9 @@ from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.replication.raft.types import Entry
 from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.venue.exchange_machine import RecordedExchange
-from matchengine.venue.journal import queries
+from matchengine.venue.journal import trade_queries
 from matchengine.venue.journal.journal import Journal
-from matchengine.venue.journal.queries import Paging, TradeQuery
+from matchengine.venue.journal.pages import Paging, TradeQuery
 from matchengine.venue.journal.retention import Retention
 
 AGE = 80 * SECOND
@@ -33,7 +33,7 @@ def history(ahead):
 
 def trades(journal, first, last):
     query = TradeQuery(instruments=[1], from_time=START + first * SECOND, to_time=START + (last + 1) * SECOND)
-    page = search(journal, queries.trades, query, Paging(), END)
+    page = search(journal, trade_queries.trades, query, Paging(), END)
     return [TRADE.unpack(trade)[3] for _, trade in page.rows], page.complete_since
 
 
@@ -56,7 +56,7 @@ def test_trades_and_candles_are_found_under_their_times(ends):
         extend(journal, batches, after, until)
     assert trades(journal, 98, 110) == ([98, 99, 109, 110], 0)
     assert trades(journal, 1000, 2000) == ([*range(WRONG, REPAIR)], 0)
-    page = search(journal, queries.candles, TradeQuery(instruments=[1]), Paging(), END, interval=200 * SECOND)
+    page = search(journal, trade_queries.candles, TradeQuery(instruments=[1]), Paging(), END, interval=200 * SECOND)
     assert [(each.time // SECOND, each.trades) for each in page.rows] == [(1000, 189), (1200, 41), (2000, 8)]
 
 

@@ -24,7 +24,7 @@ from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.exchange_machine import RecordedExchange
-from matchengine.venue.journal import queries
+from matchengine.venue.journal import trade_queries
 from matchengine.venue.journal.block_files import JournalDirectory
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.retention import Retention
@@ -79,8 +79,8 @@ async def test_a_long_search_lets_other_queries_pass_and_ends_with_its_caller(ma
     for _ in range(50):
         trade(exchange, 1, 100)
         node.machine.inner.journal.seal()
-    folded, fold = [], queries._fold
-    monkeypatch.setattr(queries, "_fold", lambda part, *others: folded.append(part) or fold(part, *others))
+    folded, fold = [], trade_queries._fold
+    monkeypatch.setattr(trade_queries, "_fold", lambda part, *others: folded.append(part) or fold(part, *others))
     pages = journal_pages.JournalPages(node, node.machine.inner)
     day = pb.CandleQuery(symbol="ACME", interval=86_400 * SECOND, paging={"newest": True})
     search = asyncio.create_task(pages.candles(day, node.applied))

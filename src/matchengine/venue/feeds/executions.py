@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from matchengine.exchange.types import ExecType
 from matchengine.venue.feeds.feeds import FeedGap, next_reports
 from matchengine.venue.journal.loops import loops
-from matchengine.venue.journal.queries import MAX_SCAN_BYTES
+from matchengine.venue.journal.pages import MAX_SCAN_BYTES
 
 if TYPE_CHECKING:
     from matchengine.venue.journal.view import JournalView

@@ -15,7 +15,7 @@ from matchengine.exchange.layout import MAX_INSTRUMENTS
 from matchengine.exchange.types import ExecType, Side
 from matchengine.venue.journal import cursors
 from matchengine.venue.journal.loops import loops
-from matchengine.venue.journal.queries import MAX_SCAN_BYTES
+from matchengine.venue.journal.pages import MAX_SCAN_BYTES
 from matchengine.venue.journal.records import Match
 
 if TYPE_CHECKING:

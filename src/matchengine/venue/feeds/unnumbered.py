@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from matchengine.exchange.types import ExecType
 from matchengine.venue.journal.loops import loops
-from matchengine.venue.journal.queries import Page, ReportQuery
+from matchengine.venue.journal.pages import Page, ReportQuery
 from matchengine.venue.journal.records import REPORTS, UNNUMBERED, Match
 
 if TYPE_CHECKING:

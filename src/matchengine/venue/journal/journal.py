@@ -134,7 +134,7 @@ class Journal:
     # --- on any thread ---------------------------------------------------------------------
 
     def read(self, reader: Callable[Concatenate[JournalView, P], R], *arguments: P.args, **options: P.kwargs) -> R:
-        """The result of a function of :mod:`cursors` or :mod:`queries`.  What it finds damaged becomes missing."""
+        """The result of a query, or of a function of :mod:`cursors`.  What it finds damaged becomes missing."""
         while True:
             view = self.view
             try:

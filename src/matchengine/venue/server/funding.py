@@ -21,6 +21,7 @@ from matchengine.exchange.types import MAX_AMOUNT_UNITS, WHOLE_RATE, MovementKin
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.journal import queries
+from matchengine.venue.journal.pages import ReportQuery
 from matchengine.venue.server.node_exchange import engine_of, level_of, recorded_exchange_of
 from matchengine.venue.server.typed_values import check_name
 from matchengine.venue.typed_records import reason_name, shortfall_text
@@ -227,7 +228,7 @@ async def pack_bust(node: RaftNode, request: pb.BustRequest) -> bytes:
 
 def _last_reports(view: JournalView, fills: Sequence[FullReport], until: int) -> list[FullReport]:
     """The last report of each fill's order, unless a later one may be in a gap of the journal."""
-    asked = (queries.ReportQuery(account=fill.account, order_id=fill.order_id) for fill in fills)
+    asked = (ReportQuery(account=fill.account, order_id=fill.order_id) for fill in fills)
     pages = (queries.last_report(view, query, until) for query in asked)
     return [unpack_full_report(row) for page in pages if not page.complete_since for row in page.rows]
 

@@ -18,7 +18,8 @@ from matchengine.exchange.types import ExecType
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, NotFoundError
 from matchengine.replication.server.checks import require_at_most
 from matchengine.v1 import journal_pb2 as pb
-from matchengine.venue.journal import queries
+from matchengine.venue.journal import queries, trade_queries
+from matchengine.venue.journal.pages import Page, Paging, ReportQuery, TradeQuery
 from matchengine.venue.journal.records import ANY, Search
 from matchengine.venue.journal.view import JournalView
 from matchengine.venue.server.market_data import find_definition
@@ -38,7 +39,7 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 R = TypeVar("R")
-ReportReader: TypeAlias = Callable[[JournalView, queries.ReportQuery, queries.Paging, int], Search[queries.Page[bytes]]]
+ReportReader: TypeAlias = Callable[[JournalView, ReportQuery, Paging, int], Search[Page[bytes]]]
 
 #: Rows in a page if the request does not say; and at most, which are about 2 MB.
 _USUAL_ROWS: Final = 1000
@@ -164,11 +165,11 @@ class JournalPages:
         )
         return page
 
-    def _query(self, request: pb.ReportQuery | pb.MovementQuery, **filters: Any) -> queries.ReportQuery:
+    def _query(self, request: pb.ReportQuery | pb.MovementQuery, **filters: Any) -> ReportQuery:
         _check_times(request)
         account = None if request.all_accounts else request.account
         sequence = None if account is None else self._engine.account_sequence(account)
-        return queries.ReportQuery(
+        return ReportQuery(
             account=account, sequence=sequence, from_time=request.from_time, to_time=request.to_time, **filters
         )
 
@@ -177,7 +178,7 @@ class JournalPages:
     async def trades(self, request: pb.TradeQuery, index: int) -> pb.TradePage:
         """A page of trades, each in the ticks and lots of its time."""
         instruments = self._instruments(request.symbol)
-        found = await self._read_trades(request, request.first_trade_id, queries.trades)
+        found = await self._read_trades(request, request.first_trade_id, trade_queries.trades)
         page = pb.TradePage(index=index, **self._ends(found))
 
         def add(rows: Sequence[tuple[int, bytes]]) -> None:
@@ -194,7 +195,9 @@ class JournalPages:
         if request.interval <= 0 or request.interval % _SECOND_NS:
             raise InvalidArgumentError(f"interval: {request.interval} ns are not a whole number of seconds, from 1 on")
         instruments = self._instruments(request.symbol)
-        found = await self._read_trades(request, 0, queries.candles, interval=request.interval, origin=request.origin)
+        found = await self._read_trades(
+            request, 0, trade_queries.candles, interval=request.interval, origin=request.origin
+        )
         page = pb.CandlePage(index=index, **self._ends(found))
         intervals = [[*parts] for _, parts in groupby(found.rows, attrgetter("time"))]
         await self._translate(intervals, lambda some: page.candles.extend(_candle(each, instruments) for each in some))
@@ -204,12 +207,12 @@ class JournalPages:
         self,
         request: pb.TradeQuery | pb.CandleQuery,
         first_trade_id: int,
-        reader: Callable[..., Search[queries.Page[R]]],
+        reader: Callable[..., Search[Page[R]]],
         **options: int,
-    ) -> queries.Page[R]:
+    ) -> Page[R]:
         _check_times(request)
         numbers = [*self._instruments(request.symbol)]
-        query = queries.TradeQuery(
+        query = TradeQuery(
             instruments=numbers,
             sequence=self._engine.book_sequence(numbers[-1]),
             from_time=request.from_time,
@@ -232,7 +235,7 @@ class JournalPages:
     def _assets(self) -> Assets:
         return {each.number: each for each in self._engine.assets}
 
-    def _paging(self, paging: pb.Paging) -> queries.Paging:
+    def _paging(self, paging: pb.Paging) -> Paging:
         cluster, after = paging.after[: len(_NO_CLUSTER)], paging.after[len(_NO_CLUSTER) :]
         if paging.after and not (len(paging.after) == _TOKEN_BYTES and cluster.isalnum()):
             raise InvalidArgumentError(f"after: {len(paging.after)} bytes are not the field next of a page")
@@ -242,9 +245,9 @@ class JournalPages:
                 f"after: this is a position in cluster {cluster.decode()}, and the node is of cluster "
                 f"{self._node.cluster_id or 'without an identity'}; begin again without it"
             )
-        return queries.Paging(page_limit(paging.limit, "rows"), after, paging.newest)
+        return Paging(page_limit(paging.limit, "rows"), after, paging.newest)
 
-    def _ends(self, page: queries.Page[Any]) -> dict[str, Any]:
+    def _ends(self, page: Page[Any]) -> dict[str, Any]:
         """The fields that all pages have."""
         token = self._cluster + page.next if page.next else b""
         has_loss = bool(page.complete_since) and self._exchange.journal.view.has_loss
@@ -277,17 +280,17 @@ def _cl_ord_id(client_id: str) -> int:
     return number
 
 
-def _candle(parts: list[queries.TickCandle], instruments: dict[int, Instrument]) -> pb.Candle:
+def _candle(parts: list[trade_queries.TickCandle], instruments: dict[int, Instrument]) -> pb.Candle:
     """The candle of an interval, from those of the instruments that the symbol had in it, in their order."""
     prices = max(instruments[part.instrument].price_decimals for part in parts)
     quantities = max(instruments[part.instrument].quantity_decimals for part in parts)
 
-    def in_common_units() -> Iterator[queries.TickCandle]:
+    def in_common_units() -> Iterator[trade_queries.TickCandle]:
         for part in parts:
             instrument = instruments[part.instrument]
             tick = instrument.tick_size * 10 ** (prices - instrument.price_decimals)
             lot = instrument.lot_size * 10 ** (quantities - instrument.quantity_decimals)
-            yield queries.TickCandle(
+            yield trade_queries.TickCandle(
                 part.instrument, part.time, part.open * tick, part.high * tick, part.low * tick, part.close * tick,
                 part.trades, part.first_trade_id, part.last_trade_id, part.volume * lot, part.notional * tick * lot,
                 part.taker_buy_volume * lot, part.taker_buy_notional * tick * lot,

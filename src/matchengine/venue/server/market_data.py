@@ -31,6 +31,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import MarketDataServicer, add_MarketDataServicer_to_server
 from matchengine.venue.feeds import unnumbered
 from matchengine.venue.journal import queries
+from matchengine.venue.journal.pages import ReportQuery
 from matchengine.venue.server import balances
 from matchengine.venue.server.accounts import require_account, require_order, wire_account, wire_grants
 from matchengine.venue.server.funding import find_asset
@@ -121,16 +122,16 @@ class MarketDataService(MarketDataServicer):
             return pb.OrderResponse(index=index)
         if request.order_id > engine.totals()[1]:
             return pb.OrderResponse(index=index, known_since=_EVER)
-        query = queries.ReportQuery(account=None, order_id=request.order_id)
+        query = ReportQuery(account=None, order_id=request.order_id)
         if not request.order_id:
             sequence = engine.account_sequence(request.account)
-            query = queries.ReportQuery(account=request.account, sequence=sequence, cl_ord_id=request.cl_ord_id)
+            query = ReportQuery(account=request.account, sequence=sequence, cl_ord_id=request.cl_ord_id)
         reader = queries.last_report if engine.level else unnumbered.last_report
         # Only batches that lead to the state just read count.  In later ones, the order may be open.
         found, until = None, exchange.index
         if request.order_id and engine.level:
             # Traders mostly ask for their own orders, which a short search in their account finds.
-            own = queries.ReportQuery(account=request.account, order_id=request.order_id)
+            own = ReportQuery(account=request.account, order_id=request.order_id)
             found = queries.from_memory(exchange.journal.view, own, lambda view: reader(view, own, until))
         if found is None or not found.rows:
             found = await self._share.on_thread(partial(exchange.journal.read, reader, query, until))
