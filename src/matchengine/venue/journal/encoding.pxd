@@ -10,7 +10,7 @@ from libc.string cimport memcpy, memset
 from matchengine.exchange.kernel.records cimport BookUpdate
 from matchengine.venue.journal.columns cimport *
 from matchengine.venue.journal.packing cimport *
-from matchengine.venue.journal.runs cimport Index, Run
+from matchengine.venue.journal.runs cimport Index
 from matchengine.venue.journal.terms cimport Terms, add_terms
 
 cdef extern from *:
@@ -36,6 +36,7 @@ cdef inline tuple encoded(const Index* index, Py_ssize_t block_bytes):
     cdef Record* records = <Record*> _room(rooms, count * sizeof(Record))
     cdef Ranked* ranked = <Ranked*> _room(rooms, index.run_count * sizeof(Ranked))
     cdef uint64_t* ranks = <uint64_t*> _room(rooms, index.run_count * 8)
+    cdef size_t* places = <size_t*> _room(rooms, index.run_count * sizeof(size_t))
     cdef uint64_t* hashes = <uint64_t*> _room(rooms, 16 * (count + index.run_count))
     cdef Bounds* bounds = <Bounds*> _room(rooms, max_blocks * sizeof(Bounds))
     cdef uint8_t* order = _room(rooms, max_packed(count))
@@ -46,7 +47,7 @@ cdef inline tuple encoded(const Index* index, Py_ssize_t block_bytes):
     cdef int column = index.column
     ends[0] = _room(rooms, max_packed(index.size // 8) + max_blocks * 8)
     with nogil:
-        _cluster(index, records, ranked, ranks)
+        _cluster(index, records, ranked, ranks, places)
         while first < count:
             last, size = first, 0
             while last < count and (not size or size < block_bytes or not position_of(records[last], column)):
@@ -90,19 +91,25 @@ cdef inline int _by_key(const void* one, const void* other) noexcept nogil:
     return ((<Ranked*> one).key > (<Ranked*> other).key) - ((<Ranked*> one).key < (<Ranked*> other).key)
 
 
-cdef inline void _cluster(const Index* index, Record* records, Ranked* ranked, uint64_t* ranks) noexcept nogil:
-    """Fill in the records in the order of their keys, and the rank of each run."""
-    cdef Py_ssize_t number
-    cdef Run* run
+cdef inline void _cluster(
+    const Index* index, Record* records, Ranked* ranked, uint64_t* ranks, size_t* places
+) noexcept nogil:
+    """Fill in the records in the order of their keys, by a counting sort, and the rank of each run."""
+    cdef Py_ssize_t number, run
+    cdef size_t start = 0
     for number in range(index.run_count):
-        ranked[number] = Ranked(index.runs[number].key, number)
+        ranked[number], places[number] = Ranked(index.runs[number].key, number), 0
     qsort(ranked, index.run_count, sizeof(Ranked), _by_key)
+    for number in range(index.log.count):
+        places[index.log_runs[number]] += 1
     for number in range(index.run_count):
-        run = &index.runs[ranked[number].number]
-        ranks[ranked[number].number] = number
-        if run.count:
-            memcpy(records, run.records, run.count * sizeof(Record))
-            records += run.count
+        run = ranked[number].number
+        ranks[run] = number
+        places[run], start = start, start + places[run]
+    for number in range(index.log.count):
+        run = index.log_runs[number]
+        records[places[run]] = index.log.records[number]
+        places[run] += 1
 
 
 cdef inline void _pack_order(

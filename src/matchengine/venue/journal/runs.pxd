@@ -1,6 +1,7 @@
 # The index of a column in memory: its records by key, and in the order of the log.
 #
 # Rules of this file.  All functions keep the interpreter's lock, so a reader never sees a run that is half changed.
+# Records enter their runs only when a run is read, because each run is another cache miss, and most are never read.
 
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.stdlib cimport calloc, free, realloc
@@ -22,6 +23,8 @@ cdef struct Index:
     # All records in the order of the log, and the number of each one's run.
     Run log
     uint32_t* log_runs
+    # So many records of the log are in their runs.
+    Py_ssize_t distributed
     Run* runs
     Py_ssize_t run_count
     # A hash table with open addressing of 2 ** ``bits`` slots, at most half full: the number of a run plus 1, or 0.
@@ -116,7 +119,6 @@ cdef inline int add_chunk(Index* index, Record at, Record end) except -1:
         if not run or run.key != key:
             run = _listed_run(index, key)
             number = run - index.runs
-        _append(run, at)
         index.log.records[count], index.log_runs[count] = at, number
         count += 1
         if column == REPORTS and key != UNNUMBERED:
@@ -130,10 +132,13 @@ cdef inline int add_chunk(Index* index, Record at, Record end) except -1:
     return 0
 
 
-cdef inline Run find_run(const Index* index, int64_t key) noexcept:
+cdef inline Run find_run(Index* index, int64_t key) except *:
     """The run of a key, which may be empty; for ANY, all records."""
     if key == ANY:
         return index.log
+    while index.distributed < index.log.count:
+        _append(&index.runs[index.log_runs[index.distributed]], index.log.records[index.distributed])
+        index.distributed += 1
     cdef uint32_t number = _slot(index, key)[0]
     return index.runs[number - 1] if number else Run(key, NULL, 0, 0)
 
