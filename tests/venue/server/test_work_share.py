@@ -72,19 +72,6 @@ async def test_readers_catch_up_when_the_load_has_ended(clock):
     assert await part_taken(clock, share) > 0.8
 
 
-@pytest.mark.parametrize(("load", "least", "greatest"), [(0.0, 0.9, 1.0), (1.0, 0.95 * SHARE, 1.05 * SHARE)])
-async def test_the_serving_of_calls_is_part_of_the_readers_work(clock, load, least, greatest):
-    clock.load = load
-    share, began = WorkShare(), clock.now
-    for _ in range(1000):
-        clock.work(0.001)
-        share.count_call()
-        await share.wait()
-        with share.working():
-            clock.work(0.002)
-    assert least < 3 / (clock.now - began) < greatest
-
-
 async def test_a_reader_with_little_work_never_waits_at_a_busy_node(clock):
     share = WorkShare()
     for _ in range(1000):

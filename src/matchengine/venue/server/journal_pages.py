@@ -92,7 +92,6 @@ class JournalPages:
             return found
 
     async def _on_thread(self, work: Callable[[], R]) -> R:
-        self.share.count_call()
         try:
             return await self.share.on_thread(work)
         except InputError as error:

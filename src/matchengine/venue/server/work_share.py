@@ -27,8 +27,6 @@ BUSY: Final = 0.2
 #: What it takes to send a message, and each of its bytes, with the work of gRPC and of the system.
 _SEND_S: Final = 0.0001
 _BYTE_S: Final = 2e-9
-#: What the event loop spends on a call that is answered on a thread: gRPC, the read index, and the two handovers.
-_CALL_S: Final = 0.001
 #: How often a node looks whether it has a vote.
 _POLL_S: Final = 1.0
 
@@ -84,10 +82,6 @@ class WorkShare:
     def count_message(self, size_bytes: int) -> None:
         """Count the sending of a message, which for packed records costs more than finding them."""
         self._worked_s += _SEND_S + size_bytes * _BYTE_S
-
-    def count_call(self) -> None:
-        """Count the serving of a call.  As the work of others, it would make an idle node seem busy."""
-        self._worked_s += _CALL_S
 
     async def wait(self) -> None:
         """Wait until there is time for more."""
