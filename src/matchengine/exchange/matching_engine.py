@@ -560,6 +560,8 @@ class BatchExecution:
             raise
         if done is None:
             return None
+        # Let the generators end.  Python would close suspended ones by an exception, which costs more than an order.
+        next(self._steps, None)
         self.reports, answer = done
         return answer
 
