@@ -5,13 +5,15 @@ from matchengine import __version__
 project = "matchengine"
 release = __version__
 copyright = "the authors of matchengine, Apache-2.0"  # noqa: A001 - the name of the setting
-extensions = ["myst_parser", "sphinx.ext.autodoc"]
+extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinxcontrib.mermaid"]
 html_theme = "furo"
 html_title = f"matchengine {release}"
 html_show_sphinx = False
 html_copy_source = False
 # Links name headings as on the page of a repository.
 myst_heading_anchors = 5
+# Diagrams are fenced blocks, which GitHub renders too.
+myst_fence_as_directive = ["mermaid"]
 autodoc_member_order = "bysource"
 autodoc_typehints = "description"
 autodoc_typehints_description_target = "documented"

@@ -71,7 +71,8 @@ def contents(readme: str) -> str:
     _, _, lists = readme.partition("\n## Documentation\n")
     trees = []
     for title, text in re.findall(r"^### (.*?)\n(.*?)(?=^##|\Z)", lists, re.DOTALL | re.MULTILINE):
-        pages = [*(link for link, _ in LINK.findall(text) if link.endswith(".md")), *GENERATED.get(title, ())]
+        linked = dict.fromkeys(link for link, _ in LINK.findall(text) if link.endswith(".md"))
+        pages = [*linked, *GENERATED.get(title, ())]
         trees += ["", "```{toctree}", ":hidden:", f":caption: {title}", "", *pages, "```", ""]
     return "\n".join(trees)
 

@@ -69,7 +69,7 @@ def test_the_prose_names_existing_files():
 
 def test_every_block_is_checked_unless_it_is_a_drawing():
     """tests/integration/test_page_sessions.py runs the commands and programs that have no mark."""
-    blocks = [block for page in PAGES for block in blocks_of(page)]
+    blocks = [block for page in PAGES for block in blocks_of(page) if block.language != "mermaid"]
     marks = [block.mark for block in blocks if block.mark and (block.mark, block.language) != ("drawing", "")]
     assert [mark for mark in marks if not mark.startswith(("quoted from ", "run by "))] == []
     others = {block.page for block in blocks if not block.mark and block.language not in ("bash", "sh", "python")}
