@@ -15,7 +15,7 @@ from words_cluster import CALL_S, ENVIRONMENT, ROOT, WordsNode, until
 from command_line import run_here
 from matchengine.wire.example_pb2 import GetWordsRequest
 
-MOST_ATTEMPTS = 5
+MAX_ATTEMPTS = 5
 
 
 class ExampleNode(WordsNode):
@@ -69,7 +69,7 @@ def raftadmin():
             done = run_here("raftadmin", *arguments)
             if done.code == 0:
                 return
-            assert attempt < MOST_ATTEMPTS, done.err
+            assert attempt < MAX_ATTEMPTS, done.err
             assert "leader" in done.err, done.err
 
     return run

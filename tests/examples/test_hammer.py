@@ -9,7 +9,7 @@ from words_cluster import until
 pytestmark = pytest.mark.ci
 
 TIMEOUT_S = 90
-MOST_ATTEMPTS = 5
+MAX_ATTEMPTS = 5
 WORDS = 600
 REPORT = re.compile(r"([\d,]+) words in [\d.]+ s: [\d,]+/s, p50 [\d.]+ ms, p99 [\d.]+ ms, \d+ retries\n")
 
@@ -45,14 +45,14 @@ def finished(hammer, count):
 
 def while_it_hammers(start, act, count):
     """``act`` while a hammer sends ``count`` words; once more where a busy machine let the hammer finish first."""
-    for _ in range(MOST_ATTEMPTS):
+    for _ in range(MAX_ATTEMPTS):
         hammer = start()
         act()
         was_in_flight = hammer.poll() is None
         said = finished(hammer, count)
         if was_in_flight:
             return said
-    raise AssertionError(f"{MOST_ATTEMPTS} hammers were faster than what was to happen meanwhile")
+    raise AssertionError(f"{MAX_ATTEMPTS} hammers were faster than what was to happen meanwhile")
 
 
 def test_the_session_of_the_original(words_nodes, raftadmin, start_hammer, tmp_path):

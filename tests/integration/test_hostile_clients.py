@@ -29,7 +29,7 @@ pytestmark = pytest.mark.ci
 FILES = 256
 MEBIBYTE = 1024 * 1024
 #: A node without clients has about 55 MiB in memory.
-MOST_MIB = 500
+MAX_MIB = 500
 #: Two have tests of their own below, and the simulator has wrong clocks.
 APART = ("descriptors at their limit of 256", "messages of 64 MiB", "a clock a day off")
 
@@ -44,7 +44,7 @@ async def test_a_trader_gets_all_answers_during_all_attacks_together(start_node)
         async with attacker(target, [name for name in ATTACKS if name not in APART], 3) as attack:
             seen = await observe(client, target, attack())
     assert seen.orders > 0
-    assert seen.memory_mib < MOST_MIB
+    assert seen.memory_mib < MAX_MIB
     assert node.stop() == 0, node.log.read_text()
 
 

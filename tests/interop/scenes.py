@@ -9,7 +9,7 @@ import signal
 from words_cluster import until
 
 #: Without processor time leadership moves when nobody wants it to; then a scene begins anew.
-MOST_ATTEMPTS = 10
+MAX_ATTEMPTS = 10
 #: Over the transport of its day it takes the addresses in a snapshot for the members' ids, also from a leader of its
 #: own version.  The next change of membership mends it.
 FORGETS_IDS = "go-1.1.2"
@@ -85,7 +85,7 @@ def _killed(cluster, victim, number):
 def a_snapshot_travels(cluster, leader, behind):
     """From ``leader`` to ``behind``, which leads afterwards."""
     rest = [node for node in cluster.members if node is not behind]
-    for attempt in range(MOST_ATTEMPTS):
+    for attempt in range(MAX_ATTEMPTS):
         number = next(_numbers)
         cluster.let_lead(leader)
         cluster.add_words(leader, f"before-{number}-", 3)
@@ -104,7 +104,7 @@ def a_snapshot_travels(cluster, leader, behind):
         is_one_kind = all(node.kind == leader.kind for node in rest)
         if is_one_kind or (leader.state() == "LEADER" and leader.stats()["term"] == term):
             break  # so no other kind can have sent the snapshot
-        assert attempt < MOST_ATTEMPTS - 1
+        assert attempt < MAX_ATTEMPTS - 1
     if behind.kind == FORGETS_IDS:
         cluster.change("AddVoter", id=behind.id, address=behind.address)
         cluster.settle()

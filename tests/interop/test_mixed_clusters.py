@@ -11,7 +11,7 @@ pytestmark = pytest.mark.ci
 
 KINDS = ("go", "py")
 #: Without processor time leadership moves when nobody wants it to; then a scene begins anew.
-MOST_ATTEMPTS = 5
+MAX_ATTEMPTS = 5
 
 #: Each kind plays each role in the first cluster; the others have other majorities.
 each_cluster = pytest.mark.parametrize("kinds", ["go go py", *nightly(["go py py", "go go go py py"])])
@@ -63,7 +63,7 @@ def test_what_a_deposed_leader_wrote_alone_is_dropped(cluster, kind, snapshot):
         written = cluster.writes_alone(deposed, [f"{stale}{number}".ljust(4096, "x") for number in range(5)])
         if written:
             break
-        assert attempt < MOST_ATTEMPTS
+        assert attempt < MAX_ATTEMPTS
     deposed.end()
     for node in others:
         node.start()

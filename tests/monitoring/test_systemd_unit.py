@@ -11,7 +11,7 @@ from prometheus_tools import ROOT
 
 UNIT = "matchengine@.service"
 #: systemd's figure for what a service could do to the rest of the machine, times ten; that of most services is near 90.
-MOST_EXPOSED = 15
+MAX_EXPOSED = 15
 
 
 @pytest.fixture(params=[UNIT, "matchengine-gateway@.service", "matchengine-export@.service"])
@@ -40,7 +40,7 @@ def test_the_unit_has_no_mistake(analyze):
 
 @pytest.mark.ci
 def test_the_service_can_do_little_to_the_rest_of_the_machine(analyze):
-    words = ("security", "--offline=true", f"--threshold={MOST_EXPOSED}", "--no-pager")
+    words = ("security", "--offline=true", f"--threshold={MAX_EXPOSED}", "--no-pager")
     assert analyze(*words).returncode == 0
     assert analyze(*words, pattern="^ProtectSystem.*\n|^CapabilityBoundingSet.*\n").returncode == 1
 

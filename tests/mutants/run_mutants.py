@@ -69,9 +69,9 @@ TEST_TIMEOUT_S = 300
 SLOWDOWN = 2
 MORE_CPU_S = 5
 #: The bound of that run itself.
-MOST_CPU_S = 1_000
+MAX_CPU_S = 1_000
 #: A loop without an end may also fill the memory.
-MOST_BYTES = 4 * 2**30
+MAX_BYTES = 4 * 2**30
 
 
 class Mutant(NamedTuple):
@@ -146,7 +146,7 @@ class Tree:
             text=True,
         ) as process:
             resource.prlimit(process.pid, resource.RLIMIT_CPU, (cpu_s, cpu_s))
-            resource.prlimit(process.pid, resource.RLIMIT_AS, (MOST_BYTES, MOST_BYTES))
+            resource.prlimit(process.pid, resource.RLIMIT_AS, (MAX_BYTES, MAX_BYTES))
             output = process.communicate()[0]
         return process.returncode == 0, output
 
@@ -168,7 +168,7 @@ class Campaign:
     def _cpu_without_mistakes(self, tests: str) -> int:
         before = resource.getrusage(resource.RUSAGE_CHILDREN)
         with self._tree() as tree:
-            passed, output = tree.run(tests, MOST_CPU_S)
+            passed, output = tree.run(tests, MAX_CPU_S)
         if not passed:
             raise RuntimeError(f"{tests} fail without a mistake:\n{output[-3000:]}")
         after = resource.getrusage(resource.RUSAGE_CHILDREN)

@@ -14,7 +14,7 @@ from matchengine.exchange.layout import MAX_ACCOUNTS
 
 DEFAULT_ADDRESSES = "127.0.0.1:50051"
 DEFAULT_WEB_KEYS = Path("web-keys.json")
-_MOST_DIGITS = 30
+_MAX_DIGITS = 30
 _SHOWN = 40
 
 Addresses: TypeAlias = Annotated[
@@ -54,7 +54,7 @@ def whole(low: int | None = None, high: int | None = None, name: str = "") -> Pa
     def convert(_: type, tokens: Sequence[Token]) -> int:
         text, place = tokens[0].value, "" if tokens[0].keyword else f"{name} "
         digits = text.removeprefix("-")
-        if not (digits.isascii() and digits.isdigit() and len(digits) <= _MOST_DIGITS):
+        if not (digits.isascii() and digits.isdigit() and len(digits) <= _MAX_DIGITS):
             raise ValueError(f"{place}{text[:_SHOWN]!r} is not {rule}")
         number = int(text)
         if (low is not None and number < low) or (high is not None and number > high):

@@ -30,7 +30,7 @@ from matchengine.tools.venue_file.reading import ONE_NATIVE_NODE, read_venue
 from matchengine.util.printable import json_line, printable
 
 #: With more keys, as those of a class, only the operators' are printed.
-_MOST_SHOWN: Final = 5
+_MAX_SHOWN: Final = 5
 
 
 def up(file: Path | None = None, /, *, engine: ClusterEngine | None = None, json: Json = False) -> int:
@@ -131,7 +131,7 @@ def _welcome(venue: DeclaredVenue) -> str:
     }
     lines = ["The venue is open until Ctrl-C.", *(f"  {name:18} {text}" for name, text in rows.items() if text)]
     for name, key in venue.keys.items():
-        if key.operator or len(venue.keys) <= _MOST_SHOWN:
+        if key.operator or len(venue.keys) <= _MAX_SHOWN:
             lines += [f"{name}, {'operator' if key.operator else key.owner}:", f"  API key {key.key}"]
             lines += [f"  secret  {key.secret}"] if key.secret else []
     lines.append("In another shell, try:")

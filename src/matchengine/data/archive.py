@@ -22,7 +22,7 @@ from matchengine.data.archive_feeds import (
     ArchivedTrades,
     FeedRows,
 )
-from matchengine.data.archive_files import MOST_ROWS, ArchiveFiles
+from matchengine.data.archive_files import MAX_ROWS, ArchiveFiles
 from matchengine.data.archive_format import ArchivedFile, ArchiveGap
 from matchengine.data.tables import joined
 from matchengine.errors import (
@@ -46,7 +46,7 @@ from matchengine.venue.client.reader import ExchangeReader
 
 #: So many rows are written at once, however little time has passed.  Two such writes do not fit one file, so an archive
 #: that is behind writes no row twice.
-_MOST_WAITING: Final = MOST_ROWS // 2 + 1
+_MAX_WAITING: Final = MAX_ROWS // 2 + 1
 #: How long all nodes may be away.
 _TIMEOUT_S: Final = 60
 #: How often the monitor learns how far the archive has come.
@@ -190,7 +190,7 @@ class Archiver:
                     self._rows += piece.rows.num_rows
                     if until is not None and piece.sequence >= until:
                         break
-                    if self._rows >= _MOST_WAITING or time.monotonic() >= due_s:
+                    if self._rows >= _MAX_WAITING or time.monotonic() >= due_s:
                         self._write()
                         due_s = time.monotonic() + self._every_s
         finally:

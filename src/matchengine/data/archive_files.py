@@ -38,7 +38,7 @@ from matchengine.replication.storage.files import TEMPORARY_SUFFIX, FileSystem, 
 from matchengine.venue.client.landmarks import Landmark
 
 #: A file is written again whenever rows are added, which takes some tenths of a second at this size.
-MOST_ROWS: Final = 2**18
+MAX_ROWS: Final = 2**18
 _NAME: Final = re.compile(r"(\d{4}-\d\d-\d\d)-(\d{3,})\.parquet")
 #: Files that were being written when the process ended.  Others keep hidden files and directories here, too.
 _UNFINISHED: Final = re.compile(rf"\.{_NAME.pattern}({re.escape(TEMPORARY_SUFFIX)})?")
@@ -51,7 +51,7 @@ class ArchiveFiles:
     Methods raise OSError, CorruptionError for a damaged file, and DataDirError for a file of a newer format.
     """
 
-    def __init__(self, fs: FileSystem, root: Path, feed: Path, row_id: str, most_rows: int = MOST_ROWS) -> None:
+    def __init__(self, fs: FileSystem, root: Path, feed: Path, row_id: str, most_rows: int = MAX_ROWS) -> None:
         self._fs = fs
         self.directory = root / feed
         # Not among the rows, where polars would take it for some.
@@ -59,7 +59,7 @@ class ArchiveFiles:
         self._row_id = row_id
         #: Whether the id of a row is its sequence in the feed.
         self.has_sequence_ids = row_id != "trade_id"
-        self._most_rows = most_rows
+        self._max_rows = most_rows
         make_directory(fs, self._state_path.parent)
         make_directory(fs, self.directory)
         self._stored = read_state(fs, self._state_path)
@@ -222,7 +222,7 @@ class ArchiveFiles:
     def _append(self, day: str, rows: pa.Table, sequence: int) -> None:
         self._date_back(day)
         newest, after, rows = self._newest, self._covered(), self._fit(rows)
-        has_room = newest.rows + rows.num_rows <= self._most_rows
+        has_room = newest.rows + rows.num_rows <= self._max_rows
         if newest.name.startswith(day) and has_room and after == newest.sequence:
             name, after = newest.name, newest.after
             rows = joined([read_rows(self._fs, self.directory / name), rows])

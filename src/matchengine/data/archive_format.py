@@ -27,7 +27,7 @@ _KEY: Final = b"matchengine"
 #: The CRC-32 of the footer in hexadecimal digits.  It is computed with the placeholder in their place.
 _CHECKSUM_KEY: Final = b"matchengine.footer_crc32"
 _PLACEHOLDER: Final = b"-" * 8
-_MOST_BYTES: Final = 2**31
+_MAX_BYTES: Final = 2**31
 #: A Parquet file ends with the size of its footer, and four letters.
 _TRAILER_BYTES: Final = 8
 _FILE_REMEDY: Final = (
@@ -102,7 +102,7 @@ def read_state(fs: FileSystem, path: Path) -> ArchiveState | None:
     if not fs.exists(path):
         return None
     remedy = "restore it from a backup, or remove it: the next run continues after the last row"
-    return _decoded(path, read_file(fs, path, _MOST_BYTES), ArchiveState, remedy)
+    return _decoded(path, read_file(fs, path, _MAX_BYTES), ArchiveState, remedy)
 
 
 def write_rows(fs: FileSystem, path: Path, rows: pa.Table, span: ArchivedSpan) -> None:
@@ -122,7 +122,7 @@ def write_rows(fs: FileSystem, path: Path, rows: pa.Table, span: ArchivedSpan) -
 
 def read_rows(fs: FileSystem, path: Path, columns: list[str] | None = None) -> pa.Table:
     """The rows of a file; CorruptionError if a checksum is wrong."""
-    content = pa.BufferReader(read_file(fs, path, _MOST_BYTES))
+    content = pa.BufferReader(read_file(fs, path, _MAX_BYTES))
     try:
         return pq.ParquetFile(content, page_checksum_verification=True).read(columns, use_threads=False)
     except (pa.ArrowException, OSError) as error:

@@ -23,7 +23,7 @@ K = TypeVar("K", bound=Hashable)
 C_contra = TypeVar("C_contra", contravariant=True)
 
 MAX_STEPS: Final = 1_000_000
-_MOST_CONFLICTS: Final = 4
+_MAX_CONFLICTS: Final = 4
 _SHOWN_PLACED: Final = 8
 
 
@@ -284,7 +284,7 @@ class _Search(Generic[C, S, R]):
             self._conflicts = {}
         if len(self._frames) > len(self._longest) or not self._conflicts:
             self._longest = tuple(frame.operation for frame in self._frames)
-        if len(self._conflicts) < _MOST_CONFLICTS and state not in self._conflicts:
+        if len(self._conflicts) < _MAX_CONFLICTS and state not in self._conflicts:
             _, self._conflicts[state] = self._model.step(state, self._operations[self._operation_of[event]].call)
 
     def _judge(self, verdict: Verdict) -> Judgement:

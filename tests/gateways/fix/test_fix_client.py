@@ -117,7 +117,7 @@ class Gateway:
 
 
 async def test_a_client_that_reads_slowly_gets_all_reports_that_it_has_missed(monkeypatch):
-    monkeypatch.setattr(client_connection, "_MOST_UNREAD", 20_000)
+    monkeypatch.setattr(client_connection, "_MAX_UNREAD", 20_000)
     others = asyncio.all_tasks()
     async with asyncio.TaskGroup() as tasks:
         link = FixLink(Gateway(Exchange(1_000), tasks))

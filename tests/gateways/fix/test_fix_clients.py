@@ -63,7 +63,7 @@ async def test_a_client_that_begins_with_new_numbers_hears_what_it_has_not_read(
 
 
 async def test_a_client_hears_more_than_the_gateway_can_repeat(gateway, monkeypatch):
-    monkeypatch.setattr(fix_session, "MOST_KEPT", 2)
+    monkeypatch.setattr(fix_session, "MAX_KEPT", 2)
     names = ["a", "b", "c", "d", "e"]
     async with gateway() as (alice, _):
         await log_on(alice)

@@ -82,7 +82,7 @@ def test_what_comes_too_late_is_not_sent(connected):
 
 
 def test_a_client_that_does_not_read_is_disconnected(connected, monkeypatch):
-    monkeypatch.setattr(client_connection, "_MOST_UNREAD", 10)
+    monkeypatch.setattr(client_connection, "_MAX_UNREAD", 10)
     link, transport = connected
     link.write(b"1234567890")
     assert transport.said == []

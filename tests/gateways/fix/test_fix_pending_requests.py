@@ -12,7 +12,7 @@ from matchengine.gateways.fix.pending_requests import FixRequest, PendingRequest
 @pytest.mark.parametrize("names", ["abcde", "aaaaa", "ababa"])
 def test_only_the_newest_requests_wait_for_a_client_that_reads_nothing(monkeypatch, names):
     """The ClOrdID of an order that has ended may be used again."""
-    monkeypatch.setattr(pending_requests, "_MOST_PENDING", 3)
+    monkeypatch.setattr(pending_requests, "_MAX_PENDING", 3)
     pending, requests = PendingRequests(), [FixRequest(Message(BEGIN, "D", {11: name})) for name in names]
     for request in requests:
         pending.add(request)

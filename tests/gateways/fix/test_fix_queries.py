@@ -82,7 +82,7 @@ async def test_open_orders(asking, monkeypatch):
             "8 I 8 0 0 none 0 Y",
             "j",
         ]
-        monkeypatch.setattr(queries, "_MOST_ANSWERS", 1)
+        monkeypatch.setattr(queries, "_MAX_ANSWERS", 1)
         asker.alice.send("AF", (584, "all"), (585, 7))
         assert await asker.hear(1) == ["j"]
 
@@ -107,7 +107,7 @@ async def test_a_client_that_does_not_read_gets_no_long_answers(asking, monkeypa
 
 
 async def test_no_more_open_orders_are_read_than_can_be_told(asking, monkeypatch):
-    monkeypatch.setattr(queries, "_MOST_ANSWERS", 1)
+    monkeypatch.setattr(queries, "_MAX_ANSWERS", 1)
     monkeypatch.setattr(market_data, "MAX_ORDERS", 1)
     async with asking() as asker:
         for name in "abc":

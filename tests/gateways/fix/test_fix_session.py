@@ -344,7 +344,7 @@ def test_of_long_messages_fewer_are_kept():
 
 def test_a_client_that_asks_for_what_is_not_kept_any_more_is_told_anew(monkeypatch):
     """Unless it has read it: many clients ask for more than they have missed."""
-    monkeypatch.setattr(session_module, "MOST_KEPT", 2)
+    monkeypatch.setattr(session_module, "MAX_KEPT", 2)
     line = Line()
     for number in range(5):  # the messages 2 to 6
         line.session.send("8", [(17, number)], line.now, is_kept=True)
@@ -360,8 +360,8 @@ def test_a_client_that_asks_for_what_is_not_kept_any_more_is_told_anew(monkeypat
 
 
 def test_messages_that_were_sent_together_are_sent_again_singly_and_forgotten_in_rows(monkeypatch):
-    monkeypatch.setattr(session_module, "MOST_KEPT", 4)
-    monkeypatch.setattr(session_module, "_MOST_IN_ROW", 3)
+    monkeypatch.setattr(session_module, "MAX_KEPT", 4)
+    monkeypatch.setattr(session_module, "_MAX_IN_ROW", 3)
     line = Line()
     line.session.send_packed("8", [f"17=\xe4{number}\x01" for number in range(2, 10)], line.now, is_kept=True)
     assert line.answers(shown=[17]) == [f"8 {number} \xe4{number}" for number in range(2, 10)]
@@ -372,12 +372,12 @@ def test_messages_that_were_sent_together_are_sent_again_singly_and_forgotten_in
 
 
 def test_the_bytes_of_whole_rows_count_and_a_reset_frees_their_room(monkeypatch):
-    monkeypatch.setattr(session_module, "_MOST_KEPT_BYTES", 20)
+    monkeypatch.setattr(session_module, "_MAX_KEPT_BYTES", 20)
     line = Line()
     for _ in range(3):
         line.session.send_packed("8", ["17=a\x01"] * 2, line.now, is_kept=True)
     assert line.session.forgotten == 3
-    monkeypatch.setattr(session_module, "MOST_KEPT", 4)
+    monkeypatch.setattr(session_module, "MAX_KEPT", 4)
     line.session.disconnected("gone")
     Line(line.session, logs_on=False).say("A", 1, (98, 0), (108, 30), (141, "Y"))
     line.session.send_packed("8", ["17=a\x01"] * 2, line.now, is_kept=True)

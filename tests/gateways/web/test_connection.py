@@ -70,7 +70,7 @@ async def until_closed(listener):
 
 
 def test_a_client_that_leaves_much_unread_is_dropped(monkeypatch):
-    monkeypatch.setattr(connection, "_MOST_BYTES", 15)
+    monkeypatch.setattr(connection, "_MAX_BYTES", 15)
     listener = Listener(backlog := Backlog())
     listener.push(bytes(15))
     assert backlog._total == 15
@@ -79,7 +79,7 @@ def test_a_client_that_leaves_much_unread_is_dropped(monkeypatch):
 
 
 def test_if_too_much_waits_for_all_clients_the_slowest_is_dropped(monkeypatch):
-    monkeypatch.setattr(connection, "_MOST_FOR_ALL", 20)
+    monkeypatch.setattr(connection, "_MAX_FOR_ALL", 20)
     backlog = Backlog()
     slow, slower = listeners = [Listener(backlog) for _ in range(2)]
 
@@ -95,7 +95,7 @@ def test_if_too_much_waits_for_all_clients_the_slowest_is_dropped(monkeypatch):
 
 
 async def test_messages_of_any_size_keep_their_order_and_what_was_sent_does_not_count(monkeypatch):
-    monkeypatch.setattr(connection, "_MOST_BYTES", 300_000)
+    monkeypatch.setattr(connection, "_MAX_BYTES", 300_000)
     listener, texts = Listener(Backlog()), ["x" * size for size in (0, 125, 126, 2**16 - 1, 1, 2**16, 2)]
     async with serving(listener) as url, connect(url) as client:
         for _ in range(5):
@@ -143,7 +143,7 @@ async def test_a_client_that_answers_no_ping_is_forgotten(monkeypatch):
 
 
 async def test_there_is_room_for_so_many_connections_and_a_client_that_has_gone_is_forgotten(monkeypatch):
-    monkeypatch.setattr(application, "MOST_SOCKETS", 1)
+    monkeypatch.setattr(application, "MAX_SOCKETS", 1)
     listeners = [Listener(Backlog()) for _ in range(3)]
     async with serving(*listeners) as url:
         async with connect(url):

@@ -92,7 +92,7 @@ def test_only_clients_that_ask_for_nothing_time_out(gateway, runner, monkeypatch
 
 @pytest.mark.parametrize("gateway", ["http"], indirect=True)
 def test_a_connection_beyond_all_places_gets_an_error_with_a_code(gateway, runner, monkeypatch):
-    monkeypatch.setattr(connection_limits, "MOST_CONNECTIONS", 2)
+    monkeypatch.setattr(connection_limits, "MAX_CONNECTIONS", 2)
 
     async def use():
         async with gateway() as connect:

@@ -133,7 +133,7 @@ async def test_a_connection_ends_while_the_files_cannot_be_read():
 
 
 async def test_a_fix_gateway_counts_handshakes(certificates, monkeypatch):
-    monkeypatch.setattr(fix_gateway, "_MOST_STRANGERS", 1)
+    monkeypatch.setattr(fix_gateway, "_MAX_STRANGERS", 1)
     directory = str(certificates / "ours" / "a")
     gateway = fix_gateway.FixGateway(fix_gateway.GatewayConfig("", "EXCHANGE", {}, "", client_tls=directory))
     async with listening(gateway._make_link) as address:

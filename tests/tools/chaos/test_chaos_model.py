@@ -237,7 +237,7 @@ def test_the_model_forgets_nothing_of_an_order():
     """A field that is new in the reference would otherwise be lost with every command."""
     made_anew = {"order_id", "instrument", "place"}
     # These last for one command, or are for instruments with assets, which the model does not have.
-    made_anew |= {"is_immediate", "least", "budget", "is_outrun", "held", "hold_price", "fee_rounding"}
+    made_anew |= {"is_immediate", "least", "budget", "oco_cancel_pending", "held", "hold_price", "fee_rounding"}
     # From the quantity on, fields are only for full reports.
     matched_by = Order.__struct_fields__[: Order.__struct_fields__.index("quantity")]
     assert {*matched_by} - made_anew == {*BookOrder.__struct_fields__} - {"turn", "age", "is_top"}

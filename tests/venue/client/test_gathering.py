@@ -11,7 +11,7 @@ from matchengine.errors import RefusedError, SessionExpiredError, StoppedError, 
 from matchengine.replication.sessions import close_envelope
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
-from matchengine.venue.client.gathering import MOST_COMMANDS
+from matchengine.venue.client.gathering import MAX_GATHERED
 from matchengine.venue.server import order_entry
 from shifted_loop import on_shifted_loop
 
@@ -108,7 +108,7 @@ async def test_what_waits_in_one_turn_is_one_batch_and_what_waits_longer_is_the_
 
 @on_shifted_loop
 async def test_full_batches_do_not_wait_for_answers(client, session, loop):
-    tasks = [call(client, account, MOST_COMMANDS) for account in range(10)] + [call(client, 10)]
+    tasks = [call(client, account, MAX_GATHERED) for account in range(10)] + [call(client, 10)]
     await loop.passes(0)
     assert [batch.accounts[0] for batch in session.batches] == list(range(8))
     for batch in session.batches[:7]:
@@ -139,16 +139,16 @@ async def test_callers_that_were_answered_together_send_together_again(client, s
 
 @on_shifted_loop
 async def test_the_commands_of_a_call_stay_together_and_a_batch_fits_an_entry(client, session, loop):
-    most = [call(client, 1, MOST_COMMANDS - 9), call(client, 2, 10), call(client, 3, 2 * MOST_COMMANDS + 1)]
+    most = [call(client, 1, MAX_GATHERED - 9), call(client, 2, 10), call(client, 3, 2 * MAX_GATHERED + 1)]
     await loop.passes(0)
     first, second, _ = session.batches
-    assert first.accounts == [1] * (MOST_COMMANDS - 9)
+    assert first.accounts == [1] * (MAX_GATHERED - 9)
     assert second.accounts == [2] * 10
     for number in range(5):
         session.batches[number].complete()
         await loop.passes(0)
-    assert [len(batch.commands) for batch in session.batches[2:]] == [MOST_COMMANDS, MOST_COMMANDS, 1]
-    assert positions(await most[2]) == list(range(2 * MOST_COMMANDS + 1))
+    assert [len(batch.commands) for batch in session.batches[2:]] == [MAX_GATHERED, MAX_GATHERED, 1]
+    assert positions(await most[2]) == list(range(2 * MAX_GATHERED + 1))
 
 
 # --- reports -------------------------------------------------------------------------------
@@ -182,7 +182,7 @@ async def test_a_report_that_is_kept_does_not_keep_those_of_other_callers(client
 # --- errors --------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("count", [1, MOST_COMMANDS + 1])
+@pytest.mark.parametrize("count", [1, MAX_GATHERED + 1])
 @on_shifted_loop
 async def test_a_bad_command_is_refused_to_its_caller_alone_before_anything_is_sent(client, session, loop, count):
     good = call(client, 1)

@@ -174,7 +174,7 @@ async def test_phases_that_a_node_has_forgotten_are_told_as_a_gap(trading, excha
         if is_restored:
             exchange_node.machine.inner.restore(list(exchange_node.machine.inner.snapshot()))
         else:
-            monkeypatch.setattr(phase_changes, "MOST_CHANGES", 1)
+            monkeypatch.setattr(phase_changes, "MAX_CHANGES", 1)
         await client.set_rules("ACME", phase=pb.PHASE_CLOSED)
         async with aclosing(reader.follow_status("ACME", after=0)) as statuses:
             assert [told(await anext(statuses)) for _ in range(2)] == [(True, []), (False, [pb.PHASE_CLOSED])]

@@ -140,7 +140,7 @@ async def test_a_run_is_split_into_the_batches_of_its_accounts(market, monkeypat
 
 
 async def test_accounts_that_are_far_behind_take_turns_and_do_not_hold_up_the_fills_of_others(make_node, monkeypatch):
-    monkeypatch.setattr(account_reports, "_MOST_TO_TRADE", 2)
+    monkeypatch.setattr(account_reports, "_MAX_TO_TRADE", 2)
     monkeypatch.setattr(account_reports, "UPDATES_PER_SLICE", 5)
     exchange = Market([make_node()])
     gateway = Gateway(exchange.nodes[0], 3)

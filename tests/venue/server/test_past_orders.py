@@ -162,7 +162,7 @@ async def test_the_trades_of_a_large_order_come_in_slices(market, monkeypatch):
     monkeypatch.setattr(trade_stream, "UPDATES_PER_SLICE", 7)
     monkeypatch.setattr(Subscribers, "read_bytes", 7 * TRADE.size)
     monkeypatch.setattr(trade_stream, "_PIECE_BYTES", 10 * BOOK_UPDATE.size)
-    monkeypatch.setattr(price_level_changes, "_MOST_BYTES", 1_000)
+    monkeypatch.setattr(price_level_changes, "_MAX_BYTES", 1_000)
     async with market() as (exchange, reader):
         exchange.send(*(order(n, Side.SELL, 1, 10_000 + n) for n in range(1, 60)))
         book = reader.follow("ACME")

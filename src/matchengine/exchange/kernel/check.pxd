@@ -708,7 +708,7 @@ cdef inline bint _is_rule(const State* state, const Instrument* instrument) noex
         return state.level >= TRADING_DAYS and (value == 1 or (value == 0 and rule == CALENDAR))
     if CONTINUOUS_AT <= rule <= CLOSED_AT and value and instrument.rules[CALENDAR]:
         return False
-    return rule == PRICE_STEP or 0 <= value <= _most_of(state.command)
+    return rule == PRICE_STEP or 0 <= value <= _max_of(state.command)
 
 
 cdef inline bint fits_assets(const Instrument* instrument, int fee, int64_t rate) noexcept:
@@ -718,7 +718,7 @@ cdef inline bint fits_assets(const Instrument* instrument, int fee, int64_t rate
     return 0 <= rate <= money.MILLION
 
 
-cdef inline int64_t _most_of(Command command) noexcept:
+cdef inline int64_t _max_of(Command command) noexcept:
     """The highest value of the rule that a command sets, or -1 if it cannot set it so."""
     cdef uint8_t rule = command.side
     cdef int64_t phase = command.price

@@ -22,7 +22,7 @@ cdef inline void go_on(State* state) noexcept:
     elif check.wanted:
         _add_cheapest(state)
     # What hidden orders have is not sure before all orders of the owner have been ruled out.
-    elif check.displayed >= wanted or (is_enough and not check.is_wary):
+    elif check.displayed >= wanted or (is_enough and not check.checks_self_trade):
         _end(state, True)
     elif check.order:
         _look_at_order(state)
@@ -34,10 +34,10 @@ cdef inline void go_on(State* state) noexcept:
         _end(state, is_enough)
 
 
-cdef inline void _start(State* state, bint is_wary) noexcept:
+cdef inline void _start(State* state, bint checks_self_trade) noexcept:
     cdef const Order* taker = order_at(state, state.taker.order)
     cdef FillCheck* check = &state.fill_check
-    check.is_begun, check.is_wary, check.order = True, is_wary, 0
+    check.is_begun, check.checks_self_trade, check.order = True, checks_self_trade, 0
     check.displayed = check.hidden = 0
     _open(state, instrument_at(state, taker.instrument).groups[opposite(taker.side)])
     if state.taker.is_barred:
@@ -69,7 +69,7 @@ cdef inline void _look_at_level(State* state) noexcept:
     cdef FillCheck* check = &state.fill_check
     cdef const Level* level = level_at(&state.pools.ladders, check.level)
     check.level = level.worse
-    if check.is_wary:
+    if check.checks_self_trade:
         check.order = level.first
     else:
         (&check.hidden if check.group else &check.displayed)[0] += level.leaves
@@ -99,7 +99,7 @@ cdef inline void _end(State* state, bint is_enough) noexcept:
     cdef Order* taker = order_at(state, state.taker.order)
     cdef const Account* account = account_at(state, taker.account)
     cdef bint may_meet_own = state.taker.self_trade and (account.open_orders > 1 or account.group)
-    if is_enough and may_meet_own and not state.fill_check.is_wary:
+    if is_enough and may_meet_own and not state.fill_check.checks_self_trade:
         _start(state, True)
     elif is_enough and match.pays_as_it_goes(taker) and state.level >= PAYABLE_ORDERS:
         _start_adding(state, instrument_at(state, taker.instrument))

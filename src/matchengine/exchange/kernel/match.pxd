@@ -88,7 +88,7 @@ cdef inline void go_on(State* state) noexcept:
             _stop_at_rule(state, instrument, order)
         _finish(state, instrument, order)
         return
-    cdef int64_t price = key_of(maker.order.side, maker.key), most = _most_at(state, instrument, order, price)
+    cdef int64_t price = key_of(maker.order.side, maker.key), most = _max_at(state, instrument, order, price)
     if not most:
         pass
     elif instrument.rules[PRO_RATA] and maker.order.kind == DISPLAYED and maker.key != taker.shared:
@@ -114,7 +114,7 @@ cdef inline Quote _next_maker(State* state, const Instrument* instrument, const 
     return Quote(order_at(state, level.first), level.key) if level else Quote(NULL, 0)
 
 
-cdef inline int64_t _most_at(State* state, const Instrument* instrument, Order* order, int64_t price) noexcept:
+cdef inline int64_t _max_at(State* state, const Instrument* instrument, Order* order, int64_t price) noexcept:
     """How much the taker can trade at a price, by its budget and its funds; with 0, it ends."""
     cdef Taker* taker = &state.taker
     cdef int64_t most = order.leaves

@@ -204,7 +204,7 @@ cdef struct Taker:
 
 cdef struct FillCheck:
     # Whether it looks at single orders, for those of the taker's owner.
-    bint is_begun, is_wary
+    bint is_begun, checks_self_trade
     uint32_t group, level, order
     uint128_t displayed, hidden
     # While it adds up what a market buy would pay: the lots that are still wanted, and the amount so far.

@@ -102,7 +102,7 @@ def paid_asset(assets: InstrumentAssets, side: int) -> int:
 
 def own_hold(assets: InstrumentAssets, order: Order) -> int:
     """What an order holds, apart from its OCO leg; nothing for a market order to buy."""
-    if order.is_outrun:
+    if order.oco_cancel_pending:
         return 0
     if order.side != BUY:
         return order.leaves * assets.base_per_lot

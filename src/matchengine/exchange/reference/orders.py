@@ -54,8 +54,8 @@ class Order(msgspec.Struct, gc=False):
     is_for_opening: bool = False
     #: The id of the order that is cancelled if this one trades, is triggered or ends, and the other way round.
     oco_leg: int = 0
-    #: Whether that has happened to the other leg, so that this one is about to be cancelled.
-    is_outrun: bool = False
+    #: Whether that has happened to the other leg, so that this leg is about to be cancelled.
+    oco_cancel_pending: bool = False
 
     #: What is locked for it, or for it and its OCO leg together.
     held: int = 0

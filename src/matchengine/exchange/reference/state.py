@@ -64,7 +64,7 @@ class State:
     def outrun_leg(self, order: Order) -> None:
         """An order trades, is triggered or ends: its OCO leg holds nothing, from now until it is cancelled."""
         if order.oco_leg:
-            self.orders[order.oco_leg].is_outrun = True
+            self.orders[order.oco_leg].oco_cancel_pending = True
             self.hold(order)
 
     def rename(self, order: Order, cl_ord_id: int) -> None:

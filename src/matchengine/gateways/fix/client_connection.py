@@ -7,7 +7,7 @@ import time
 from typing import Final
 
 #: A client that leaves so much unread is disconnected; it can ask for it again.
-_MOST_UNREAD: Final = 8 * 2**20
+_MAX_UNREAD: Final = 8 * 2**20
 
 
 class ClientLink(asyncio.Protocol):
@@ -43,14 +43,14 @@ class ClientLink(asyncio.Protocol):
         if self._transport.is_closing():
             return  # uvloop would raise an error
         self._transport.write(data)
-        if self._transport.get_write_buffer_size() > _MOST_UNREAD:
+        if self._transport.get_write_buffer_size() > _MAX_UNREAD:
             self._transport.abort()
 
     @property
     def is_behind(self) -> bool:
         """Whether the client has so much to read that it should get no more reports."""
         # The rest is for what it asks for: the last 10,000 messages take about half of it.
-        return self._transport.get_write_buffer_size() > _MOST_UNREAD // 4
+        return self._transport.get_write_buffer_size() > _MAX_UNREAD // 4
 
     async def until_read(self) -> None:
         """Return when the client has read most of what was sent."""

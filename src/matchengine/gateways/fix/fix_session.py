@@ -54,20 +54,20 @@ _LOGOUT: Final = 2 * SECOND
 #: After this time, what was not sent again is requested once more.
 _RESEND: Final = 10 * SECOND
 #: Messages that are kept for a ResendRequest, and the rest of their row; older ones are replaced by a gap fill.
-MOST_KEPT: Final = 10_000
+MAX_KEPT: Final = 10_000
 #: Messages of a row, which are kept and forgotten together.
-_MOST_IN_ROW: Final = 100
+_MAX_IN_ROW: Final = 100
 #: Bytes of all kept bodies.  A client may ask for them at once, and is disconnected if they are too many to read.
-_MOST_KEPT_BYTES: Final = 4 * 2**20
+_MAX_KEPT_BYTES: Final = 4 * 2**20
 #: Messages that may wait for those before them; further ones are dropped, because they will be sent again.
-_MOST_EARLY: Final = 1_000
+_MAX_EARLY: Final = 1_000
 #: Bytes that may wait to be taken; a side that causes more of them at a time than this asks for too much.
-_MOST_OUTPUT: Final = 16 * 2**20
+_MAX_OUTPUT: Final = 16 * 2**20
 
 #: Characters of a text that a message repeats from one that is not valid.  Answers are kept, and could fill the memory.
-_MOST_REPEATED: Final = 64
+_MAX_REPEATED: Final = 64
 #: Characters of a client's reason in the log, and how many of its rejections are logged in one connection.
-_MOST_LOGGED, _MOST_LOGGED_REJECTIONS = 300, 10
+_MAX_LOGGED, _MAX_LOGGED_REJECTIONS = 300, 10
 #: RefSeqNum, RefMsgType, RefTagID, SessionRejectReason, BusinessRejectReason and Text.
 _OF_REJECTIONS: Final = (45, 372, 371, 373, 380, 58)
 #: Where an answer goes through other firms: the fields of the request, and those of its answer.
@@ -292,8 +292,8 @@ class FixSession:
         self.next_out += len(bodies)
         self._spoke = now
         if is_kept:
-            for start in range(0, len(bodies), _MOST_IN_ROW):
-                some = tuple(bodies[start : start + _MOST_IN_ROW])
+            for start in range(0, len(bodies), _MAX_IN_ROW):
+                some = tuple(bodies[start : start + _MAX_IN_ROW])
                 self._keep(_SentRow(first + start, kind, time, some, sum(map(len, some))))
         self._write(kind, first, time, bodies)
 
@@ -303,7 +303,7 @@ class FixSession:
         self.last_kept = row.first + len(row.bodies) - 1
         self._kept += len(row.bodies)
         self._kept_bytes += row.size_bytes
-        while sent and (self._kept_bytes > _MOST_KEPT_BYTES or self._kept - len(sent[0].bodies) >= MOST_KEPT):
+        while sent and (self._kept_bytes > _MAX_KEPT_BYTES or self._kept - len(sent[0].bodies) >= MAX_KEPT):
             oldest = sent.popleft()
             self.forgotten = oldest.first + len(oldest.bodies) - 1
             self._kept -= len(oldest.bodies)
@@ -318,7 +318,7 @@ class FixSession:
             for number, body in enumerate(bodies, first):
                 fields = to_42(kind, body) if self._begin == FIX_42 else body
                 self.output += frame(kind, f"{self._ids}34={number}\x0152={sending_time}\x01{fields}", self._begin)
-            if len(self.output) > _MOST_OUTPUT:
+            if len(self.output) > _MAX_OUTPUT:
                 self.disconnected("the client asks for too much at a time")
 
     def _send_again(self, first: int, last: int, now: int) -> None:
@@ -342,7 +342,7 @@ class FixSession:
     def reject(self, message: Message, problem: Problem, now: int) -> None:
         """Say what is wrong with a message."""
         fields = [*_route_back(message), (45, message.get(Tag.MsgSeqNum)), (58, problem.reason.text)]
-        fields.append((372, message.type[:_MOST_REPEATED]))
+        fields.append((372, message.type[:_MAX_REPEATED]))
         if problem.tag is not None:
             fields.append((371, str(problem.tag)))
         # It may be the only answer to an order.
@@ -451,7 +451,7 @@ class FixSession:
                 self.send(LOGOUT, [], now)
                 self.reason = "logged out"
             if text := message.get(58):
-                self.reason = f"{self.reason or 'logged out'}; the client says: {text[:_MOST_LOGGED]}"
+                self.reason = f"{self.reason or 'logged out'}; the client says: {text[:_MAX_LOGGED]}"
             self.is_connected = False
         elif kind == LOGON and _is_reset(message):
             self._answer_logon(message, now)
@@ -474,9 +474,9 @@ class FixSession:
     def _note_rejection(self, message: Message) -> None:
         """Note why the other side has rejected a message, which it may report nowhere else."""
         self._rejections += 1
-        if self._rejections <= _MOST_LOGGED_REJECTIONS:
+        if self._rejections <= _MAX_LOGGED_REJECTIONS:
             why = " ".join(f"{tag}={value}" for tag in _OF_REJECTIONS if (value := message.get(tag)))
-            self.complaints.append(why[:_MOST_LOGGED])
+            self.complaints.append(why[:_MAX_LOGGED])
 
     def _note_read(self, text: str) -> None:
         """The TestReqID of a Heartbeat may answer :meth:`ask_whether_read`."""
@@ -525,7 +525,7 @@ class FixSession:
 
     def _wait_for_earlier(self, number: int, message: Message | None, now: int) -> None:
         """Keep a message until all earlier ones have come, and request those unless that has been done."""
-        if len(self._early) < _MOST_EARLY:
+        if len(self._early) < _MAX_EARLY:
             self._early[number] = message
         if not self._asked:
             self._ask(now, self.next_in)
@@ -579,7 +579,7 @@ def too_low(expected: int, number: int) -> str:
 def business_reject(message: Message, reason: int, text: str) -> list[tuple[int, str | int]]:
     """The fields that say why the application cannot process a message, with a BusinessRejectReason (380)."""
     name = message.get(REQUEST_IDS[message.type]) if message.type in REQUEST_IDS else ""
-    named = [(379, name)] if 0 < len(name) <= _MOST_REPEATED else []
+    named = [(379, name)] if 0 < len(name) <= _MAX_REPEATED else []
     return [*_route_back(message), (45, message.get(34)), (58, text), (372, message.type), *named, (380, reason)]
 
 
@@ -593,4 +593,4 @@ def _is_reset(message: Message) -> bool:
 def _route_back(message: Message) -> list[tuple[int, str]]:
     routes = ((answer, message.get(request)) for request, answer in _ROUTES)
     # A cut name would be that of another firm.
-    return [(answer, name) for answer, name in routes if 0 < len(name) <= _MOST_REPEATED]
+    return [(answer, name) for answer, name in routes if 0 < len(name) <= _MAX_REPEATED]

@@ -43,7 +43,7 @@ _GOODBYE_S: Final = 3.0
 #: How long commands wait for the exchange.  A command that was given up could still be executed.
 _TIMEOUT_S: Final = 7 * 86_400.0
 #: Connections beyond one for each session: those that have not logged on yet, or never will.
-_MOST_STRANGERS: Final = 100
+_MAX_STRANGERS: Final = 100
 
 
 class GatewayConfig(NamedTuple):
@@ -214,7 +214,7 @@ class FixGateway:
 
     def free_links(self) -> int:
         """How many more connections may be open."""
-        return len(self.clients) + _MOST_STRANGERS - len(self.links)
+        return len(self.clients) + _MAX_STRANGERS - len(self.links)
 
     def log_on(self, link: FixLink, logon: Message) -> None:
         """Claim the session of a client whose Logon has come, and then begin it."""

@@ -48,13 +48,13 @@ _TOO_SLOW: Final = 2
 _UNSUPPORTED_TYPE: Final = 8
 
 #: Streams from the nodes for one client: the book and the trades of 100 instruments.
-_MOST_STREAMS: Final = 200
+_MAX_STREAMS: Final = 200
 #: The types of entries that come through one stream.
 _PARTS: Final = (market.OF_BOOK, {market.TRADE}, market.OF_DAY)
 #: For so many streams counts a book by order, because the gateway keeps all of its orders.
 _BY_ORDER_STREAMS: Final = 20
 #: Price levels or orders of a side.
-_MOST_LEVELS: Final = 1_000
+_MAX_LEVELS: Final = 1_000
 #: How long :meth:`MarketData.catch_up` waits for a client that does not read.
 _CATCH_UP_S: Final = 5.0
 
@@ -206,17 +206,17 @@ class MarketData:
                 await self._until_read()
             return
         if not self._has_room(len(symbols) - 1):
-            raise RefusedError(f"a client can follow {_MOST_STREAMS} streams; name a TradingSessionID(336)")
+            raise RefusedError(f"a client can follow {_MAX_STREAMS} streams; name a TradingSessionID(336)")
         tasks = self._subscriptions[_name_of(request)].tasks
         tasks.update(self._run(request, [partial(self._publish_status, request, symbol) for symbol in symbols]))
         self._subscriptions[_name_of(request)] = _Subscription(tasks, len(symbols))
 
     def _has_room(self, streams: int) -> bool:
-        return streams + sum(each.streams for each in self._subscriptions.values()) <= _MOST_STREAMS
+        return streams + sum(each.streams for each in self._subscriptions.values()) <= _MAX_STREAMS
 
     def _begin(self, request: Message, publishers: Iterable[_Publisher], streams: int) -> None:
         if not self._has_room(streams):
-            self._refuse(request, _TOO_SLOW, f"a client can follow {_MOST_STREAMS} streams")
+            self._refuse(request, _TOO_SLOW, f"a client can follow {_MAX_STREAMS} streams")
         else:
             self._subscriptions[_name_of(request)] = _Subscription(self._run(request, publishers), streams)
 
@@ -370,7 +370,7 @@ def _wishes_of(request: Message) -> list[_Wish]:
     """What a MarketDataRequest asks for, by symbol."""
     types = frozenset(request.all(269))
     depth = int(request.get(264))
-    levels = depth if 0 < depth < _MOST_LEVELS else _MOST_LEVELS
+    levels = depth if 0 < depth < _MAX_LEVELS else _MAX_LEVELS
     is_incremental, is_by_order = request.get(265) == _INCREMENTAL, request.get(266) == "N"
     name = request.get(REQUEST_IDS[request.type])
     return [_Wish(name, symbol, types, levels, is_incremental, is_by_order) for symbol in request.all(Tag.Symbol)]

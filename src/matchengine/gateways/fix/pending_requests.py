@@ -29,7 +29,7 @@ FIRST_REPORTS: Final[dict[str, tuple[str, int]]] = {
     REPLACE: (ReportType.REPLACED, Tag.ClOrdID),
 }
 #: A client that sends orders and reads nothing must not fill the memory.  The reports of older ones come all the same.
-_MOST_PENDING: Final = 10_000
+_MAX_PENDING: Final = 10_000
 
 
 class FixRequest(msgspec.Struct, eq=False, gc=False):
@@ -78,7 +78,7 @@ class PendingRequests:
         kind, tag = FIRST_REPORTS[request.message.type]
         self._in_order[request] = key = kind, request.message.values[tag]
         self._requests.setdefault(key, []).append(request)
-        if len(self._in_order) > _MOST_PENDING:
+        if len(self._in_order) > _MAX_PENDING:
             self.remove(next(iter(self)))
 
     def first(self, exec_type: str, name: str) -> FixRequest | None:

@@ -1,6 +1,6 @@
 """Answers the questions of a client about instruments and prices, and about its orders, trades and positions.
 
-Rules of this file.  A question has no effect, so one that comes again is answered again.  It has at most _MOST_ANSWERS
+Rules of this file.  A question has no effect, so one that comes again is answered again.  It has at most _MAX_ANSWERS
 answers at once, because a client may leave only so much unread.  For the same reason, a client that is behind gets a
 refusal.  To wait for it would hold up its orders, so any further trades follow beside those, as the client reads.
 """
@@ -34,7 +34,7 @@ _SECURITY_LIST: Final = "y"
 _POSITIONS_ACK: Final = "AO"
 _POSITION_REPORT: Final = "AP"
 
-_MOST_ANSWERS: Final = 5_000
+_MAX_ANSWERS: Final = 5_000
 #: Instruments in one message.
 _FRAGMENT: Final = 100
 #: SecurityRequestResult (560) and PosReqResult (728).
@@ -58,7 +58,7 @@ _OFFERED: Final = {
     724: ("PosReqType", ["0"]),
 }
 #: Requests for trades whose reports have not all been sent.
-_MOST_CAPTURES: Final = 8
+_MAX_CAPTURES: Final = 8
 #: An average price seldom ends by itself.  It has so many decimals, or two more than the prices.
 _AVERAGE_DECIMALS: Final = 10
 #: Digits of a price times a quantity; Decimal would round to 28.
@@ -124,8 +124,8 @@ class Queries:
 
     async def _definitions(self, request: Message) -> list[OutgoingMessage]:
         found = await self._listed(request)
-        if len(found) > _MOST_ANSWERS:
-            return _refusal(request, f"more than {_MOST_ANSWERS} instruments are listed; name a Symbol(55)")
+        if len(found) > _MAX_ANSWERS:
+            return _refusal(request, f"more than {_MAX_ANSWERS} instruments are listed; name a Symbol(55)")
         # TotalNumSecurities, which 4.2 requires here and 4.4 does not allow.
         total: Body = [(393, len(found))] if request.begin == FIX_42 else []
         bodies: list[Body] = [[(323, _ACCEPTED), *_definition(each)] for each in found] or [[(323, _CANNOT_MATCH)]]
@@ -153,8 +153,8 @@ class Queries:
         async with aclosing(self._reader.order_pages()) as pages:
             async for page in pages:
                 found += (order for order in page.orders if _is_meant(request, order))
-                if len(found) > _MOST_ANSWERS:
-                    text = f"more than {_MOST_ANSWERS} orders are open; name a Symbol(55) and a Side(54)"
+                if len(found) > _MAX_ANSWERS:
+                    text = f"more than {_MAX_ANSWERS} orders are open; name a Symbol(55) and a Side(54)"
                     return _refusal(request, text)
         name, statuses = (584, request.get(584)), await self._executor.statuses(found)
         if not statuses:
@@ -167,8 +167,8 @@ class Queries:
 
     async def _trades(self, request: Message) -> list[OutgoingMessage]:
         """The first answers; :meth:`send_trades` sends the others."""
-        if self._captures.qsize() >= _MOST_CAPTURES:
-            return _refusal(request, f"{_MOST_CAPTURES} requests for trades wait for their answers; ask again")
+        if self._captures.qsize() >= _MAX_CAPTURES:
+            return _refusal(request, f"{_MAX_CAPTURES} requests for trades wait for their answers; ask again")
         try:
             capture = TradeCapture(request, self._reader, self._account)
             answers = capture.answers()

@@ -38,9 +38,9 @@ logger = logging.getLogger(__name__)
 #: How long an answer waits for the reports before it.
 _ORDERLY_S: Final = 5.0
 #: So many of a session's last requests to cancel are known by their own ClOrdIDs.
-_MOST_CANCELED: Final = 4_000
+_MAX_CANCELED: Final = 4_000
 #: So many of the last reports are kept, for requests that come too late for their orders.
-_MOST_RECENT: Final = 64
+_MAX_RECENT: Final = 64
 
 
 class _LostReports(NamedTuple):
@@ -80,7 +80,7 @@ class ReportFeed:
         self._on_change = on_change
         self._market_ns = market_ns
         self.orders = OrderTracker()
-        self._recent = deque[AnyReport](maxlen=_MOST_RECENT)
+        self._recent = deque[AnyReport](maxlen=_MAX_RECENT)
         self.pending = PendingRequests()
         #: OrderIDs by the ClOrdIDs of the requests that have cancelled the orders, which are not in the log.
         self.canceled = OrderedDict[str, int]()
@@ -213,7 +213,7 @@ class ReportFeed:
             if message.type == CANCEL:
                 names = f"{message.get(Tag.ClOrdID)}\x0141={name}"
                 self.canceled[message.get(Tag.ClOrdID)] = report.order_id
-                if len(self.canceled) > _MOST_CANCELED:
+                if len(self.canceled) > _MAX_CANCELED:
                     self.canceled.popitem(last=False)
             elif message.type == NEW_ORDER and message.values[Tag.Side] in SHORT_SIDES:
                 report.side = int(message.values[Tag.Side])

@@ -13,7 +13,7 @@ from matchengine.venue.client.exchange import ExchangeClient
 #: In the place of ``next_in``: every number is too low, until the numbers begin again.
 MUST_RESET: Final = 2**63 - 1
 #: Changes of one request; it has to fit a log entry.
-_MOST_TOGETHER: Final = 256
+_MAX_TOGETHER: Final = 256
 
 
 class SessionLostError(Exception):
@@ -74,7 +74,7 @@ class SessionLog:
         """Send what waits, until cancelled."""
         while True:
             some = [await self._waiting.get()]
-            some += [self._waiting.get_nowait() for _ in range(min(self._waiting.qsize(), _MOST_TOGETHER - 1))]
+            some += [self._waiting.get_nowait() for _ in range(min(self._waiting.qsize(), _MAX_TOGETHER - 1))]
             sessions = await self._exchange.change_gateway_sessions([change for change, _ in some])
             for (_, answered), session in zip(some, sessions, strict=True):
                 if not answered.done():

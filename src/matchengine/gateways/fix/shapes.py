@@ -16,7 +16,7 @@ from matchengine.gateways.fix.dictionary import Dictionary
 from matchengine.gateways.fix.tags import Tag
 
 #: To learn a shape takes a millisecond, so each connection can only teach so many.
-_MOST_LEARNED: Final = 64
+_MAX_LEARNED: Final = 64
 
 
 class ShapeReader:
@@ -26,7 +26,7 @@ class ShapeReader:
         self._dictionary = dictionary
         #: By the beginning of a body and the number of its fields.
         self._shapes: dict[tuple[str, int], _Shape] = {}
-        self._left = _MOST_LEARNED
+        self._left = _MAX_LEARNED
 
     def read(self, begin: str, body: str) -> Message | None:
         """See :func:`matchengine.gateways.fix.codec.parse`."""

@@ -33,7 +33,7 @@ from matchengine.venue.client.feeds import SharedReports
 #: Numbers of messages that are reserved before they are needed.
 _RESERVE: Final = 10_000
 #: Messages that are executed together.
-_MOST_TOGETHER: Final = 256
+_MAX_TOGETHER: Final = 256
 #: For so long, orders outlive the connection of a client that wants them to end with it.
 OUTLIVED_S: Final = 10.0
 #: Why the exchange rejects the commands of a revoked trader, and those of a gateway that has lost the session.
@@ -103,7 +103,7 @@ class FixTrader:
     @property
     def is_busy(self) -> bool:
         """Whether so much waits that the client should wait, too."""
-        return len(self._waiting) > 4 * _MOST_TOGETHER
+        return len(self._waiting) > 4 * _MAX_TOGETHER
 
     @property
     def has_waiting(self) -> bool:
@@ -229,7 +229,7 @@ class FixTrader:
         """Execute the client's messages, until cancelled."""
         while True:
             await self._has_waiting.wait()
-            together = self._execution.take_together(islice(self._waiting, _MOST_TOGETHER))
+            together = self._execution.take_together(islice(self._waiting, _MAX_TOGETHER))
             self._taken = len(together) or 1
             if together:
                 await self._execution.execute(together)

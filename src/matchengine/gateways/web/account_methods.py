@@ -17,7 +17,7 @@ from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.order_lists import read_lists, read_open_lists
 from matchengine.gateways.web.order_requests import Target
-from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, read_rows
+from matchengine.gateways.web.paging import DEFAULT_ROWS, MAX_ROWS, first_id, in_time, read_rows
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.journal_queries import no_longer_kept
@@ -83,7 +83,7 @@ async def amendments(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The changes of an order's quantity that the account has asked for, the oldest first."""
     parameters, reader = call.parameters, gateway.reader_of(call)
     target = Target(parameters.text("symbol"), parameters.number("orderId", low=1), "")
-    first, limit = parameters.number("fromExecutionId", 0), parameters.limit(DEFAULT_ROWS, MOST_ROWS)
+    first, limit = parameters.number("fromExecutionId", 0), parameters.limit(DEFAULT_ROWS, MAX_ROWS)
     await _known_order(reader, target)
     async with in_time():
         pages = reader.pages(reader.past_reports, order_id=target.number)

@@ -41,7 +41,7 @@ MAX_BODY_BYTES: Final = 64 * 1024
 #: How long a client may take for the body of a request, in seconds.
 _BODY_TIMEOUT_S: Final = 10.0
 #: Open WebSockets.  There is room for more connections, so that requests can still be made.
-MOST_SOCKETS: Final = 800
+MAX_SOCKETS: Final = 800
 #: Of margin trading, and of markets that are to be delisted.
 _LISTS: Final = ("margin/allPairs", "margin/isolated/allPairs", "spot/delist-schedule")
 #: Plain market streams.  ccxt takes an address for that of a spot market only if "/stream" is in it.
@@ -86,7 +86,7 @@ class Application:
             return json_response(error.body(), error.status)
         if isinstance(answer, web.Response):
             return answer
-        if len(self._sockets) >= MOST_SOCKETS:
+        if len(self._sockets) >= MAX_SOCKETS:
             return json_response(BUSY.body(), BUSY.status, must_close=True)
         self._sockets.add(answer)
         try:

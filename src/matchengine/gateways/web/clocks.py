@@ -15,7 +15,7 @@ from matchengine.gateways.web.signatures import MAX_AHEAD_MS, MAX_WINDOW_MS
 from matchengine.v1 import exchange_pb2 as pb
 
 #: Of the offsets, and of the keys of requests, that a gateway remembers.
-_MOST_REMEMBERED: Final = 100_000
+_MAX_REMEMBERED: Final = 100_000
 #: Offsets that differ by less than this count as one.
 _SAME_OFFSET_MS: Final = 100
 
@@ -94,7 +94,7 @@ class MovableClock(GatewayClock):
         at = bisect_left(offsets, offset - _SAME_OFFSET_MS)
         if at == len(offsets) or offsets[at] > offset + _SAME_OFFSET_MS:
             offsets.insert(at, offset)
-        if len(offsets) > _MOST_REMEMBERED:
+        if len(offsets) > _MAX_REMEMBERED:
             self._offsets_ms = sorted({0, *offsets[::2]})
         return now_ms
 
@@ -124,6 +124,6 @@ class MovableClock(GatewayClock):
             self._last_made_ns = max(self._read_ns(), self._last_made_ns + 1)
             name = token_bytes(len(key.name)) if is_signed_anew else key.name
             dated = self._keys[key.name] = _DatedKey(name, self._last_made_ns, self._times_told)
-            if len(self._keys) > _MOST_REMEMBERED:
+            if len(self._keys) > _MAX_REMEMBERED:
                 self._keys.popitem(last=False)
         return pb.IdempotencyKey(name=dated.name, made_time=dated.made_ns)

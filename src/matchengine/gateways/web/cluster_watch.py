@@ -32,7 +32,7 @@ _HASHES_S: Final = 15.0
 _TIMEOUT_S: Final = 1.0
 #: With more entries between two looks, nodes are seldom at one index.  Asking again for their hashes would not help.
 _BUSY_ENTRIES: Final = 200
-_MOST_LEADERS: Final = 100
+_MAX_LEADERS: Final = 100
 _BELOW_LEVEL: Final = (
     "until `matchengine cluster upgrade` has raised the feature level to 4.7, a request that comes twice is executed "
     "twice, and the gateway cannot tell this cluster from another one"
@@ -52,7 +52,7 @@ class ClusterWatch:
         self._found = ClusterStatus()
         self._hashed = ClusterStatus()
         self._is_busy = False
-        self._leaders: deque[dict[str, Any]] = deque(maxlen=_MOST_LEADERS)
+        self._leaders: deque[dict[str, Any]] = deque(maxlen=_MAX_LEADERS)
         self._totals: dict[str, Any] | None = None
 
     async def close(self) -> None:

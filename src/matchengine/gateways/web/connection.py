@@ -23,15 +23,15 @@ from aiohttp.abc import AbstractStreamWriter
 from matchengine.gateways.web.api_errors import ApiError
 
 #: What waits for one client: as much as the answers have for which it can ask at once.
-_MOST_BYTES: Final = 16 * 1024 * 1024
+_MAX_BYTES: Final = 16 * 1024 * 1024
 #: Bytes that wait for all clients of a gateway together.  Messages that several clients share count for each.
-_MOST_FOR_ALL: Final = 256 * 1024 * 1024
+_MAX_FOR_ALL: Final = 256 * 1024 * 1024
 #: A client is behind if its transport would hold more.  What waits for it is written in pieces of about this size.
 _CHUNK_BYTES: Final = 64 * 1024
 #: aiohttp refuses a message of this size or more.
 _TOO_LONG_BYTES: Final = 64 * 1024 + 1
 #: So many bytes of pongs may wait for a client that does not read.
-_MOST_PONG_BYTES: Final = 64 * 1024
+_MAX_PONG_BYTES: Final = 64 * 1024
 #: A client that sends nothing gets a ping after two thirds of this time, and is dropped at its end.
 _SILENCE_S: Final = 40
 #: A number would be written in another way than the client has signed it, and than the exchange reads it.
@@ -43,7 +43,7 @@ POLICY_VIOLATION: Final = 1008
 #: The first byte of a frame that is a whole message.
 _TEXT, _PONG = 0x81, 0x8A
 #: What a closing frame has room for.
-_MOST_REASON_BYTES: Final = 123
+_MAX_REASON_BYTES: Final = 123
 
 
 def text_frames(texts: Iterable[bytes]) -> bytes:
@@ -68,9 +68,9 @@ class Backlog:
         """So many more bytes wait for ``client``; fewer if ``size`` is negative."""
         self._bytes[client] += size
         self._total += size
-        if self._bytes[client] > _MOST_BYTES:
+        if self._bytes[client] > _MAX_BYTES:
             client.drop()
-        elif self._total > _MOST_FOR_ALL:
+        elif self._total > _MAX_FOR_ALL:
             # One client is enough: for it waits at least as much as has just been added.
             max(self._bytes, key=self._bytes.__getitem__).drop()
 
@@ -132,7 +132,7 @@ class WebConnection(ABC):
         """Send what waits and nothing more, and tell the client to connect again."""
         if not self._has_ended:
             self._has_ended, self._close_code = True, code
-            self._close_reason = reason.encode()[:_MOST_REASON_BYTES].decode(errors="ignore").encode()
+            self._close_reason = reason.encode()[:_MAX_REASON_BYTES].decode(errors="ignore").encode()
             self._has_news.set()
 
     def drop(self) -> None:
@@ -170,7 +170,7 @@ class WebConnection(ABC):
             if message.type is WSMsgType.TEXT:
                 if not self._has_ended:
                     await self.received(message.data)
-            elif message.type is WSMsgType.PING and pong_bytes <= _MOST_PONG_BYTES and self._open_transport():
+            elif message.type is WSMsgType.PING and pong_bytes <= _MAX_PONG_BYTES and self._open_transport():
                 pong_bytes = (pong_bytes if transport.get_write_buffer_size() else 0) + 2 + len(message.data)
                 transport.write(pack("!BB", _PONG, len(message.data)) + message.data)
             elif message.type is not WSMsgType.PONG:

@@ -27,7 +27,7 @@ logger = logging.getLogger(__name__)
 logger.addFilter(lambda line: not (line.exc_info and isinstance(line.exc_info[1], _OF_CLIENTS)))
 
 #: Connections; further ones are answered with status 503.
-MOST_CONNECTIONS: Final = 1000
+MAX_CONNECTIONS: Final = 1000
 #: How long a client may take for the head of a request, in seconds.
 _HEAD_TIMEOUT_S: Final = 10.0
 #: How long a connection is kept between two requests.  A client that polls at just this interval would now and then
@@ -46,14 +46,14 @@ async def serving_http(
     listening: socket.socket,
     handle: HttpHandler,
     stop_timeout_s: float,
-    most_of_client: int = MOST_CONNECTIONS,
+    most_of_client: int = MAX_CONNECTIONS,
     certificate: ssl.SSLContext | None = None,
 ) -> AsyncIterator[None]:
     """Serve during the block, with TLS if there is a certificate.  Then requests have ``stop_timeout_s`` to finish."""
     loop, connections, requests = asyncio.get_running_loop(), set[HttpConnection](), set[asyncio.Task[object]]()
 
     async def answer(request: web.BaseRequest) -> web.StreamResponse:
-        if request.transport is None or request.transport.is_closing() or len(connections) >= MOST_CONNECTIONS:
+        if request.transport is None or request.transport.is_closing() or len(connections) >= MAX_CONNECTIONS:
             return json_response(BUSY.body(), BUSY.status, must_close=True)
         connection = cast("HttpConnection", request.transport.get_protocol())
         requests.add(task := cast("asyncio.Task[object]", asyncio.current_task()))
@@ -83,8 +83,8 @@ async def serving_http(
     # aiohttp waits longer than the requests may take, because it would cancel them without a response.
     runner = web.ServerRunner(server, shutdown_timeout=stop_timeout_s + 1)
     await runner.setup()
-    secure = certificate and Handshakes(lambda: certificate, connect, lambda: MOST_CONNECTIONS - len(connections))
-    listener = await loop.create_server(secure or connect, sock=listening, backlog=MOST_CONNECTIONS)
+    secure = certificate and Handshakes(lambda: certificate, connect, lambda: MAX_CONNECTIONS - len(connections))
+    listener = await loop.create_server(secure or connect, sock=listening, backlog=MAX_CONNECTIONS)
     try:
         yield
     finally:
@@ -106,7 +106,7 @@ class HttpConnection(asyncio.Protocol):
     def __init__(self, inner: asyncio.Protocol, connections: set[HttpConnection], most_of_client: int) -> None:
         self._inner = inner
         self._connections = connections
-        self._most_of_client = most_of_client
+        self._max_of_client = most_of_client
         #: Whether the next byte begins a request.
         self.is_idle = False
         self.on_lost: Callable[[], None] = lambda: None
@@ -121,7 +121,7 @@ class HttpConnection(asyncio.Protocol):
         self._inner.connection_made(transport)
         self._connections.add(self)
         self._await_head()
-        if sum(each.client == self.client for each in self._connections) > self._most_of_client:
+        if sum(each.client == self.client for each in self._connections) > self._max_of_client:
             self.transport.abort()
 
     def _await_head(self) -> None:

@@ -23,13 +23,13 @@ from matchengine.v1 import exchange_pb2 as pb
 Row: TypeAlias = dict[str, Any]
 
 #: Of ticks and of lots.
-_MOST_UNITS: Final = 2**63 - 1
+_MAX_UNITS: Final = 2**63 - 1
 #: Of an iceberg, at the exchange and at Binance.
 _MAX_PARTS: Final = 100
 #: The maximum of a filter without a rule, and with one.  Clients with fixed-point numbers drop a market that has more:
 #: nautilus_trader from 9.2e9 on in its builds with 64 bits, and from 1.7e13 on in the others.
-_MOST_WITHOUT_RULE: Final = Decimal(9 * 10**9)
-_MOST_WITH_RULE: Final = Decimal(9 * 10**12)
+_MAX_WITHOUT_RULE: Final = Decimal(9 * 10**9)
+_MAX_WITH_RULE: Final = Decimal(9 * 10**12)
 
 
 # --- what is announced ---------------------------------------------------------------------
@@ -38,7 +38,7 @@ _MOST_WITH_RULE: Final = Decimal(9 * 10**12)
 def of_market(status: pb.InstrumentStatusResponse, strict: StrictRules | None) -> list[Row]:
     """The filters of a market."""
     rules, listed, lot = status.rules, status.instrument, Decimal(status.instrument.lot_size)
-    most = _text(max(min(_units(_most(rules.max_quantity), lot), _MOST_UNITS), 1), lot)
+    most = _text(max(min(_units(_most(rules.max_quantity), lot), _MAX_UNITS), 1), lot)
     found: dict[str, Row] = {
         "PRICE_FILTER": _price_filter(Decimal(listed.tick_size), rules, status.last_price),
         "LOT_SIZE": {"minQty": fixed(rules.min_quantity or lot), "maxQty": most, "stepSize": fixed(lot)},
@@ -112,7 +112,7 @@ def _price_filter(tick: Decimal, rules: pb.InstrumentRules, last_price: str) -> 
     which its multiples are valid.
     """
     low = _units(Decimal(rules.low_price or tick), tick)
-    high = max(min(_units(_most(rules.high_price), tick), _MOST_UNITS), low)
+    high = max(min(_units(_most(rules.high_price), tick), _MAX_UNITS), low)
     price = min(max(_units(Decimal(last_price or rules.reference_price or 0), tick), low), high)
     table = _tick_table(tick, rules)
     step = next(size for start, size in reversed(table) if start <= price)
@@ -128,12 +128,12 @@ def _tick_table(tick: Decimal, rules: pb.InstrumentRules) -> list[tuple[int, int
     if rules.price_steps:
         entries = (entry.partition(":") for entry in rules.price_steps.split())
         return [(0, 1), *((_units(Decimal(start), tick), _units(Decimal(step), tick)) for start, _, step in entries)]
-    zeros = range(1, len(str(_MOST_UNITS))) if rules.price_digits else ()
+    zeros = range(1, len(str(_MAX_UNITS))) if rules.price_digits else ()
     return [(0, 1), *((10 ** (rules.price_digits + each - 1), 10**each) for each in zeros)]
 
 
 def _most(rule: str) -> Decimal:
-    return min(Decimal(rule), _MOST_WITH_RULE) if rule else _MOST_WITHOUT_RULE
+    return min(Decimal(rule), _MAX_WITH_RULE) if rule else _MAX_WITHOUT_RULE
 
 
 def _units(value: Decimal, unit: Decimal) -> int:

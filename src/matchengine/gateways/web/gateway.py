@@ -38,7 +38,7 @@ from matchengine.venue.typed_records import AnyReport, ReportType
 logger = logging.getLogger(__name__)
 
 #: Feeds of books, and of trades.  Each is one of the calls that a node allows a connection.
-_MOST_FEEDS: Final = 256
+_MAX_FEEDS: Final = 256
 #: With so many books, requests start no more feeds, and leave the others to streams.
 _MAX_POLLED: Final = 32
 #: They share one call, but each counts for the 5,000 subscriptions that a node allows a client by default.
@@ -90,8 +90,8 @@ class WebGateway:
         self.history = MarketHistory(self.reader)
         self.orders = OrderSession(settings.addresses, settings.tls, cluster, clock)
         self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
-        self.trades = SharedFeeds[str, TradeFeed](partial(TradeFeed, self.reader, self.history, clock), _MOST_FEEDS)
-        self.books = SharedFeeds[str, BookFeed](partial(BookFeed, self.reader, clock), _MOST_FEEDS)
+        self.trades = SharedFeeds[str, TradeFeed](partial(TradeFeed, self.reader, self.history, clock), _MAX_FEEDS)
+        self.books = SharedFeeds[str, BookFeed](partial(BookFeed, self.reader, clock), _MAX_FEEDS)
         self.all_markets = SharedFeeds(self._feed_of_all_markets, 1)
         self.accounts = SharedFeeds(self._account_feed, _MAX_ACCOUNTS)
         self._all_reports = SharedFeeds(self._feed_of_all_accounts, 1)

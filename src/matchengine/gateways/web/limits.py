@@ -73,7 +73,7 @@ class RequestLimiter:
 
     def __init__(self, limits: WebLimits, clock: Callable[[], float] = time.time) -> None:
         self._limits = limits
-        self._most_weight = limits.max_client_weight * _MINUTE_S
+        self._max_weight = limits.max_client_weight * _MINUTE_S
         self._weights = IntervalCounts(_MINUTE_S, clock)
         self._in_flight: dict[str, int] = {}
 
@@ -83,16 +83,16 @@ class RequestLimiter:
 
     def rate_limits(self, client: str = "") -> list[dict[str, Any]]:
         """The limit of weight as Binance announces it, with what ``client`` has used of it."""
-        row = {"rateLimitType": "REQUEST_WEIGHT", "interval": "MINUTE", "intervalNum": 1, "limit": self._most_weight}
+        row = {"rateLimitType": "REQUEST_WEIGHT", "interval": "MINUTE", "intervalNum": 1, "limit": self._max_weight}
         used = {"count": self.used_weight(client)} if client else {}
-        return [row | used] if self._most_weight else []
+        return [row | used] if self._max_weight else []
 
     def charge(self, client: str, weight: int) -> None:
         """Count work for a client."""
         used = self._weights.present()
         # A request that is heavier than the limit takes a whole minute's, or else no waiting would help it.
-        if used[client] + min(weight, self._most_weight) > self._most_weight > 0:
-            text = f"Too much request weight used; current limit is {self._most_weight} request weight per 1 MINUTE."
+        if used[client] + min(weight, self._max_weight) > self._max_weight > 0:
+            text = f"Too much request weight used; current limit is {self._max_weight} request weight per 1 MINUTE."
             raise too_many(-1003, text, self._weights.left_ms())
         used[client] += weight
 

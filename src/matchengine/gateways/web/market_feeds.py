@@ -40,7 +40,7 @@ _DUE_S: Final = 0.1
 #: Between two events of tickers, candles and average prices.
 TICK_S: Final = 1.0
 #: Of the candles of a stream that have ended at once, the latest so many are told.  More would drop its clients.
-_MOST_CANDLES: Final = 10_000
+_MAX_CANDLES: Final = 10_000
 #: Begins the names of streams of candles.
 KLINE: Final = "kline_"
 #: Streams of the best levels, with the number of levels.
@@ -182,9 +182,9 @@ class TradeFeed(SharedFeed):
     async def _candle_events(self, stream: str, last: LastTrade, now: int) -> list[dict[str, Any]]:
         interval = stream.removeprefix(KLINE)
         since_ms = interval_start(interval, max(self._told_ms, now - self._clock.most_late_ms))
-        since_ms = max(since_ms, start_of_latest(interval, now, _MOST_CANDLES))
+        since_ms = max(since_ms, start_of_latest(interval, now, _MAX_CANDLES))
         try:
-            candles = await self._history.kept_candles(last, interval, since_ms, now, _MOST_CANDLES)
+            candles = await self._history.kept_candles(last, interval, since_ms, now, _MAX_CANDLES)
         except GapError as error:
             self.interrupt(str(error), stream)
             return []

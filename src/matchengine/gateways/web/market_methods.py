@@ -20,11 +20,11 @@ from matchengine.gateways.web.candles import DAY_MS, INTERVALS, interval_start, 
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.numbers import fixed, milliseconds
 from matchengine.gateways.web.order_session import TIMEOUT_S
-from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period, read_rows
+from matchengine.gateways.web.paging import DEFAULT_ROWS, MAX_ROWS, first_id, in_time, period, read_rows
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
 
-_MOST_LEVELS: Final = 1000
+_MAX_LEVELS: Final = 1000
 _UTC: Final = re.compile(r"[+-]?00?(:00)?")
 _TIME_ZONE: Final = re.compile(r"([+-]?)([0-9]{1,2})(?::([0-5][0-9]))?")
 _WINDOWS_MS: Final = {
@@ -158,7 +158,7 @@ async def depth(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """The best levels of a book."""
     symbol = await gateway.listed(call.parameters.text("symbol"))
     await _with_status(gateway, call.parameters, [symbol])
-    book = await gateway.depth(symbol, call.parameters.limit(100, _MOST_LEVELS))
+    book = await gateway.depth(symbol, call.parameters.limit(100, _MAX_LEVELS))
     return answers.best_levels(book.sequence, book.bids, book.asks)
 
 
@@ -175,7 +175,7 @@ async def trades(gateway: WebGateway, call: Call, *, are_aggregates: bool = Fals
         found = await read_rows(query, lambda page: page.trades, parameters, first)
     else:
         async with in_time():
-            limit = parameters.limit(DEFAULT_ROWS, MOST_ROWS)
+            limit = parameters.limit(DEFAULT_ROWS, MAX_ROWS)
             found = await gateway.history.last_trades(symbol, limit, await gateway.sequence_of(symbol))
     return [*map(answers.aggregate_row if are_aggregates else answers.trade_row, found)]
 
@@ -188,7 +188,7 @@ async def candles(gateway: WebGateway, call: Call) -> list[list[Any]]:
         raise ApiError(-1120, "Invalid interval.")
     if (zone := parameters.optional("timeZone")) and not _UTC.fullmatch(zone):
         raise unsupported(wrong("timeZone", zone, "is not 0: candles are those of UTC"))
-    limit, (start_ns, end_ns) = parameters.limit(DEFAULT_ROWS, MOST_ROWS), period(parameters)
+    limit, (start_ns, end_ns) = parameters.limit(DEFAULT_ROWS, MAX_ROWS), period(parameters)
     symbol = await gateway.listed(parameters.text("symbol"))
     now_ms = gateway.clock.now_ms()
     until = now_ms if end_ns is None else min(milliseconds(end_ns) - 1, now_ms)

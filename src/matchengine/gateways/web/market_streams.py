@@ -20,7 +20,7 @@ from matchengine.gateways.web.shared_feed import SharedFeed, StreamEvents, Subsc
 from matchengine.gateways.web.stream_names import StreamName, parse_stream
 
 #: Streams of one connection.
-_MOST_STREAMS: Final = 200
+_MAX_STREAMS: Final = 200
 
 
 class _Subscription(NamedTuple):
@@ -110,8 +110,8 @@ class MarketStreams(WebConnection):
     async def _subscribe(self, name: str) -> None:
         if name in self._subscriptions:
             return
-        if len(self._subscriptions) >= _MOST_STREAMS:
-            raise ApiError(2, f"Invalid request: a connection has at most {_MOST_STREAMS} streams")
+        if len(self._subscriptions) >= _MAX_STREAMS:
+            raise ApiError(2, f"Invalid request: a connection has at most {_MAX_STREAMS} streams")
         wanted = parse_stream(name)
         feed = await self._feed_of(wanted)
         await feed.catch_up()

@@ -39,7 +39,7 @@ from matchengine.venue.client.rejections import explain_listing
 _SOURCE: Final = "operators"
 _LAST_ACCOUNT: Final = 2**32 - 1
 _WHOLE_FEE: Final = 1_000_000
-_MOST_ROWS: Final = 500
+_MAX_ROWS: Final = 500
 _SHORTEST_ID: Final = 16
 #: Enough to tell keys apart, in the journal.
 _SHOWN_OF_KEY: Final = 8
@@ -74,7 +74,7 @@ def _account(call: Call, name: str = "account", default: int | None = None) -> i
 
 async def accounts(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """A page of the accounts that have a balance, a key, or a grant for themselves; and what a deposit needs."""
-    first, limit = _account(call, "fromAccount", 0), call.parameters.limit(100, _MOST_ROWS)
+    first, limit = _account(call, "fromAccount", 0), call.parameters.limit(100, _MAX_ROWS)
     reader = gateway.reader_of(call)
     traders, names = (await reader.grants()).traders, read_names(gateway.settings.keys.path)
     keys = defaultdict[int, list[str]](list)
@@ -110,7 +110,7 @@ async def accounts(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 async def trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The latest trades of a market with their parties: of all accounts or of one, and ``before`` a trade."""
-    symbol, limit = await gateway.listed(call.parameters.text("symbol")), call.parameters.limit(30, _MOST_ROWS)
+    symbol, limit = await gateway.listed(call.parameters.text("symbol")), call.parameters.limit(30, _MAX_ROWS)
     account = _account(call) if call.parameters.has("account") else None
     reader = gateway.reader_of(call)
     traders, names = (await reader.grants()).traders, read_names(gateway.settings.keys.path)

@@ -86,11 +86,11 @@ async def execute(gateway: WebGateway, call: Call, step: str, command: pb.Comman
     """The reports of a step with one command, or ApiError for its rejection."""
     reports = await send(gateway, call, step, [command])
     if reports[0].exec_type in REJECTIONS:
-        raise await why(gateway, call, command, reports[0])
+        raise await rejection_error(gateway, call, command, reports[0])
     return reports
 
 
-async def why(gateway: WebGateway, call: Call, command: pb.Command, rejected: pb.Report) -> ApiError:
+async def rejection_error(gateway: WebGateway, call: Call, command: pb.Command, rejected: pb.Report) -> ApiError:
     """The error for a rejected command.  The figures of rules take several reads, for which bots should not wait."""
     if text := known_text(rejected):
         return rejection(rejected.reason, text)

@@ -18,11 +18,11 @@ from matchengine.gateways.web.api_errors import UNKNOWN_ORDER, ApiError, rejecti
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.order_answers import OrderList
-from matchengine.gateways.web.order_commands import execute, first_answer, refuse, send, why
+from matchengine.gateways.web.order_commands import execute, first_answer, refuse, rejection_error, send
 from matchengine.gateways.web.order_lists import read_lists, read_open_lists, read_order
 from matchengine.gateways.web.order_methods import cancel_command, canceled, placed
 from matchengine.gateways.web.order_requests import Target
-from matchengine.gateways.web.paging import DEFAULT_ROWS, MOST_ROWS, first_id, in_time, period
+from matchengine.gateways.web.paging import DEFAULT_ROWS, MAX_ROWS, first_id, in_time, period
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.feeds import oco_leg_number
@@ -79,7 +79,7 @@ async def _send_legs(
     first = [report for report in reports if report.order_id == reports[0].order_id][-1]
     if reports[0].exec_type == ReportType.NEW and (is_open(first) or first.cum_notional):
         await _take_back(gateway, call, first, rejected.reason)
-    raise await why(gateway, call, commands[rejected.command], rejected)
+    raise await rejection_error(gateway, call, commands[rejected.command], rejected)
 
 
 async def _refusal(
@@ -158,7 +158,7 @@ async def all_lists(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The lists of the account from an id or a time on, or the latest.  It searches all orders of that range."""
     reader, parameters = gateway.reader_of(call), call.parameters
     first, (since, until) = first_id(parameters, "fromId"), period(parameters)
-    seconds: deque[pb.Report] = deque(maxlen=parameters.limit(DEFAULT_ROWS, MOST_ROWS))
+    seconds: deque[pb.Report] = deque(maxlen=parameters.limit(DEFAULT_ROWS, MAX_ROWS))
     has_beginning = bool(first) or since is not None
     # The second leg tells that there is a list.
     query = reader.pages(reader.past_orders, first_order_id=first and first + 1, since=since, until=until)

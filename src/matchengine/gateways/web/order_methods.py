@@ -14,7 +14,15 @@ from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.commissions import for_order
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.order_answers import OrderList
-from matchengine.gateways.web.order_commands import execute, first_answer, lists_of, refuse, send, send_replacement, why
+from matchengine.gateways.web.order_commands import (
+    execute,
+    first_answer,
+    lists_of,
+    refuse,
+    rejection_error,
+    send,
+    send_replacement,
+)
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.outcome import api_error_of
 from matchengine.v1 import exchange_pb2 as pb
@@ -22,7 +30,7 @@ from matchengine.venue.client.order_checks import is_reached, read_status
 from matchengine.venue.client.rejections import known_text
 from matchengine.venue.typed_records import REJECTIONS, ReportType
 
-_MOST_COUNTDOWN_MS: Final = 86_400_000
+_MAX_COUNTDOWN_MS: Final = 86_400_000
 #: Whether the new order is sent although the cancellation has failed.
 _REPLACE_MODES: Final = {"STOP_ON_FAILURE": False, "ALLOW_FAILURE": True}
 #: Whether the old order is cancelled although the account may place no new one at the moment.
@@ -135,7 +143,7 @@ async def cancel_all(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 async def cancel_all_later(gateway: WebGateway, call: Call) -> dict[str, Any]:
     """Cancel all orders of the account after a time, unless another such request puts that off; 0 revokes it."""
     # Binance's futures have a timer for each symbol.  A client that names one is refused: it would lose all its orders.
-    after_ms = call.parameters.number("countdownTime", high=_MOST_COUNTDOWN_MS)
+    after_ms = call.parameters.number("countdownTime", high=_MAX_COUNTDOWN_MS)
     await execute(gateway, call, "countdown", call.command(cancel_all=pb.CancelAll(after=after_ms * 1_000_000)))
     return {"countdownTime": str(after_ms)}
 
@@ -206,10 +214,12 @@ async def cancel_and_place(gateway: WebGateway, call: Call) -> dict[str, Any]:
     if not start:
         if reports[0].reason == "UNKNOWN_COMMAND" and not must_cancel:
             raise unsupported(wrong(_RATE_MODE, "DO_NOTHING", known_text(reports[0]).removeprefix("this ")))
-        raise await why(gateway, call, command, reports[0])
+        raise await rejection_error(gateway, call, command, reports[0])
 
     async def failure(report: pb.Report) -> ApiError | None:
-        return api_error_of(await why(gateway, call, command, report)) if report.exec_type in REJECTIONS else None
+        if report.exec_type not in REJECTIONS:
+            return None
+        return api_error_of(await rejection_error(gateway, call, command, report))
 
     old = await failure(reports[0]) or await canceled(gateway, call, reports[:start], name)
     if start == len(reports):

@@ -13,7 +13,7 @@ from matchengine.gateways.web.order_session import TIMEOUT_S
 from matchengine.gateways.web.parameters import Parameters
 
 DEFAULT_ROWS: Final = 500
-MOST_ROWS: Final = 1000
+MAX_ROWS: Final = 1000
 
 T = TypeVar("T")
 
@@ -46,7 +46,7 @@ async def read_rows(
     query: Callable[..., Awaitable[Any]], rows_of: Callable[[Any], Sequence[T]], parameters: Parameters, first: int
 ) -> list[T]:
     """The rows of a query from its ``first`` id or from ``startTime`` on, or else the newest; the oldest first."""
-    limit, (since, until) = parameters.limit(DEFAULT_ROWS, MOST_ROWS), period(parameters)
+    limit, (since, until) = parameters.limit(DEFAULT_ROWS, MAX_ROWS), period(parameters)
     if since is not None and since == until:
         return []
     rows: list[T] = []

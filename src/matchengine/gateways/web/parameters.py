@@ -12,8 +12,8 @@ from matchengine.gateways.web.api_errors import ApiError, illegal, invalid, miss
 from matchengine.gateways.web.numbers import NS_IN_MS
 
 #: More than any method takes.
-_MOST: Final = 64
-_MOST_DIGITS: Final = 19
+_MAX: Final = 64
+_MAX_DIGITS: Final = 19
 _MAX_DECIMAL_LENGTH: Final = 64
 #: As microseconds this is in the year 1973, and as milliseconds in 5138.
 _FIRST_MICROSECOND: Final = 10**14
@@ -38,8 +38,8 @@ def parse_form(*texts: str) -> dict[str, str]:
     values: dict[str, str] = {}
     for text in filter(None, texts):
         found: dict[str, str] = {}
-        if text.count("&") >= _MOST:
-            raise ApiError(-1101, f"Too many parameters; expected at most {_MOST}.")
+        if text.count("&") >= _MAX:
+            raise ApiError(-1101, f"Too many parameters; expected at most {_MAX}.")
         # As parse_qsl reads it, but a part without escapes is not decoded.
         for pair in filter(None, text.split("&")):
             name, _, value = pair.partition("=")
@@ -98,7 +98,7 @@ class Parameters:
             return default
         text, name = self.text(name) if default is None else self.optional(name), self.sent_as(name)
         is_whole = text.isascii() and text.isdigit()
-        if is_whole and len(text) <= _MOST_DIGITS and low <= int(text) <= high:
+        if is_whole and len(text) <= _MAX_DIGITS and low <= int(text) <= high:
             return int(text)
         detail = wrong(name, text, f"is not a whole number from {low} to {high}")
         if default is None:

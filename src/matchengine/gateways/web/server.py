@@ -25,9 +25,9 @@ logger = logging.getLogger(__name__)
 #: How long requests may still take when the gateway stops.
 _TIMEOUT_S: Final = 5
 #: The system ends connections that take nothing for this time; until then, they keep what was sent in memory.
-_MOST_UNREAD_MS: Final = 30_000
+_MAX_UNREAD_MS: Final = 30_000
 #: The system takes no more for a client whose own buffer is full.  By itself it takes 4 MiB for one that hangs.
-_MOST_UNSENT_BYTES: Final = 512 * 1024
+_MAX_UNSENT_BYTES: Final = 512 * 1024
 #: The number of this option in Linux.  A Python that was built for old systems, such as conda-forge's, lacks the name.
 _TCP_NOTSENT_LOWAT: Final = 25
 
@@ -42,8 +42,8 @@ def listen(address: str) -> socket.socket:
     except OSError as error:
         raise RefusedError(bind_failure("--listen", address)) from error
     if hasattr(socket, "TCP_USER_TIMEOUT"):  # of Linux; accepted connections inherit both
-        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _MOST_UNREAD_MS)
-        listening.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, _MOST_UNSENT_BYTES)
+        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _MAX_UNREAD_MS)
+        listening.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, _MAX_UNSENT_BYTES)
     return listening
 
 

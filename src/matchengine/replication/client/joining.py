@@ -23,7 +23,7 @@ TIMEOUT_S: Final = 15.0
 #: committed in that time.
 SHORT_ROUND_S: Final = 1.0
 #: More rounds would not help a node that is slower than the cluster's clients (thesis, section 4.2.1).
-MOST_ROUNDS: Final = 10
+MAX_ROUNDS: Final = 10
 _PAUSE_S: Final = 0.05
 _PROGRESS_EVERY_S: Final = 1.0
 _VOTER: Final = GetConfigurationResponse.Server.VOTER
@@ -76,7 +76,7 @@ class Joining:
             raise
 
     async def _catch_up(self) -> None:
-        for _ in range(MOST_ROUNDS):
+        for _ in range(MAX_ROUNDS):
             target, began = await self._committed(), self._clock()
             await self._reach(target)
             if self._clock() - began < SHORT_ROUND_S:

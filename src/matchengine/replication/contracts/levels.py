@@ -35,7 +35,7 @@ OWNED_KEYS: Final = 5
 NEWEST_LIBRARY_LEVEL: Final = 5
 #: A snapshot has two bytes for a level.
 MAX_LEVEL: Final = 2**16 - 1
-_MOST_DIGITS: Final = 5
+_MAX_DIGITS: Final = 5
 _SHOWN: Final = 40
 
 
@@ -72,7 +72,7 @@ class Levels(msgspec.Struct, frozen=True):
 
 
 def _is_level(text: str) -> bool:
-    return text.isascii() and text.isdigit() and len(text) <= _MOST_DIGITS and int(text) <= MAX_LEVEL
+    return text.isascii() and text.isdigit() and len(text) <= _MAX_DIGITS and int(text) <= MAX_LEVEL
 
 
 class MemberLevels(msgspec.Struct, frozen=True):

@@ -22,7 +22,7 @@ ProposeEntry: TypeAlias = Callable[[bytes, Done, bytes], None]
 #: A command of so many bytes costs more than a round, and waits for no others.
 LARGE_BYTES: Final = 4 * 1024
 #: So many entries fill an append.
-_MOST_WAITING: Final = 64
+_MAX_WAITING: Final = 64
 
 
 class GroupCommit:
@@ -78,7 +78,7 @@ class GroupedProposals:
             return
         self._waiting.append((data, done, extensions))
         self._group_commit.request()
-        if len(self._waiting) >= _MOST_WAITING:
+        if len(self._waiting) >= _MAX_WAITING:
             self.send_waiting()
 
     def send_waiting(self) -> None:

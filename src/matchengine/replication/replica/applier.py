@@ -574,12 +574,12 @@ class WaitingReads:
 #: Less memory than this is not worth it: its page faults take a few milliseconds.
 PIECE_BYTES: Final = 4 * 1024 * 1024
 #: The allocator keeps less than 64 MiB.
-_MOST_PIECES: Final = 15
+_MAX_PIECES: Final = 15
 
 
 def warm_memory(size: int) -> None:
     """Write to about ``size`` bytes of new memory, and free them."""
     parts = [bytes(PIECE_BYTES // 16)] * 16
     # ``join`` lets other threads run while it writes so much.
-    pieces = [b"".join(parts) for _ in range(min(size // PIECE_BYTES + 1, _MOST_PIECES))]
+    pieces = [b"".join(parts) for _ in range(min(size // PIECE_BYTES + 1, _MAX_PIECES))]
     pieces.clear()

@@ -12,7 +12,7 @@ from matchengine.replication.raft.types import ServerId
 #: The log may be so many times as large as the last snapshot (thesis section 5.1.2).
 _LOG_PER_SNAPSHOT: Final = 2
 #: The log is in memory as well, so it never gets more than so many times ``bytes``.
-_MOST_GROWTH: Final = 4
+_MAX_GROWTH: Final = 4
 
 
 class SnapshotPolicy(msgspec.Struct, frozen=True):
@@ -37,7 +37,7 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
 
     def bytes_after(self, snapshot_bytes: int) -> int:
         """After how many applied bytes a snapshot is due, if the last one had this size."""
-        return min(max(self.bytes, _LOG_PER_SNAPSHOT * snapshot_bytes), _MOST_GROWTH * self.bytes)
+        return min(max(self.bytes, _LOG_PER_SNAPSHOT * snapshot_bytes), _MAX_GROWTH * self.bytes)
 
     def staggered(self, server_id: ServerId) -> SnapshotPolicy:
         """The policy of one replica, with a head start below a half that depends on its id.

@@ -62,8 +62,8 @@ class BundledStream:
         self._stream = stream
         self._spawn = spawn
         self._memory = memory or RequestMemory()
-        self._most_read = MAX_RESPONSE_BYTES if is_client else MAX_REQUEST_BYTES
-        self._most_written = MAX_REQUEST_BYTES if is_client else MAX_RESPONSE_BYTES
+        self._max_read = MAX_RESPONSE_BYTES if is_client else MAX_REQUEST_BYTES
+        self._max_written = MAX_REQUEST_BYTES if is_client else MAX_RESPONSE_BYTES
         #: Whether the next message has to say that this end takes bundles.  A node says it only as an answer.
         self._must_offer = is_client
         self._is_client = is_client
@@ -109,7 +109,7 @@ class BundledStream:
         block = self._unread.popleft()
         self._memory.release(len(block))
         try:
-            return self._unread_type.FromString(decompress(block, self._most_read))
+            return self._unread_type.FromString(decompress(block, self._max_read))
         except (ValueError, DecodeError) as error:
             raise BundleError(f"bundle: {error}") from None
 
@@ -132,7 +132,7 @@ class BundledStream:
     def _add(self, message: Any) -> bool:
         """Put a message into the next bundle, unless it is too large."""
         data = message.SerializeToString()
-        if len(data) > self._most_written:
+        if len(data) > self._max_written:
             return False
         self._unsent.append(compress(data))
         if self._sending is None:

@@ -52,7 +52,7 @@ _ACCOUNTS: Final = range(ACCOUNTS[0], OFFICE + 1)
 #: The quote asset of all instruments, then the base asset of each symbol.
 ASSETS: Final = range(1, len(SYMBOLS) + 2)
 #: The most that one instruction moves of the quote asset and of another, in whole coins: enough for a few orders.
-_MOST: Final = (600, 60)
+_MAX: Final = (600, 60)
 #: With the first, nearly every fee is rounded; with the second, amounts exceed 64 bits.
 _DECIMALS: Final = (4, 4, 18)
 _SOURCE: Final = "bank"
@@ -209,7 +209,7 @@ class BackOffice(SimulatedClient):
         return batch
 
     def _instruct(self, kind: MovementKind, account: int, asset: int) -> None:
-        most = _MOST[asset != ASSETS[0]] * 10**self._decimals
+        most = _MAX[asset != ASSETS[0]] * 10**self._decimals
         amount = self._chance.randrange(most // 2, most) // (1 if kind == MovementKind.DEPOSIT else 2)
         other = self._chance.choice(_ACCOUNTS) if kind == MovementKind.TRANSFER else 0
         self._add(kind, account, asset, amount, other)

@@ -228,7 +228,7 @@ class Moment(StrEnum):
 
 Trap: TypeAlias = Callable[[ServerId], None]
 #: No more traps than these wait at one time for one moment.
-_MOST_WAITING: Final = 4
+_MAX_WAITING: Final = 4
 
 
 class Traps:
@@ -239,7 +239,7 @@ class Traps:
 
     def has_room(self, moment: Moment) -> bool:
         """Whether there is room for another trap for this moment."""
-        return len(self._waiting.get(moment, ())) < _MOST_WAITING
+        return len(self._waiting.get(moment, ())) < _MAX_WAITING
 
     def add(self, moment: Moment, trap: Trap) -> None:
         """``trap`` hears of the next such moment for which no older one waits."""

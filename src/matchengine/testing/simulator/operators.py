@@ -39,7 +39,7 @@ _SLOW_US: Final = SECOND
 #: For so long an operator waits for a change before it goes on to replace a server.
 _TIMEOUT_US: Final = 2 * SECOND
 #: Upper bound on concurrent changes: the safety check enumerates every subset of them.
-_MOST_PENDING: Final = 4
+_MAX_PENDING: Final = 4
 #: For so long a change whose outcome is unknown may still come into force.
 _UNKNOWN_US: Final = 30 * SECOND
 
@@ -301,7 +301,7 @@ class Operator:
         Whatever else is damaged or in progress does not delay it.
         """
         self._forget()
-        if len(self._pending) >= _MOST_PENDING:
+        if len(self._pending) >= _MAX_PENDING:
             return False
         return _all_survive(_with(self._in_play(), _asked(kind, host)), self._lost())
 

@@ -15,7 +15,7 @@ import msgspec
 from matchengine.testing.simulator.simulation import Plan, Result, run
 from matchengine.testing.simulator.workloads import Workload
 
-MOST_RUNS: Final = 150
+MAX_RUNS: Final = 150
 
 
 class _Shrinker:
@@ -82,7 +82,7 @@ def shrink(
     failing: Result,
     workload: Workload | None = None,
     *,
-    runs: int = MOST_RUNS,
+    runs: int = MAX_RUNS,
     progress: Callable[[Result], None] = lambda _result: None,
 ) -> Result:
     """The smallest run found that breaks the rule that ``failing`` breaks, by at most ``runs`` tries."""

@@ -16,7 +16,7 @@ from matchengine.tools.chaos.traders import ChaosMarket
 from matchengine.tools.chaos.views import FeedView, FollowedModel
 
 #: A history that fits needs little more than one step for each call.
-_MOST_STEPS: Final = 100_000
+_MAX_STEPS: Final = 100_000
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -38,7 +38,7 @@ class Finding(msgspec.Struct, frozen=True):
 
 
 def judge(
-    calls: Sequence[Operation[CallArguments, CallResult]], view: FeedView | None = None, *, max_steps: int = _MOST_STEPS
+    calls: Sequence[Operation[CallArguments, CallResult]], view: FeedView | None = None, *, max_steps: int = _MAX_STEPS
 ) -> Finding:
     """Check the calls together with the view, and alone if that fails."""
     followed = None
@@ -67,7 +67,7 @@ def _finding(judgement: Judgement) -> Finding:
 #: Instruments that were listed last: those that are traded, and those before them.
 _NEWEST: Final = 8
 #: A check that needs more is left to the end of the run.
-_MOST_EARLY_STEPS: Final = 5_000
+_MAX_EARLY_STEPS: Final = 5_000
 
 
 class EarlyChecks:
@@ -90,6 +90,6 @@ class EarlyChecks:
             records = self._history.by_symbol.get(symbol, [])
             calls = [record.operation for record in records]
             view = self._subscribers.view(symbol, may_go_on=True)
-            if (await asyncio.to_thread(judge, calls, view, max_steps=_MOST_EARLY_STEPS)).is_violation:
+            if (await asyncio.to_thread(judge, calls, view, max_steps=_MAX_EARLY_STEPS)).is_violation:
                 return True
         return False

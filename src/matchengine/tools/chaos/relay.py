@@ -19,7 +19,7 @@ _TUNSETIFF: Final = 0x400454CA
 _IFF_TAP_NO_PI: Final = 0x0002 | 0x1000
 _FRAME_BYTES: Final = 65536
 _FRAMES_AT_ONCE: Final = 64
-_MOST_WAITING: Final = 20_000
+_MAX_WAITING: Final = 20_000
 _IPV4: Final = b"\x08\x00"
 
 
@@ -75,7 +75,7 @@ class Relay:
         if target is None:
             return
         delay_ms, jitter_ms, loss = self._rules.get(frame[26:30], (0.0, 0.0, 0.0))
-        if self._chance.random() < loss or self._waiting >= _MOST_WAITING:
+        if self._chance.random() < loss or self._waiting >= _MAX_WAITING:
             return
         # Use the relay's own address as source, or the bridge would learn that the sender is connected here.
         passed_on = target + self._mac + frame[12:]

@@ -65,7 +65,7 @@ _START_S: Final = 120.0
 _SPARE_PLACES: Final = 1
 _INSTRUMENTS_AT_ONCE: Final = 4
 _ROUND_S: Final = 8.0
-_MOST_QUERIES: Final = 5_000
+_MAX_QUERIES: Final = 5_000
 _READERS: Final = 8
 _PROGRESS_EVERY_S: Final = 10.0
 _PROBE: Final = "PROBE"
@@ -429,7 +429,7 @@ class _Run:
                 await depth(self._history, reader, symbols.pop())
 
         async def read_orders(reader: ExchangeReader, number: int) -> None:
-            for account, symbol, cl_ord_id in queries[:_MOST_QUERIES]:
+            for account, symbol, cl_ord_id in queries[:_MAX_QUERIES]:
                 if account == number:
                     await query_order(self._history, reader, symbol, cl_ord_id)
 

@@ -21,7 +21,7 @@ from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
 
 #: Trades and books of so many instruments are followed at most: an idle stream still asks its node now and then.
-_MOST_INSTRUMENTS: Final = 20
+_MAX_INSTRUMENTS: Final = 20
 #: Between two of them.
 _LEAST_PAUSE_S: Final = 0.5
 
@@ -72,7 +72,7 @@ class ChaosSubscribers:
         self, addresses: Sequence[str], accounts: Iterable[int], market: ChaosMarket, run_s: float, tls: str = ""
     ) -> None:
         self._market = market
-        self._pause_s = max(run_s / _MOST_INSTRUMENTS, _LEAST_PAUSE_S)
+        self._pause_s = max(run_s / _MAX_INSTRUMENTS, _LEAST_PAUSE_S)
         # Each begins at another node.  However long none answers, it waits.
         self._new_readers = {
             account: partial(

@@ -74,7 +74,7 @@ _RETURN_S: Final = 1.0
 #: In ticks: all prices are near it.
 MIDDLE: Final = 10_000
 _SPREAD: Final = 4
-_MOST_OPEN: Final = 5
+_MAX_OPEN: Final = 5
 _LEVELS: Final = 1000
 #: The most reads that a trader begins together.
 _MAX_READS: Final = 3
@@ -307,7 +307,7 @@ class Trader:
         if self._may_lapse_later and symbol not in self._open:
             self._history.begin(symbol, self.number, Lapse(self.number))
         mine = self._open[symbol]
-        if mine and (len(mine) > _MOST_OPEN or self._chance.random() < 0.4):
+        if mine and (len(mine) > _MAX_OPEN or self._chance.random() < 0.4):
             return self._change(self._chance.choice(list(mine)), mine)
         # Reports about that are in no answer, so the sums of such an instrument cannot be checked.
         return self._order(mine, may_end_by_time=symbol in self._market.symbols[:1])

@@ -235,12 +235,12 @@ class Noise(Agent):
         super().__init__(name, settings, instrument, number, grid)
         self._ids = 0
         self._sent: deque[int] = deque()
-        self._most_open = 20 * settings.commands
+        self._max_open = 20 * settings.commands
 
     def act(self, view: _View, chance: random.Random) -> Iterator[bytes]:
         """Commands without an end."""
         while True:
-            if len(self._sent) > self._most_open:
+            if len(self._sent) > self._max_open:
                 oldest = self._sent.popleft()
                 if oldest in self._open:
                     yield self._change(CommandType.CANCEL, oldest)

@@ -25,7 +25,7 @@ CASH: Final = "USD"
 _MAKER_FEE, _TAKER_FEE = 100, 300
 #: With fewer ticks, the makers could not quote at different prices.
 _LEAST_TICKS: Final = 1000
-_MOST_TICKS: Final = 10**12
+_MAX_TICKS: Final = 10**12
 #: The notional of the smallest orders, in the quote asset.  A maker quotes a hundred times as much, or more.
 USUAL_SIZE: Final = 100
 
@@ -172,8 +172,8 @@ def _ticks(price: str, instrument: pb.Instrument) -> int:
     tick = Decimal(instrument.tick_size)
     if not (price.isascii() and price.replace(".", "", 1).isdigit() and len(price) <= 40):
         raise ValueError(f"--price {price[:40]!r} is not a decimal number")
-    if not _LEAST_TICKS <= (ticks := int(Decimal(price) / tick)) <= _MOST_TICKS:
-        limits = f"{_text(_LEAST_TICKS * tick)} to {_text(_MOST_TICKS * tick)}"
+    if not _LEAST_TICKS <= (ticks := int(Decimal(price) / tick)) <= _MAX_TICKS:
+        limits = f"{_text(_LEAST_TICKS * tick)} to {_text(_MAX_TICKS * tick)}"
         raise ValueError(f"--price {price} is not from {limits} in {instrument.symbol}")
     return ticks
 

@@ -44,7 +44,7 @@ _SECOND_NS: Final = 10**9
 #: A past or an advance has a turn in each minute of its last two hours; before them, one in five minutes.
 _MINUTE_NS, _FINE_NS, _COARSE_NS = (minutes * 60 * _SECOND_NS for minutes in (1, 120, 5))
 _RECORDED_TURN_S: Final = 0.1
-_MOST_RECORDED: Final = 1000
+_MAX_RECORDED: Final = 1000
 #: Of each asset: a recording has no limit of its own.
 _RECORDED_STAKE: Final = Decimal(10**12)
 
@@ -280,7 +280,7 @@ class RecordedOrders(InstrumentFlow):
         # A turn that stands for several, as in an advance, may send as much as those would.
         for _ in range(max(1, round(seconds / _RECORDED_TURN_S))):
             first = self._sent
-            self._sent = bisect_right(times_s, self._time_s, first, min(first + _MOST_RECORDED, len(times_s)))
+            self._sent = bisect_right(times_s, self._time_s, first, min(first + _MAX_RECORDED, len(times_s)))
             if self._sent == first:
                 break
             rejected += await self._send(client, first)

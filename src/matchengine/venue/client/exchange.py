@@ -38,7 +38,7 @@ from matchengine.venue.client.arguments import (
 )
 from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
 from matchengine.venue.client.exchange_reads import ExchangeReads
-from matchengine.venue.client.gathering import MOST_COMMANDS, Gathering, TakeSlice
+from matchengine.venue.client.gathering import MAX_GATHERED, Gathering, TakeSlice
 from matchengine.venue.client.journal_queries import JournalQueries
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
 from matchengine.venue.client.order_wire import Batch as Batch  # noqa: PLC0414
@@ -166,16 +166,16 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     async def send(self, commands: Sequence[pb.Command]) -> list[pb.Report]:
         """Any number of commands, in order; all their reports, numbered by command through all batches.
 
-        Concurrent calls are executed in the order in which they were made; of a call with more than MOST_COMMANDS, that
+        Concurrent calls are executed in the order in which they were made; of a call with more than MAX_GATHERED, that
         many at a time, or half as many if any has conditions.  UnknownOutcomeError when no report comes for
         ``timeout_s``: the commands may still take effect, once.
         """
         self._require_packed(commands)
         _check_commands(commands)
         reports: list[pb.Report] = []
-        most = MOST_COMMANDS // 2  # conditions take another record
+        most = MAX_GATHERED // 2  # conditions take another record
         if len(commands) > most and not any(command.HasField("conditions") for command in commands):
-            most = MOST_COMMANDS
+            most = MAX_GATHERED
         try:
             for start in range(0, len(commands), most):
                 self.session.require_open()
@@ -374,7 +374,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     async def _define(
         self, method: str, request: pb.AddInstrumentRequest | pb.DelistInstrumentRequest
     ) -> pb.AddInstrumentResponse:
-        response: pb.AddInstrumentResponse = await self._alone(
+        response: pb.AddInstrumentResponse = await self._unary_call(
             method, request, f"this may still happen to {request.symbol}"
         )
         return response
@@ -401,7 +401,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         await self._set("SetLimits", request, f"limits of account {account}")
 
     async def _set(self, method: str, request: Any, what: str) -> None:
-        response = await self._alone(method, request, f"the {what} may still be set")
+        response = await self._unary_call(method, request, f"the {what} may still be set")
         if response.reason:
             raise RefusedError(f"{what}: {response.reason}")
 
@@ -415,7 +415,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         # All of them first, so that none is made if one has a wrong name or type.
         for request in [*_limit_requests(changes)]:
             try:
-                response = await self._alone("SetManyLimits", request, "any of the limits may be set")
+                response = await self._unary_call("SetManyLimits", request, "any of the limits may be set")
             except RefusedError as error:
                 raise type(error)(f"{error}; {made} changes were made") from None
             made += len(request.changes) - len(response.reasons)
@@ -443,7 +443,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         RefusedError if the exchange cannot do that yet.
         """
         request = pb.ChangeGatewaySessionsRequest(changes=changes)
-        response = await self._alone("ChangeGatewaySessions", request, "sessions of gateways may still change")
+        response = await self._unary_call("ChangeGatewaySessions", request, "sessions of gateways may still change")
         return list(response.sessions)
 
     # --- money -----------------------------------------------------------------------------
@@ -451,7 +451,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     async def add_asset(self, symbol: str, decimals: int) -> None:
         """Create an asset with 0 to 18 decimals; to do so again does no harm.  RefusedError for what is not valid."""
         request = pb.AddAssetRequest(symbol=symbol, decimals=whole_number("decimals", decimals))
-        _require_done(await self._alone("AddAsset", request, f"the asset {symbol} may still be added"))
+        _require_done(await self._unary_call("AddAsset", request, f"the asset {symbol} may still be added"))
 
     async def set_assets(
         self,
@@ -478,7 +478,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             fee_account=whole_number("fee_account", fee_account),
         )
         request = pb.SetAssetsRequest(symbol=symbol, assets=assets)
-        _require_done(await self._alone("SetAssets", request, f"the assets of {symbol} may still be set"))
+        _require_done(await self._unary_call("SetAssets", request, f"the assets of {symbol} may still be set"))
 
     async def deposit(
         self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0
@@ -522,7 +522,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         for start in range(0, len(waiting), MAX_FUNDINGS):
             request = pb.FundRequest(fundings=waiting[start : start + MAX_FUNDINGS])
             try:
-                outcomes += (await self._alone("Fund", request, _doubt_about(request))).outcomes
+                outcomes += (await self._unary_call("Fund", request, _timeout_hint_for(request))).outcomes
             except RefusedError as error:
                 if not start:
                     raise
@@ -548,7 +548,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         if covering_account is not None:
             request.covering_account = whole_number("covering_account", covering_account)
         for _ in range(_BUST_ATTEMPTS):
-            response = await self._alone("Bust", request, f"trade {trade_id} may still be busted")
+            response = await self._unary_call("Bust", request, f"trade {trade_id} may still be busted")
             if response.reason != Reason.ORDER_HAS_ENDED.name:
                 break
         _require_done(response)
@@ -567,8 +567,8 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
 
     async def _set_frozen(self, account: int, *, is_frozen: bool) -> None:
         request = pb.SetFrozenRequest(account=whole_number("account", account), frozen=is_frozen)
-        doubt = f"account {account} may still be {'frozen' if is_frozen else 'unfrozen'}"
-        _require_done(await self._alone("SetFrozen", request, doubt))
+        timeout_hint = f"account {account} may still be {'frozen' if is_frozen else 'unfrozen'}"
+        _require_done(await self._unary_call("SetFrozen", request, timeout_hint))
 
     # --- time ------------------------------------------------------------------------------
 
@@ -609,16 +609,17 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         await self._change_calendar("RemoveCalendar", trading_time_pb2.RemoveCalendarRequest(name=name))
 
     async def _change_calendar(self, method: str, request: Any) -> None:
-        response = await self._alone(method, request, "the calendars may still change", TradingTimeStub)
+        response = await self._unary_call(method, request, "the calendars may still change", TradingTimeStub)
         if response.refusal:
             raise RefusedError(f"calendar {request.name!r}: {response.refusal}")
 
     async def repair_time(self) -> int:
         """Set an exchange time that is ahead back to the nodes' clocks; returns by how many nanoseconds, or 0."""
         request = trading_time_pb2.RepairTimeRequest()
-        return int((await self._alone("RepairTime", request, "time may still be set back", TradingTimeStub)).set_back)
+        response = await self._unary_call("RepairTime", request, "time may still be set back", TradingTimeStub)
+        return int(response.set_back)
 
-    async def _alone(self, method: str, request: Any, doubt: str, stub: Any = OrderEntryStub) -> Any:
+    async def _unary_call(self, method: str, request: Any, timeout_hint: str, stub: Any = OrderEntryStub) -> Any:
         """The response to a command that is not part of the stream.
 
         ``request`` is complete but for its numbers: an error while it is made must not cost the session one.
@@ -642,10 +643,10 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             async with asyncio.timeout(self.timeout_s):
                 return await self.session.alone(call)
         except TimeoutError:
-            raise UnknownOutcomeError(f"no answer within {self.timeout_s:g} s; {doubt}") from None
+            raise UnknownOutcomeError(f"no answer within {self.timeout_s:g} s; {timeout_hint}") from None
 
 
-def _doubt_about(request: pb.FundRequest) -> str:
+def _timeout_hint_for(request: pb.FundRequest) -> str:
     if all(each.source for each in request.fundings):
         return "the money may still move; send the same sources and numbers again to learn whether it has"
     return "the money may still move; without a source and a number, to send this again may move it twice"

@@ -25,13 +25,13 @@ TakeSlice: TypeAlias = Callable[[pb.SubmitResponse], None]
 
 #: Some commands take two records and a text.  The numbers of a gateway's session take less, and so do a trader and
 #: conditions.
-_MOST_BYTES: Final = 2 * COMMAND_BYTES + len(pack_text(0, MAX_TEXT_ID * "x"))
+_MAX_COMMAND_BYTES: Final = 2 * COMMAND_BYTES + len(pack_text(0, MAX_TEXT_ID * "x"))
 #: Commands of one batch, together with one session.
-MOST_COMMANDS: Final = MAX_BATCH_BYTES // _MOST_BYTES - 1
+MAX_GATHERED: Final = MAX_BATCH_BYTES // _MAX_COMMAND_BYTES - 1
 #: The client can read one answer while the cluster executes another batch.
 MAX_IN_FLIGHT: Final = 2
 #: Also with full batches.
-_MOST_IN_FLIGHT: Final = 8
+_MAX_FULL_IN_FLIGHT: Final = 8
 
 
 class _Caller:
@@ -134,7 +134,7 @@ class Gathering:
         self._timer: asyncio.TimerHandle | None = None
 
     def add(self, commands: Sequence[pb.Command], first: int, timeout_s: float) -> asyncio.Future[list[pb.Report]]:
-        """Queue 1 to MOST_COMMANDS valid commands; the future gets their reports, numbered by command from ``first``.
+        """Queue 1 to MAX_GATHERED valid commands; the future gets their reports, numbered by command from ``first``.
 
         It gets TimeoutError when no report has come for ``timeout_s``, and otherwise the error that ended the session.
         Cancel it to give up: commands that have not been sent yet are dropped.
@@ -157,7 +157,7 @@ class Gathering:
             asyncio.get_running_loop().call_soon(self._send)
 
     def _may_send(self) -> bool:
-        return len(self._in_flight) < (MAX_IN_FLIGHT if self._needed < MOST_COMMANDS else _MOST_IN_FLIGHT)
+        return len(self._in_flight) < (MAX_IN_FLIGHT if self._needed < MAX_GATHERED else _MAX_FULL_IN_FLIGHT)
 
     def _send(self) -> None:
         self._is_sending_soon = False
@@ -171,7 +171,7 @@ class Gathering:
     def _next_callers(self) -> deque[_Caller]:
         """The callers whose commands fit into one batch, without those that have given up."""
         callers: deque[_Caller] = deque()
-        room = MOST_COMMANDS
+        room = MAX_GATHERED
         while self._waiting and (not callers or self._waiting[0].room <= room):
             caller = self._waiting.popleft()
             self._needed -= caller.room

@@ -119,7 +119,7 @@ _OF_LISTINGS: Final = {
 _OF_LEVELS: Final = frozenset(
     {"INVALID_ORD_TYPE", "INVALID_TIME_IN_FORCE", "INVALID_CL_ORD_ID", "INVALID_FLAGS", "UNKNOWN_COMMAND"}
 )
-_MOST_SYMBOLS: Final = 5
+_MAX_SYMBOLS: Final = 5
 
 
 class RejectionFacts(NamedTuple):
@@ -181,7 +181,7 @@ def unknown_symbol(symbol: str, instruments: Sequence[pb.Instrument]) -> str:
     text = f"symbol {_shown(symbol)} is not listed"
     if close := get_close_matches(symbol.casefold(), folded, 1):
         return f"{text}; did you mean {folded[close[0]]}?"
-    return f"{text}; there is {', '.join(listed)}" if 0 < len(listed) <= _MOST_SYMBOLS else text
+    return f"{text}; there is {', '.join(listed)}" if 0 < len(listed) <= _MAX_SYMBOLS else text
 
 
 def _shown(text: str) -> str:

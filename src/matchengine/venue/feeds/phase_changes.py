@@ -9,7 +9,7 @@ from collections import deque
 from typing import Final, NamedTuple
 
 #: Changes that are kept for one symbol.  A day with a whole schedule has five.
-MOST_CHANGES: Final = 64
+MAX_CHANGES: Final = 64
 
 
 class BegunPhase(NamedTuple):
@@ -38,7 +38,7 @@ class PhaseChanges:
         """Keep a change, and forget the symbol's oldest one if there are too many."""
         changes = self._changes.setdefault(symbol, deque())
         changes.append(change)
-        if len(changes) > MOST_CHANGES:
+        if len(changes) > MAX_CHANGES:
             self._forgotten[symbol] = changes.popleft().entry
 
     def newest(self, symbol: str) -> int:

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 #: An account with more new reports than this has a program that sends thousands of orders together, and does not wait
 #: for their reports.
-_MOST_TO_TRADE: Final = 512
+_MAX_TO_TRADE: Final = 512
 
 
 class AccountReports:
@@ -58,7 +58,7 @@ class AccountReports:
     @property
     def is_late(self) -> bool:
         """Whether the client has more to hear than a trader waits for."""
-        return self.unread > _MOST_TO_TRADE
+        return self.unread > _MAX_TO_TRADE
 
     @property
     def max_bytes(self) -> int:
@@ -79,7 +79,7 @@ class AccountReports:
         """
         self.require_grant()
         unread, sequence, view = self.unread, self.sequence, self._subscribers.exchange.journal.view
-        if not (self.has_begun and 0 < unread <= _MOST_TO_TRADE):
+        if not (self.has_begun and 0 < unread <= _MAX_TO_TRADE):
             return None
         found = next_reports(view, self._account, sequence, sequence + unread, self.max_bytes, in_memory=True)
         if not isinstance(found, Step):

@@ -56,7 +56,7 @@ class OrderEntryPort:
         self._handshakes = None
         if node.tls:
             contexts = server_contexts(node.tls)
-            self._handshakes = Handshakes(contexts, lambda: _Client(self), self._most_handshakes)
+            self._handshakes = Handshakes(contexts, lambda: _Client(self), self._max_handshakes)
         self._server: asyncio.Server | None = None
         self._is_stopping = False
         node.on_leadership(self._leadership_changed)
@@ -110,7 +110,7 @@ class OrderEntryPort:
             for client in tuple(self._clients):
                 client.connection.fail(self.order_entry.departure())
 
-    def _most_handshakes(self) -> int:
+    def _max_handshakes(self) -> int:
         """Connections of all kinds are bounded together."""
         return 0 if self._is_stopping else self._max_clients + _REFUSED_CONNECTIONS - len(self._clients)
 

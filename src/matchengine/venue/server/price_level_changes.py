@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from matchengine.venue.journal.records import Step
 
 #: Changes of more bytes are not read, because the whole book costs less.
-_MOST_BYTES: Final = 1024 * 1024
+_MAX_BYTES: Final = 1024 * 1024
 #: So many changed levels are never too many to be sent one by one.
 _FEW: Final = 100
 _LEVELS_PER_SLICE: Final = 1000
@@ -37,7 +37,7 @@ BothSides: TypeAlias = tuple[list[Level], list[Level]]
 class PriceLevelChanges(BookChanges[BothSides, BothSides, pb.BookResponse]):
     """See :class:`BookChanges`."""
 
-    _read_bytes = _MOST_BYTES
+    _read_bytes = _MAX_BYTES
 
     def _best(self, engine: MatchingEngine, number: int, most: int) -> BothSides:
         return engine.depth(number, most)
@@ -47,7 +47,7 @@ class PriceLevelChanges(BookChanges[BothSides, BothSides, pb.BookResponse]):
 
     def _is_far_behind(self, engine: MatchingEngine, number: int, reports: int) -> bool:
         # A report makes about one update.
-        return reports * BOOK_UPDATE.size > _MOST_BYTES
+        return reports * BOOK_UPDATE.size > _MAX_BYTES
 
     def _change(self, engine: MatchingEngine, instrument: Instrument, steps: list[Step]) -> Reading[BothSides] | None:
         # Levels are sent as they are now, so the steps have to lead there.

@@ -11,7 +11,7 @@ const LABEL_PX = 60;
 const VOLUME_SHARE = 0.16;
 const [MINUTE_MS, DAY_MS] = [60_000, 86_400_000];
 /** Candles that are read. */
-export const MOST = 500;
+export const MAX_CANDLES = 500;
 
 const [START, OPEN, HIGH, LOW, CLOSE, VOLUME, END] = [0, 1, 2, 3, 4, 5, 6];
 
@@ -48,7 +48,7 @@ export class Chart {
     if (last && last[START] > t) return;
     if (last?.[START] === t) this.candles.pop();
     this.candles.push(candle);
-    if (this.candles.length > MOST) this.candles.shift();
+    if (this.candles.length > MAX_CANDLES) this.candles.shift();
     this.draw();
   }
 

@@ -2,7 +2,7 @@
 
 import { NOT_KEPT, RequestError, Socket, get, noneKept } from "./api.js";
 import { Book, LEVELS, STREAM } from "./book.js";
-import { Chart, MOST } from "./chart.js";
+import { Chart, MAX_CANDLES } from "./chart.js";
 import { byId, drawing, element, inWords, row, setText, timeOf } from "./dom.js";
 import { grouped, inSteps, trimmed } from "./figures.js";
 
@@ -67,7 +67,7 @@ export class Market {
     try {
       const [book, candles] = await Promise.all([
         get("/api/v3/depth", { symbol, limit: LEVELS }),
-        get("/api/v3/klines", { symbol, interval, limit: MOST }).catch(noneKept),
+        get("/api/v3/klines", { symbol, interval, limit: MAX_CANDLES }).catch(noneKept),
       ]);
       if (socket !== this.socket.socket) return;
       this.book.take(book);

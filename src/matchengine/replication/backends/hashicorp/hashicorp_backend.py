@@ -100,7 +100,7 @@ T = TypeVar("T")
 _LAST_WORDS_S: Final = 5.0
 _ACCEPT_PAUSE_S: Final = 1.0
 #: Limit for pending requests, barriers included; the Raft process has room for as many.
-_MOST_REQUESTS: Final = 8 * 1024
+_MAX_REQUESTS: Final = 8 * 1024
 #: The errors for the codes of the Raft process; all other codes are RefusedErrors.
 _ERRORS: Final[Mapping[Code, type[MatchEngineError]]] = {
     Code.UNKNOWN: UnknownOutcomeError,
@@ -598,8 +598,8 @@ class HashicorpBackend:
     def _ask(self, request: BridgeRequest, on_outcome: Settle[frames.BridgeOutcome]) -> None:
         if self._stopped is not None:
             on_outcome(Failure(StoppedError(str(self._stopped))))
-        elif len(self._requests) >= _MOST_REQUESTS:
-            on_outcome(Failure(BusyError(f"{_MOST_REQUESTS} requests are pending already")))
+        elif len(self._requests) >= _MAX_REQUESTS:
+            on_outcome(Failure(BusyError(f"{_MAX_REQUESTS} requests are pending already")))
         else:
             self._send_request(request, on_outcome)
 

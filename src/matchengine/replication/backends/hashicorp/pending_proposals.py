@@ -19,8 +19,8 @@ from matchengine.replication.raft.types import MAX_ENTRY_BYTES, Entry, EntryType
 from matchengine.util.answers import Answer
 
 #: Limits for the pending commands of one node; they are those of the native backend.
-_MOST: Final = 64 * 1024
-_MOST_BYTES: Final = 64 * 1024 * 1024
+_MAX: Final = 64 * 1024
+_MAX_BYTES: Final = 64 * 1024 * 1024
 
 
 class _Proposal(msgspec.Struct, frozen=True):
@@ -46,7 +46,7 @@ class PendingProposals:
         """The error for a command of ``size`` bytes, or None if there is room for it."""
         if size > MAX_ENTRY_BYTES:
             return refusal_error(RefusalReason.TOO_LARGE, f"{size} bytes, limit {MAX_ENTRY_BYTES}")
-        if len(self._in_flight) >= _MOST or self._bytes + size > _MOST_BYTES:
+        if len(self._in_flight) >= _MAX or self._bytes + size > _MAX_BYTES:
             return refusal_error(RefusalReason.BUSY)
         return None
 

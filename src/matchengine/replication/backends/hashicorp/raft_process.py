@@ -32,7 +32,7 @@ BUILD_COMMAND: Final = shlex.join(
 )
 _STOP_S: Final = 10.0
 #: Limit for the entries that stay in the log after a snapshot.  Raft does not count bytes, so this bounds disk usage.
-_MOST_TRAILING_ENTRIES: Final = 2048
+_MAX_TRAILING_ENTRIES: Final = 2048
 #: A busy interpreter may be silent for longer than the fast timeouts.  The native backend stretches them as far.
 _MIN_PATIENCE_MS: Final = 1000
 #: Raft takes no snapshots by itself: the applier decides, because it also counts bytes.
@@ -81,7 +81,7 @@ def command_line(binary: Path, config: NodeConfig, *, bridge: Path, data: Path) 
         "commit_timeout": f"{timing.commit_interval_ms}ms",
         "patience": f"{max(2 * timing.election_timeout_ms, _MIN_PATIENCE_MS)}ms",
         "snapshot_threshold": _NEVER,
-        "trailing_logs": min(config.trailing_entries, _MOST_TRAILING_ENTRIES),
+        "trailing_logs": min(config.trailing_entries, _MAX_TRAILING_ENTRIES),
     }
     return [str(binary), *(f"--{name}={value}" for name, value in options.items())]
 
