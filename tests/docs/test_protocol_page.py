@@ -115,13 +115,13 @@ def test_every_code_and_status_is_explained(number):
 def test_the_limits_are_those_of_the_program():
     limits = (
         f"protocol version is **{PROTOCOL_VERSION}**",
-        f"| {MAX_REQUEST_LENGTH:,} | greatest length of a client's frame",
-        f"| {MAX_RESPONSE_LENGTH:,} | greatest length of a node's frame",
-        f"| {SLICE_BYTES:,} bytes | of an answer in one REPORTS frame",
-        f"| {order_connection.CONNECTION_LIMITS.unanswered} | unanswered requests of a connection",
-        f"| {order_connection.CONNECTION_LIMITS.unanswered_bytes:,} bytes | of unanswered requests",
-        f"| {connection_watch.MAX_IDLE_S:g} s | without an open session",
-        f"| {connection_watch.MAX_STUCK_S:g} s | in which a client has read nothing",
-        f"| {connection_watch.MAX_FAREWELL_S:g} s | to close a connection",
+        f"| {MAX_REQUEST_LENGTH:,} | maximum length of a client's frame",
+        f"| {MAX_RESPONSE_LENGTH:,} | maximum length of a node's frame",
+        f"| {SLICE_BYTES:,} bytes | maximum response data in one REPORTS frame",
+        f"| {order_connection.CONNECTION_LIMITS.unanswered} | maximum unanswered requests",
+        f"| {order_connection.CONNECTION_LIMITS.unanswered_bytes:,} bytes | maximum size of those requests",
+        f"| {connection_watch.MAX_IDLE_S:g} s | time without an open session",
+        f"| {connection_watch.MAX_STUCK_S:g} s | time that a client may read nothing",
+        f"| {connection_watch.MAX_FAREWELL_S:g} s | time to close a connection",
     )
     assert [limit for limit in limits if limit not in PAGE] == []
