@@ -34,23 +34,23 @@ from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 app = App(
     name="access",
-    help="Grant accounts to traders, make keys for web clients, and revoke them.",
+    help="Manage which accounts traders may use, and the API keys of web clients.",
     result_action="return_value",
 )
 
 
 @app.command
 def grant(trader: str, /, *accounts: str, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "") -> int:
-    """Let a trader act for more accounts.
+    """Allow a trader to act for more accounts.
 
     Example: `matchengine access grant alice 7 100-199`
 
     Parameters
     ----------
     trader
-        The name in its certificate.
+        The trader's name, as in the trader's certificate.
     accounts
-        Numbers, ranges, or `all`.
+        Account numbers, ranges of accounts, or `all`.
 
     """
     ranges = _ranges(accounts)
@@ -67,21 +67,22 @@ def revoke(
     tls: Tls = "",
     keys: WebKeys = DEFAULT_WEB_KEYS,
 ) -> int:
-    """Take accounts from a trader, also in the gateways.
+    """Revoke a trader's access to accounts, including access through the gateways.
 
     Example: `matchengine access revoke alice 100-149`, or `matchengine access revoke alice all`
 
-    Web keys that were made for the trader stop working for these accounts. Keys without a trader go on, and are named.
+    API keys that were created for the trader stop working for these accounts. Keys that belong to no trader keep
+    working, and the command lists them.
 
-    Its open orders stay; `matchengine cancel-all --account ACCOUNT` cancels them. With `--after 0` this revokes a
-    cancellation that the trader has asked for, which would otherwise cancel the orders of the next trader.
+    Open orders are not cancelled; use `matchengine cancel-all --account ACCOUNT` for that. If the trader has scheduled
+    a cancellation, also run that command with `--after 0`, or the timer will cancel the next trader's orders.
 
     Parameters
     ----------
     trader
-        The name in its certificate.
+        The trader's name, as in the trader's certificate.
     accounts
-        Numbers, ranges, or `all`.
+        Account numbers, ranges of accounts, or `all`.
 
     """
     ranges = _ranges(accounts)
@@ -106,22 +107,23 @@ def key(
     keys: WebKeys = DEFAULT_WEB_KEYS,
     json: Json = False,
 ) -> int:
-    """Make a key with which a web client trades for an account or operates the market, and print it with its secret.
+    """Create an API key for an account or for an operator, and print the key and its secret.
 
     Example: `matchengine access key 7 --trader alice`, or `matchengine access key --operator teacher`
 
-    A running `matchengine web` with the same file accepts it at once.
+    A running `matchengine web` that uses the same key file accepts the key immediately.
 
     Parameters
     ----------
     account
-        Its number.
+        The number of the account that the key trades for.
     trader
-        The key works only while the account is granted to this trader. Without one, it works until `revoke-key`.
+        Tie the key to this trader, so that it works only while the account is granted to the trader. Otherwise the key
+        works until you run `revoke-key`.
     operator
-        The key is for the operator of this name. It has no account, and cannot trade.
+        Create a key for the operator with this name. An operator's key has no account and cannot trade.
     public_key
-        A file with an Ed25519 public key in PEM. The client signs with its private key, and gets no secret.
+        A PEM file with an Ed25519 public key. The client signs requests with its private key, so no secret is created.
 
     """
     if (account is None) != bool(operator):
@@ -139,7 +141,7 @@ def key(
 
 @app.command(name="keys")
 def list_keys(*, keys: WebKeys = DEFAULT_WEB_KEYS, json: Json = False) -> int:
-    """Show the keys of web clients with their accounts and traders, or their operators, without their secrets.
+    """List the API keys of web clients and the account, trader or operator of each. Secrets are not shown.
 
     Example: `matchengine access keys`
     """
@@ -156,16 +158,17 @@ def list_keys(*, keys: WebKeys = DEFAULT_WEB_KEYS, json: Json = False) -> int:
 
 @app.command
 def revoke_key(api_key: str, /, *, keys: WebKeys = DEFAULT_WEB_KEYS) -> int:
-    """Take a key from a web client.
+    """Revoke the API key of a web client.
 
     Example: `matchengine access revoke-key API_KEY`
 
-    Gateways with the same file refuse it at once, and its user data streams get no more events. Open orders stay.
+    Gateways that use the same key file reject the key immediately, and its user data streams receive no more events.
+    Open orders are not cancelled.
 
     Parameters
     ----------
     api_key
-        The key, not its secret.
+        The API key, not its secret.
 
     """
     print(f"revoked a key of {remove_key(keys, api_key).owner}")
@@ -181,7 +184,7 @@ def list_(trader: str = "", /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls:
     Parameters
     ----------
     trader
-        Only this one.
+        Show only this trader.
 
     """
     found = run(_grants(addresses, tls, trader))

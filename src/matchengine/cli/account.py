@@ -21,7 +21,7 @@ from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.feed_batches import instrument_of
 
 app = App(
-    name="account", help="Limit and freeze accounts, and show what they have traded.", result_action="return_value"
+    name="account", help="Set limits on accounts, freeze them, and show their positions.", result_action="return_value"
 )
 
 _Number = Annotated[int, whole(0, 2**32 - 1, "ACCOUNT")]
@@ -44,33 +44,33 @@ def set_(
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
 ) -> int:
-    """Set limits of an account or of a range of accounts, in all instruments or in one.
+    """Set the limits of an account or a range of accounts, for all instruments or for one.
 
     Example: `matchengine account set 7 --blocked`
 
-    0 removes a count or a group, and `""` one of the last three limits.
+    To remove `--group`, `--max-orders` or `--max-rate`, set it to 0. To remove one of the other limits, set it to `""`.
 
     Parameters
     ----------
     account
-        Its number, or a range such as 1-1000.
+        The account number, or a range such as 1-1000.
     symbol
-        The instrument, for the last three limits.
+        The instrument that `--max-order-quantity`, `--max-order-amount` and `--max-position` apply to.
     blocked
-        Cancel all orders of the account, and accept no new ones. `matchengine account freeze` stops its withdrawals.
+        Cancel all orders of the account and reject new orders. To stop withdrawals, use `matchengine account freeze`.
     group
-        Accounts of one group are one owner for self-trade prevention.
+        Accounts in the same group count as one owner for self-trade prevention.
     max_orders
-        Open orders.
+        Maximum number of open orders.
     max_rate
-        New orders and changes in one second.
+        Maximum number of new orders and amendments per second.
     max_order_quantity
-        Quantity of one order.
+        Maximum quantity of an order.
     max_order_amount
-        Price times quantity of one order.
+        Maximum notional (price times quantity) of an order.
     max_position
-        The largest position, long or short. Trades only count if the instrument books
-        positions (`matchengine instrument set ACME --positions`).
+        Maximum position, long or short. Trades count towards it only if the instrument tracks positions (`matchengine
+        instrument set ACME --positions`).
 
     """
     accounts = parse_accounts(account)
@@ -123,19 +123,19 @@ def import_(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Set the limits in a CSV file.
+    """Set account limits from a CSV file.
 
     Example: `matchengine account import limits.csv`
 
     The columns are `account`, `symbol`, and any options of `account set`, such as `max_position`. An empty cell leaves
-    a limit as it is, and `none` removes it. A file with a mistake sets nothing.
+    a limit unchanged, and `none` removes it. If the file contains an error, no limit is set.
 
     Parameters
     ----------
     file
-        With a header, and a row for each account, or for each account and instrument.
+        A CSV file with a header, and one row per account or per account and instrument.
     ignore_column
-        A column that is no limit, such as the name of a client. Can be repeated.
+        Ignore this column, for example one that contains the client's name. Can be repeated.
 
     """
     changes = read_limits(file, ignore_column)
@@ -159,17 +159,17 @@ def import_(
 
 @app.command
 def freeze(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Refuse the withdrawals and outgoing transfers of an account, until it is unfrozen.
+    """Reject the withdrawals and outgoing transfers of an account until it is unfrozen.
 
     Example: `matchengine account freeze 7`
 
-    The account can still trade, unless it is blocked as well. Its open withdrawals are listed, because they can still
-    be posted: stop them at the bank, and void them.
+    The account can still trade unless it is also blocked. The command lists the account's open withdrawals, because
+    they can still be posted: stop them at the bank, and then void them.
 
     Parameters
     ----------
     account
-        Its number.
+        The account number.
 
     """
 
@@ -197,14 +197,14 @@ def freeze(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls
 def unfreeze(
     account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False
 ) -> int:
-    """Allow the withdrawals and transfers of a frozen account again.
+    """Allow a frozen account to withdraw and transfer funds again.
 
     Example: `matchengine account unfreeze 7`
 
     Parameters
     ----------
     account
-        Its number.
+        The account number.
 
     """
 
@@ -219,16 +219,17 @@ def unfreeze(
 
 @app.command
 def show(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Show the limits of an account, whether it is frozen, and its positions in instruments that book them.
+    """Show an account's limits, whether it is frozen, and its positions in instruments that track positions.
 
     Example: `matchengine account show 7`
 
-    The average prices follow `at`. Cash is what the account has received less what it has paid, with the fees.
+    The `at` columns show average prices. `cash` is what the account has received minus what it has paid, including
+    fees.
 
     Parameters
     ----------
     account
-        Its number.
+        The account number.
 
     """
 

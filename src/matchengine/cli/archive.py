@@ -35,30 +35,32 @@ def archive(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Write all trades, reports and movements into Parquet files until Ctrl-C, a file for each day.
+    """Write all trades, reports and movements to daily Parquet files until Ctrl-C.
 
     Example: `matchengine archive --dir archive`
 
-    Start it again at any time: it continues where the files end, and writes lost files again. However it was stopped,
-    each row is in them once. Exit code 1 if the cluster has lost rows that the archive has, or if rows are missing
-    because no node kept them, also in every later run.
+    You can restart the command at any time. It resumes where the files end and rewrites any files that were lost. Each
+    row is written exactly once, no matter how the command was stopped.
+
+    The exit code is 1 if the archive contains rows that the cluster has lost, or if rows are missing because no node
+    retained them. Later runs on that archive also exit with 1.
 
     Parameters
     ----------
     symbols
-        Not everything, but the trades of these instruments.
+        Archive the trades of these instruments instead of everything.
     dir
         Directory for the files; see docs/data.md.
     account
-        Not everything, but the reports and movements of this account. The option may be repeated.
+        Archive the reports and movements of this account instead of everything. Can be repeated.
     books
-        Also write each change of the books.
+        Also archive every change to the order books.
     allow_gaps
-        Name the gaps of the archive, but exit with 0.
+        Report gaps in the archive, but exit with code 0.
     once
-        End when everything that has happened until now is in the files.
+        Exit when everything up to now has been archived.
     every
-        Seconds between two writes of a file.
+        Seconds between writes to a file.
 
     """
     try:

@@ -55,26 +55,29 @@ def audit(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Execute the commands of a journal again, and confirm every report, book update, state hash and balance.
-
-    This machine does the work.  Exit code 0: all that is kept is confirmed.  1: something differs, money does not add
-    up, or the moment of `--until` cannot be reproduced.  4: nothing is wrong, but some entries within the retention are
-    not confirmed.
+    """Re-execute the commands in a journal, and verify every report, book update, state hash and balance.
 
     Example: `matchengine audit --until 14:03 --backup 1403.backup --addresses 127.0.0.1:50051`
+
+    The commands are executed on this machine, not on the nodes.
+
+    The exit code is 0 if all retained entries are confirmed. It is 1 if a result differs, the money does not add up, or
+    the state at `--until` cannot be reproduced. It is 4 if no error was found but some entries within the retention
+    period could not be confirmed.
 
     Parameters
     ----------
     path
-        The data directory of a stopped node, or a backup with a journal, in the place of a running cluster.
+        Audit the data directory of a stopped node, or a backup that includes a journal, instead of a running cluster.
     node
-        The id of the node whose journal is read; by default a follower that lacks least.
+        The id of the node whose journal is read. The default is the follower with the most complete journal.
     from_
-        Begin at the last checkpoint before this time: `2026-12-22`, `14:03+01:00` or `'2h ago'`; UTC by default.
+        Start at the last checkpoint before this time: `2026-12-22`, `14:03+01:00` or `'2h ago'`; UTC by default.
     until
-        Stop before this time, written as `--from`, and write a backup of that moment for `matchengine restore`.
+        Stop before this time, and write a backup of the state at that point for `matchengine restore`. The format is
+        the same as for `--from`.
     backup
-        The new file for that; by default it is named after the time.
+        The backup file that `--until` creates. By default it is named after the time.
 
     """
     if path and node:

@@ -81,18 +81,20 @@ def backup(
 ) -> int:
     """Save the state of a running cluster to a file.
 
-    The backup has everything that was executed before the command began.  It comes from a follower, if one can make it,
-    so that clients do not wait for it.  `matchengine restore` makes a new cluster of it.
-
     Example: `matchengine backup exchange.backup --addresses 127.0.0.1:50051,127.0.0.1:50052`
+
+    The backup includes everything that was executed before the command started. It is taken from a follower if
+    possible, so that clients are not delayed. `matchengine restore` creates a new cluster from it.
 
     Parameters
     ----------
     file
-        The new file, or `-` for standard output.  A backup has the ids of open sessions, so only its owner may read it.
+        The file to create, or `-` for standard output. A backup contains the ids of open sessions, so only the file's
+        owner may read it.
     journal
-        Also save the journal up to the same entry: all past orders, executions and trades.  Exit code 4: the backup is
-        written and can be restored, but no node that answers has some entries, and their loss is not accepted.
+        Also save the journal (all past orders, executions and trades) up to the same log entry. The exit code is 4 if
+        some entries are on no reachable node and their loss has not been accepted. The backup is still written and can
+        be restored.
 
     """
     known, cluster = parse_addresses(addresses), ClusterIdentity()
@@ -206,27 +208,28 @@ def restore(
     data_dir: Path,
     engine: BackendName = BackendName.MATCHENGINE,
 ) -> int:
-    """Make the first node of a new cluster out of a backup.
-
-    Start it with `matchengine node` and the same options, and add the others with `matchengine member add`.  Orders,
-    order ids and sequences go on from the backup; client sessions are closed.  Past orders and trades come
-    back if the backup was made with `--journal`.  The new cluster has an identity of its own, so clients
-    of the old one get an error, and have to be started again.
+    """Create the first node of a new cluster from a backup.
 
     Example: `matchengine restore exchange.backup --id nodeD --address 127.0.0.1:50054 --data-dir data/nodeD`
+
+    Start the node with `matchengine node` and the same options, and add the other nodes with `matchengine member add`.
+
+    Open orders, order ids and sequence numbers continue from the backup, and client sessions are closed. Past orders
+    and trades are restored only if the backup was made with `--journal`. The new cluster has a new identity, so clients
+    of the old cluster receive an error and must be restarted.
 
     Parameters
     ----------
     file
-        A file that `matchengine backup` has written, or `-` for standard input.
+        A file written by `matchengine backup`, or `-` for standard input.
     id
-        The node's id, which no node of the old cluster had.
+        The node's id. It must differ from every node id in the old cluster.
     address
         host:port at which clients and other nodes will reach this node.
     data_dir
-        The node's directory, which must be empty or new.
+        The node's data directory, which must be empty or not exist yet.
     engine
-        The Raft backend of the node, whichever the old cluster had.
+        The node's Raft backend. It does not have to match the old cluster's backend.
 
     """
     # Nothing listens there yet.  The node will ask for a certificate, if its address needs one.

@@ -23,7 +23,7 @@ def book(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Show an order book as a ladder; `matchengine watch` follows it.
+    """Show an order book as a ladder. For live updates, use `matchengine watch`.
 
     Example: `matchengine book ACME --levels 5`
 
@@ -75,11 +75,11 @@ def quote(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Show the current cost of buying, or proceeds of selling, a quantity.
+    """Show what it would cost to buy a quantity now, or what selling it would bring in.
 
     Example: `matchengine quote ACME buy 100`
 
-    Exit code 1 if the book holds less than the quantity.
+    The exit code is 1 if the book cannot fill the whole quantity.
 
     Parameters
     ----------
@@ -88,7 +88,7 @@ def quote(
     side
         `buy` or `sell`.
     quantity
-        A decimal number.
+        The quantity to buy or sell, as a decimal number.
 
     """
 

@@ -20,7 +20,7 @@ from matchengine.v1 import trading_time_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.trading_days import TradingDays, is_special
 
-app = App(name="calendar", help="Say when instruments trade.", result_action="return_value")
+app = App(name="calendar", help="Manage the calendars that set trading hours.", result_action="return_value")
 
 #: Instants that are shown after a change.
 _FEW: Final = 5
@@ -47,31 +47,34 @@ def set_(
 
     Example: `matchengine calendar set NYSE ACME --time-zone America/New_York --phases "09:30 continuous, 16:00 closed"`
 
-    If this changes the scheduled phase of now, its instruments get that phase, but nothing trades. To repeat the
-    command changes nothing. Lists are separated by commas; docs/calendars.md has the rules.
+    If the new definition changes the phase that is scheduled for now, the calendar's instruments switch to that phase,
+    but the switch causes no trades. The command is safe to repeat. Separate list items with commas. See
+    docs/calendars.md for the rules.
 
     Parameters
     ----------
     name
-        Its name: up to 32 printable ASCII characters.
+        The calendar's name: up to 32 printable ASCII characters.
     symbols
-        Instruments that follow it from now on, beside those that do already.
+        Instruments to assign to the calendar, in addition to those already assigned.
     file
-        A TOML file with the following options as keys, such as `time_zone`. An option counts instead of its key.
+        A TOML file whose keys are the options below, such as `time_zone`. Options override the file.
     time_zone
-        Of the IANA database. The default is UTC.
+        An IANA time zone name. The default is UTC.
     phases
-        Local times in order, each with pre-open, opening-auction, continuous or closing-auction. The last one has
-        closed, or day-end for a market that stays open. Weekdays and dates with other phases follow, each group after a
-        semicolon: `09:30 continuous, 16:00 closed; fri 2027-11-24: 09:30 continuous, 13:00 closed`.
+        Local times in ascending order, each followed by the phase that starts then: pre-open, opening-auction,
+        continuous or closing-auction. The last phase is closed, or day-end for a market that stays open. To give some
+        weekdays or dates different phases, add groups separated by semicolons: `09:30 continuous, 16:00 closed; fri
+        2027-11-24: 09:30 continuous, 13:00 closed`.
     weekdays
-        Such as `mon,tue,wed`. The default is Monday to Friday for a market that closes, otherwise every day.
+        The days of the week with trading, such as `mon,tue,wed`. The default is Monday to Friday for a market that
+        closes, and every day otherwise.
     holidays
-        Dates without a trading day, such as `2027-12-25`. A trading day has the date on which it ends.
+        Dates without trading, such as `2027-12-25`. A trading day is identified by the date on which it ends.
     half_days
-        Dates that have the phases of `--half-day-phases`.
+        Dates on which `--half-day-phases` applies.
     half_day_phases
-        The phases of the half days.
+        The phases on half days.
 
     """
     lists = dict(zip(TradingDays.FIELDS[1:], (phases, weekdays, holidays, half_days, half_day_phases), strict=True))
@@ -102,11 +105,12 @@ def assign(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Let instruments follow a calendar.
+    """Assign instruments to a calendar.
 
     Example: `matchengine calendar assign NYSE ACME GLOBEX`
 
-    They lose their daily times, and get the scheduled phase of now, unless they are halted or that could make a trade.
+    The calendar replaces the instruments' own daily times. Each instrument switches to the phase that is scheduled for
+    now, unless it is halted or the switch could cause a trade.
 
     Parameters
     ----------
@@ -128,11 +132,12 @@ def assign(
 def release(
     symbol: str, /, *symbols: str, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False
 ) -> int:
-    """Let instruments follow no calendar, and list the calendars.
+    """Remove instruments from their calendars, and list the calendars.
 
     Example: `matchengine calendar release ACME`
 
-    They stay in their phases, also if that is closed; `matchengine instrument set ACME --phase continuous` opens one.
+    Each instrument stays in its current phase, even if it is closed. To open an instrument, run `matchengine instrument
+    set ACME --phase continuous`.
 
     Parameters
     ----------
@@ -148,7 +153,7 @@ def release(
 
 @app.command
 def remove(name: str, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Remove a calendar that no instrument follows, and list the others.
+    """Remove a calendar that no instrument uses, and list the remaining calendars.
 
     Example: `matchengine calendar remove NYSE`
 
@@ -191,7 +196,7 @@ def show(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Show a calendar and its next instants, as they are in the log.
+    """Show a calendar and its upcoming phase changes, as recorded in the log.
 
     Example: `matchengine calendar show NYSE --count 10`
 
@@ -200,7 +205,7 @@ def show(
     name
         The calendar.
     count
-        How many instants to show. The log has those of four to five weeks.
+        Number of phase changes to show. The log contains the next four to five weeks.
 
     """
     if not name:

@@ -24,10 +24,10 @@ if TYPE_CHECKING:
 
 _DIRECTORY: Final = Path("certs")
 
-Directory: TypeAlias = Annotated[Path, Parameter(name="--dir", help="Directory of the authority.")]
-Days: TypeAlias = Annotated[int, whole(1, 36500), Parameter(help="How long the certificate is good.")]
+Directory: TypeAlias = Annotated[Path, Parameter(name="--dir", help="Directory of the certificate authority.")]
+Days: TypeAlias = Annotated[int, whole(1, 36500), Parameter(help="Days for which the certificate is valid.")]
 
-app = App(name="cert", help="Make and check the certificates for `--tls`.", result_action="return_value")
+app = App(name="cert", help="Create and check the certificates for `--tls`.", result_action="return_value")
 
 
 def _authority() -> ModuleType:
@@ -40,18 +40,18 @@ def _authority() -> ModuleType:
 
 @app.command
 def ca(*, renew: Flag = False, retire: Flag = False, dir: Directory = _DIRECTORY, days: Days = 3650) -> int:  # noqa: A002
-    """Make the authority that signs all certificates of one cluster.
+    """Create the certificate authority that signs all certificates of a cluster.
 
     Example: `matchengine cert ca`
 
-    Anyone who has its key, `certs/ca.key`, can become any node and any client.
+    Anyone who has the authority's key, `certs/ca.key`, can impersonate any node or client.
 
     Parameters
     ----------
     renew
-        Replace the authority. Certificates of the earlier one stay good until `--retire`.
+        Replace the authority. Certificates signed by the previous authority stay valid until you run `--retire`.
     retire
-        End the trust in earlier authorities.
+        Stop trusting previous authorities.
 
     """
     if renew and retire:
@@ -67,7 +67,7 @@ def ca(*, renew: Flag = False, retire: Flag = False, dir: Directory = _DIRECTORY
 
 @app.command
 def node(id: str, /, *hosts: str, dir: Directory = _DIRECTORY, days: Days = 365) -> int:  # noqa: A002
-    """Make the certificate of a node, or renew it.
+    """Create or renew the certificate of a node.
 
     Example: `matchengine cert node nodeA`
 
@@ -76,7 +76,7 @@ def node(id: str, /, *hosts: str, dir: Directory = _DIRECTORY, days: Days = 365)
     id
         The node's id.
     hosts
-        Its names and addresses, for programs that check them; those of this project do not.
+        The node's host names and addresses, for other programs that verify them. matchengine itself does not.
 
     """
     return _issue(Identity(AccessRole.NODE, id), hosts, dir, days)
@@ -91,7 +91,7 @@ def client(
     dir: Directory = _DIRECTORY,  # noqa: A002
     days: Days = 365,
 ) -> int:
-    """Make the certificate of a client, or renew it.
+    """Create or renew the certificate of a client.
 
     Example: `matchengine cert client alice --role trader`
 
@@ -100,10 +100,10 @@ def client(
     name
         The client's name.
     hosts
-        Names and addresses at which it listens, if it is a gateway.
+        For a gateway, the host names and addresses at which it listens.
     role
-        What it may do: `viewer` reads market data, `trader` also trades, `funder` moves money and busts trades, and
-        `admin` does all of that and changes instruments and members.
+        What the client may do: `viewer` reads market data, `trader` also trades, `funder` moves money and busts trades,
+        and `admin` does all of that and also changes instruments and members.
 
     """
     return _issue(Identity(AccessRole[role.upper()], name), hosts, dir, days)
@@ -130,11 +130,11 @@ class _Shown(msgspec.Struct):
 
 @app.command
 def show(directory: Path = _DIRECTORY, /, *, json: Json = False) -> int:
-    """Show the certificate in a directory, or all in the directory of an authority; with JSON, one object per line.
+    """Show the certificate in a directory, or all certificates in the directory of an authority.
 
     Example: `matchengine cert show certs/nodeA`
 
-    Exit code 1 if one of them cannot be used.
+    With `--json`, the command prints one object per line. The exit code is 1 if any certificate is unusable.
     """
     directories = (
         [directory]
@@ -166,11 +166,11 @@ def _inspect(directory: Path) -> _Shown:
 
 @app.command
 def check(address: str, /, *, tls: Tls = "") -> int:
-    """Connect to a node, and say why that fails if it does.
+    """Test the TLS connection to a node, and explain any failure.
 
     Example: `matchengine cert check 10.0.0.1:50051 --tls certs/alice`
 
-    Exit code 3 if the node cannot be reached with this certificate.
+    The exit code is 3 if the node cannot be reached with this certificate.
 
     Parameters
     ----------

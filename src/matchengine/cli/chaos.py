@@ -49,30 +49,32 @@ def chaos(
 
     Example: `matchengine chaos --minutes 1 --seed 7`
 
-    Requires root and iproute2: every node gets its own network namespace and a small disk.  Progress is printed to
-    stderr.  Exit code 0: no order was lost or executed twice, the history is linearizable, all nodes agree, every route
-    has the same executions, and no process ended by itself.  1: one of these checks failed or could not be decided.
-    3: namespaces are not available.
+    The command requires root and iproute2, because every node runs in its own network namespace with a small disk.
+    Progress is printed to stderr.
+
+    The exit code is 0 if no order was lost or executed twice, the history is linearizable, all nodes agree, every
+    interface reports the same executions, and no process exited unexpectedly. It is 1 if one of these checks failed or
+    was inconclusive, and 3 if namespaces are not available.
 
     Parameters
     ----------
     minutes
-        How long faults are injected, unless a check fails earlier.
+        How long to inject faults. The run ends early if a check fails.
     seed
-        Determines faults and orders; 0 chooses a random seed and prints it.
+        Random seed for the faults and orders; 0 chooses a seed and prints it.
     nodes
         Number of voters at the start; one more may be added.
     nonvoters
-        Number of members without a vote, at which gateways, exporters and half of the clients read.
+        Number of non-voters. The gateways, the exporters and half of the clients read from them.
     clients
         Number of clients that trade and read.
     rate
-        Calls per second of all clients together.
+        Total calls per second across all clients.
     engine
         Raft backend of the nodes: matchengine, hashicorp, or both, separated by commas, to alternate between them.
     faults
-        Kinds of faults, separated by commas: processes, network, operator, clients.  With `network,clients` no
-        node is restarted, so the run also checks that memory, descriptors and threads do not keep growing.
+        Kinds of faults, separated by commas: processes, network, operator, clients. With `network,clients` no node is
+        restarted, so the run also checks for leaks of memory, file descriptors and threads.
     json
         Print one JSON object as the last line.
     work_dir
@@ -80,10 +82,10 @@ def chaos(
     history
         Write every call with its times and its result to this file, one JSON array per line.
     postgres
-        URL of a database at a Unix socket, in which the run makes and drops a schema.  By default the run starts a
-        server of its own, if PostgreSQL is installed.
+        URL of a database on a Unix socket, in which the run creates and drops a schema. By default the run starts its
+        own server if PostgreSQL is installed.
     kafka
-        Directory with the jars of Apache Kafka, its `libs`.  The run starts a broker of them, and exports to it.
+        The `libs` directory of Apache Kafka. The run starts a broker from these jars and exports to it.
 
     """
     for name, value, low, high in (

@@ -51,7 +51,7 @@ _LONG_MS: Final = 10_000
 
 app = App(
     name="cluster",
-    help="Found a cluster, show its status, raise its feature level, or accept a loss.",
+    help="Initialize a cluster, show its status, raise its feature level, or accept a loss of journal entries.",
     result_action="return_value",
 )
 
@@ -64,23 +64,24 @@ def status(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Show the status of all members of the cluster; with JSON, one object per line.
+    """Show the status of every member of the cluster.
 
     Example: `matchengine cluster status --addresses 127.0.0.1:50051,127.0.0.1:50052`
 
-    `lag` is the number of entries that the leader has committed and the node has not applied, `heard` the time since
-    its last contact with a leader.  State hashes are compared at an index that all nodes have applied; `-` means
-    unknown.  Below the table, each node says from when on its journal is complete.
+    `lag` is the number of entries that the leader has committed but the node has not applied. `heard` is the time since
+    the node's last contact with a leader. State hashes are compared at an index that all nodes have applied. `-` means
+    unknown. The lines below the table show how far back each node's journal is complete. With `--json`, the command
+    prints one object per line.
 
-    Exit code 1: no leader, state hashes differ, or an address answers for another cluster.  3: no node
-    answers.  4: a voter does not answer, does not follow the leader or has a wrong clock, or entries of the journal
-    are lost.
+    The exit code is 1 if there is no leader, state hashes differ, or an address belongs to another cluster. It is 3 if
+    no node responds. It is 4 if a voter does not respond, does not follow the leader or has a wrong clock, or if
+    journal entries are lost.
 
     Parameters
     ----------
     watch
-        Show the status again every two seconds, until Ctrl-C.  State hashes are left out, because a node executes
-        nothing while it computes one.
+        Refresh the status every two seconds until Ctrl-C. State hashes are omitted, because a node executes no commands
+        while it computes its hash.
 
     """
     known = parse_addresses(addresses)
@@ -137,12 +138,15 @@ def init(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Found the cluster of nodes that were started with `--join`, and wait until all of them vote.
+    """Form a cluster from nodes that were started with `--join`, and wait until all of them are voters.
 
     Example: `matchengine cluster init --addresses 127.0.0.1:50051`
 
-    Every node of their list has to answer.  If one has data, nothing is founded, and the exit code is 0 as well.
-    Exit code 1: their lists differ, or the certificate is not an admin's.  3: the time is over.
+    Every node in the `--join` list must respond. If any of them already has data, no new cluster is created, and the
+    exit code is still 0.
+
+    The exit code is 1 if the nodes have different `--join` lists or the certificate lacks the admin role, and 3 if the
+    timeout expires.
 
     Parameters
     ----------
@@ -173,19 +177,22 @@ def upgrade(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Raise the cluster's feature level, once every member runs a version that can execute it.
+    """Raise the cluster's feature level once every member runs a version that supports it.
 
     Example: `matchengine cluster upgrade --addresses 127.0.0.1:50051,127.0.0.1:50052`
 
-    The feature level cannot be lowered again: versions that are too old for it stop, and do not start in this cluster
-    any more.  Exit code 1: a member is too old or does not answer, and nothing was changed.  3: no leader was found.
+    The feature level can never be lowered. Versions that are too old for the new level stop, and can no longer start in
+    this cluster.
+
+    The exit code is 1 if a member is too old or does not respond; nothing is changed in that case. It is 3 if no leader
+    was found.
 
     Parameters
     ----------
     level
-        The new level, for example `1.0`; by default the highest that every member can execute.
+        The new feature level, for example `1.0`. The default is the highest level that every member supports.
     dry_run
-        Only ask the members; change nothing.
+        Check what the members support, but change nothing.
 
     """
     levels = Levels.parse(level) if level else None
@@ -363,13 +370,14 @@ def _journal_lines(found: ClusterStatus, journals: Journals) -> list[str]:
 
 @app.command
 def accept_loss(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Accept that the journal has lost the entries which `cluster status` calls lost, so that the alert ends.
+    """Accept the loss of the journal entries that `cluster status` reports as lost, which clears the alert.
 
     Example: `matchengine cluster accept-loss --addresses 127.0.0.1:50051`
 
-    Nothing is deleted: queries and the audit still name the gap, and the nodes copy the entries if they return.
-    Exit code 1: a node has refused, or another member may still have what it lacks.  3: no node answers.
+    Nothing is deleted. Queries and audits still report the gap, and the nodes copy the entries if they reappear.
 
+    The exit code is 1 if a node refuses, or if another member may still have the missing entries. It is 3 if no node
+    responds.
     """
     found, journals = run(_probe(parse_addresses(addresses), tls))
     if not any(node.answers for node in found.nodes) or found.strangers:

@@ -45,7 +45,7 @@ _EXAMPLES: Final = {
     "inject": "rate-limit --seconds 5",
     "recover": "",
 }
-_File = Annotated[Path, Parameter(help="The venue file, which has `test = true` and an operator.")]
+_File = Annotated[Path, Parameter(help="The venue file. It must set `test = true` and declare an operator.")]
 _SHARED: Final = (
     inspect.Parameter("file", inspect.Parameter.KEYWORD_ONLY, default=Path("venue.toml"), annotation=_File),
     inspect.Parameter("json", inspect.Parameter.KEYWORD_ONLY, default=False, annotation=Json),

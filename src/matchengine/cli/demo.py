@@ -44,17 +44,18 @@ def demo(
 
     Example: `matchengine demo --seconds 12 --seed 7`
 
-    Exit code 0 if no order was lost or executed twice, no unit of money was made or lost, and all nodes agree. With
-    the extra `web`, it prints the address of a page that shows the run.
+    The exit code is 0 if no order was lost or executed twice, no money was created or lost, and all nodes agree. If the
+    `web` extra is installed, the command prints the address of a page where you can watch the run.
 
-    With `--web 127.0.0.1:8080` it opens a market with simulated traders instead, and a page to trade there.
+    With `--web 127.0.0.1:8080`, the command instead opens a market with simulated traders and a page where you can
+    trade.
 
     Parameters
     ----------
     seconds
         How long to send orders.
     seed
-        Determines the stream of orders.
+        Random seed for the orders.
     rate
         Commands per second.
     work_dir
@@ -62,7 +63,7 @@ def demo(
     engine
         Raft backend of the nodes: matchengine, hashicorp, or mixed for both in one cluster.
     web
-        host:port for the page. The market is open until Ctrl-C; `seconds` and `rate` do not count.
+        host:port for the trading page. The market stays open until Ctrl-C; `--seconds` and `--rate` are ignored.
 
     """
     for name, value, low, high in (("seconds", seconds, 2, 3600), ("rate", rate, 50, 50_000)):

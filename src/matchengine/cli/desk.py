@@ -36,22 +36,22 @@ def ranking(
     json: Json = False,
     csv: Csv = False,
 ) -> int:
-    """Rank accounts by the profit of their trades at recent prices, after fees.
+    """Rank accounts by their trading profit after fees, valued at recent prices.
 
     Example: `matchengine ranking 1-30 --csv`
 
-    Deposits and transfers are no profit. The command says which markets it leaves out. See docs/page.md.
+    Deposits and transfers do not count as profit. The command reports any markets that it excludes. See docs/page.md.
 
     Parameters
     ----------
     accounts
-        Numbers and ranges, such as 1-30 or 7,9,20-29.
+        Account numbers and ranges, such as 1-30 or 7,9,20-29.
     asset
-        The asset of the profits. The default is the quote asset of the first instrument.
+        The asset in which profit is measured. The default is the quote asset of the first instrument.
     quote
-        The quote asset of instruments without assets whose symbols do not name one, such as `ACME`.
+        The quote asset to assume for an instrument that has no assets and whose symbol names none, such as `ACME`.
     keys
-        The gateway's key file. The names from a roster or from the page are beside it.
+        The web gateway's key file. Names from a roster or from the page are read from the same directory.
 
     """
     require_one_format(json=json, csv=csv)
@@ -84,13 +84,13 @@ def actions(
     json: Json = False,
     csv: Csv = False,
 ) -> int:
-    """Print who has listed, halted, funded, blocked, granted or busted, the oldest first.
+    """Print administrative actions, such as listings, halts, deposits and busts, oldest first.
 
     Example: `matchengine actions --from today`
 
-    These are all commands of the journal but orders, with the names of their sessions. The command reads the whole
-    period. Exit code 1 if a part of it is no longer kept. With certificates, this is for administrators.
-
+    The output contains every command in the journal except orders, each with the name of the session that sent it. The
+    command reads the journal for the whole period, and exits with code 1 if part of the period is no longer retained.
+    With certificates, it requires the admin role.
     """
     paging(from_, to, None)
     print_rows = row_printer(_ACTIONS, _ACTIONS, json=json, csv=csv, as_json=json_line)

@@ -49,32 +49,35 @@ def drill(
 
     Example: `matchengine drill --seed 7 -- python examples/careful_bot.py`
 
-    The bot finds the market in MATCHENGINE_URL, MATCHENGINE_WS_URL, MATCHENGINE_API_KEY and MATCHENGINE_SECRET.
-    Progress and the bot's output go to stderr. Exit code 0: passed. 1: the bot has made a mistake. 4: something is
-    suspicious, the bot has never traded, or a fault has never struck. See docs/drill.md.
+    The drill passes the connection details to the bot in the environment variables MATCHENGINE_URL, MATCHENGINE_WS_URL,
+    MATCHENGINE_API_KEY and MATCHENGINE_SECRET. Progress and the bot's output go to stderr.
+
+    The exit code is 0 if the bot passed, and 1 if it made a mistake. It is 4 if the drill found something suspicious,
+    the bot never traded, or a fault could not be injected. See docs/drill.md.
 
     Parameters
     ----------
     words
-        A venue file, whose name ends in `.toml`; by default the market of `matchengine up`. Then the bot's command;
-        without one, the drill prints address and key, and waits for a bot.
+        A venue file (a name ending in `.toml`), followed by the command that starts the bot. Without a file, the drill
+        uses the default market of `matchengine up`. Without a command, it prints the address and API key and waits for
+        a bot to connect.
     seed
-        Determines the order and the strength of the faults; 0 chooses a random seed and prints it.
+        Random seed for the order and severity of the faults; 0 chooses a seed and prints it.
     faults
         Kinds of faults, separated by commas; by default all: lost-answer, slow-answers, dropped-streams, rate-limit,
         halt, price-gap, killed-leader, lost-cancel, silent-streams, clock-offset.
     hold
-        A position that the bot means to keep, long or short, such as `BTC=0.5`; once for each asset.
+        A position that the bot intends to keep, long or short, such as `BTC=0.5`. Repeat the option for each asset.
     leave_orders
-        How many orders the bot means to leave open.
+        Number of orders that the bot intends to leave open.
     account
-        The name of the bot's account; by default the first one with a key.
+        The name of the bot's account. The default is the first account that has a key.
     listen
-        host:port for the bot, on the loopback interface; by default a free port.
+        Loopback host:port that the bot connects to. The default is a free port.
     timeout
-        Seconds for which a fault waits for an order or a request.
+        Seconds to wait for the order or request that a fault needs.
     recovery
-        Seconds that the bot has after a fault to continue, to open its streams again, or to correct its clock.
+        Seconds that the bot has after a fault to resume trading, reopen its streams or correct its clock.
     grace
         Seconds that the bot has to clean up after SIGINT.
     work_dir

@@ -13,16 +13,17 @@ from matchengine.cli.show import to_json
 from matchengine.v1 import trading_time_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
-app = App(name="time", help="Show the time of the exchange, and repair it.", result_action="return_value")
+app = App(name="time", help="Show or repair the exchange's time.", result_action="return_value")
 
 
 @app.command
 def show(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Show how far the time of the exchange is ahead of the nodes' clocks.
+    """Show how far the exchange's time is ahead of the nodes' clocks.
 
     Example: `matchengine time show`
 
-    Exit code 1 if it is ahead by more than a second. The time of an idle exchange is behind, which does no harm.
+    The exit code is 1 if it is more than a second ahead. The time of an idle exchange lags behind the clocks, which is
+    harmless.
     """
 
     async def read() -> pb.ExchangeTimeResponse:
@@ -41,12 +42,12 @@ def show(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json 
 
 @app.command
 def repair(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Set an exchange time that is ahead back to the nodes' clocks.
+    """Reset the exchange's time to the nodes' clocks if it is ahead of them.
 
     Example: `matchengine time repair`
 
-    Set the clocks first. What has expired stays expired, and reports keep their times. If the time is not ahead,
-    nothing changes.
+    Correct the nodes' clocks first. Expired orders stay expired, and reports keep their timestamps. If the exchange's
+    time is not ahead, nothing changes.
     """
 
     async def change() -> int:

@@ -38,14 +38,14 @@ class _Options:
     Parameters
     ----------
     once
-        End when everything that has happened until now is exported.
+        Exit when everything up to now has been exported.
     timeout
-        Seconds for which the target or the nodes may be away, or a table may be locked. No limit by default, and 60
-        with `--once`.
+        Maximum seconds to wait while the target or the nodes are unreachable, or a table is locked. The default is no
+        limit, or 60 with `--once`.
     accept_gap
-        Go on behind the gap that follows this log index, and record it.
+        Continue past the gap that starts after this log index, and record the gap.
     accept_cluster
-        Go on with the cluster of this identity, as after a restore, and record it.
+        Continue with the cluster that has this identity, for example after a restore, and record the change.
 
     """
 
@@ -74,14 +74,15 @@ def postgres(
 
     Example: `matchengine export postgres postgresql://exporter@localhost/venue`
 
-    Start it again at any time: it goes on where the tables end. However it was stopped, each row is in them once. A
-    table that was dropped or truncated is filled again. Exit code 1 at a gap in the journal, or if the nodes are of
-    another cluster. See docs/data.md.
+    You can restart the command at any time, and it resumes where the tables end. Each row is written exactly once, no
+    matter how the command was stopped. A table that was dropped or truncated is refilled.
+
+    The exit code is 1 if the journal has a gap, or if the nodes belong to a different cluster. See docs/data.md.
 
     Parameters
     ----------
     url
-        The database. Put its password in `~/.pgpass` or `PGPASSWORD`, because others can see a command line.
+        The database URL. Put the password in `~/.pgpass` or `PGPASSWORD`, because other users can see a command line.
     schema
         The schema for the tables. It is created if it is missing.
 
@@ -106,19 +107,21 @@ def kafka(
 
     Example: `matchengine export kafka localhost:9092`
 
-    Start it again at any time: it goes on where the topics end. However it was stopped, a consumer of committed records
-    sees each event once. A topic that was deleted is filled again. Exit code 1 at a gap in the journal, if the nodes
-    are of another cluster, or when another exporter has taken over. See docs/kafka.md.
+    You can restart the command at any time, and it resumes where the topics end. A consumer that reads committed
+    records sees each event exactly once, no matter how the command was stopped. A deleted topic is refilled.
+
+    The exit code is 1 if the journal has a gap, the nodes belong to a different cluster, or another exporter has taken
+    over. See docs/kafka.md.
 
     Parameters
     ----------
     brokers
         Brokers as host:port, separated by commas.
     prefix
-        The topics are PREFIX.executions, .trades, .movements and .position. They are created if they are missing.
+        Prefix of the topic names: PREFIX.executions, .trades, .movements and .position. Missing topics are created.
     properties
-        File with librdkafka's properties for TLS and SASL, as lines name=value. `sasl.password` can also be in
-        `MATCHENGINE_KAFKA_PASSWORD`.
+        A file of librdkafka properties for TLS and SASL, one name=value per line. You can also set `sasl.password`
+        through `MATCHENGINE_KAFKA_PASSWORD`.
 
     """
     try:

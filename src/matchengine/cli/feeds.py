@@ -76,9 +76,9 @@ def watch(
     symbol
         The instrument.
     by_order
-        Show each order instead of the price levels. Those that trade first are in the middle.
+        Show individual orders instead of price levels. The orders with the highest priority are in the middle.
     levels
-        Number of price levels per side; with `--by-order`, of orders.
+        Number of price levels per side, or of orders with `--by-order`.
 
     """
 
@@ -157,21 +157,22 @@ def trades(
 
     Example: `matchengine trades ACME`, or `matchengine trades ACME --from yesterday --candles 5m`
 
-    If trades are no longer kept, the command says so. One that follows goes on then; any other has exit code 1.
+    The command warns if some of the requested trades are no longer retained. When following trades, it then continues;
+    otherwise it exits with code 1.
 
     Parameters
     ----------
     symbol
         The instrument.
     after
-        Follow the trades after this sequence; 0 for all. The default is to begin now.
+        Follow the trades after this sequence number; 0 for all trades. The default is to start now.
     past
-        Print the trades until now, and end. `--from`, `--to`, `--last` and `--candles` imply it.
+        Print past trades and exit. Implied by `--from`, `--to`, `--last` and `--candles`.
     candles
-        Print a candle for each interval of this length that has trades: a number with `s`, `m`, `h`, `d` or `w`.
-        `1d` gives daily statistics.
+        Print candles of this length: a number followed by `s`, `m`, `h`, `d` or `w`. Intervals without trades are
+        skipped. Use `1d` for daily statistics.
     origin
-        A time at which a candle begins, such as `00:00+01:00` for the days of that time zone.
+        Align the candles to this time. For example, `00:00+01:00` starts daily candles at midnight in that time zone.
 
     """
     is_past = any((past, from_, to, last, candles))
@@ -230,19 +231,19 @@ def orders(
 
     Example: `matchengine orders --account 1`, or `matchengine orders --from today --symbol ACME`
 
-    On a terminal, open orders are a table, which is updated in place, above the account's positions. Otherwise, and
-    with `--json`, each open order is a line, and again after each change; an order that has ended is `closed`, in JSON
-    `"found":false`.
+    On a terminal, the open orders and the account's positions are shown as tables that update in place. Otherwise, and
+    with `--json`, the command prints a line for each open order and another line after each change. An order that has
+    ended is shown as `closed`, or as `"found":false` in JSON.
 
-    Past orders are selected by their time of entry, and each is shown as its last report has it. Exit code 1 if some
-    are no longer kept.
+    Past orders are selected by their entry time, and shown as of their latest report. The exit code is 1 if some of
+    them are no longer retained.
 
     Parameters
     ----------
     once
-        End after the orders that are open now.
+        Print the orders that are open now, and exit.
     past
-        Print all orders until now, open or not, and end. Each option that selects orders, but `--account`, implies it.
+        Print all orders so far, open or closed, and exit. Implied by every filter option except `--account`.
 
     """
     is_past = any((past, from_, to, symbol, id_, order_id, last, all_accounts))

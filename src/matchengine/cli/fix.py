@@ -39,33 +39,33 @@ def fix(
     until_eof: Annotated[bool, Parameter(negative="")] = False,
     log_level: Literal["debug", "info", "warning", "error"] = "info",
 ) -> int:
-    """Serve clients of FIX 4.4 and 4.2 until SIGTERM or Ctrl-C.
+    """Run a gateway for FIX 4.4 and 4.2 clients until SIGTERM or Ctrl-C.
 
     Example: `matchengine fix --session ALICE=1 --session BOB=2`
 
-    Any number of gateways can run at the same time, and a client can log on at each of them. A gateway waits for its
-    cluster. docs/fix.md lists the settings of sessions, and says what survives a crash.
+    Any number of gateways can run at the same time, and a client can log on to any of them. A gateway waits until its
+    cluster is available. See docs/fix.md for the session settings and for what survives a crash.
 
     Parameters
     ----------
     session
-        A client that may log on, and the account for which it trades: its SenderCompID, `=` and the account's number.
+        A client that may log on and the account that it trades for, as SenderCompID=ACCOUNT. Can be repeated.
     config
-        A TOML file with a table such as `[sessions.ALICE]` for each client: its account, password, schedule and more.
-        Or a venue file, whose accounts have sessions.
+        A TOML file with a table for each client, such as `[sessions.ALICE]`, that sets its account, password, schedule
+        and more. A venue file whose accounts have FIX sessions also works.
     listen
-        host:port for the clients.
+        host:port that clients connect to.
     comp_id
-        The CompID of the exchange, which clients have as TargetCompID.
+        The exchange's CompID, which clients send as TargetCompID.
     client_tls
-        Directory with the certificate of the gateway, as `matchengine cert` makes it. Clients then use TLS, and have to
-        show a certificate of the same authority with their SenderCompID as its name.
+        Directory with the gateway's certificate, created by `matchengine cert`. Clients must then use TLS and present a
+        certificate from the same authority whose name is their SenderCompID.
     insecure
-        Listen beyond the loopback interface without `--client-tls`: anyone who can reach the gateway can trade.
+        Allow a non-loopback address without `--client-tls`. Anyone who can reach the gateway can then trade.
     until_eof
-        Also stop when standard input ends.
+        Also stop when standard input is closed.
     log_level
-        Lowest level of log lines on stderr: debug, info, warning or error.
+        Minimum level of the messages logged to stderr.
 
     """
     log_to_stderr(log_level)

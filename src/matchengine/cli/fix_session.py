@@ -20,7 +20,7 @@ _NUMBERS = ("epoch", "next_in", "next_out", "answered", "reported")
 
 @app.command(name="list")
 def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Show the numbers of all sessions; docs/fix.md says what they mean.
+    """Show the sequence numbers of all FIX sessions. docs/fix.md explains the columns.
 
     Example: `matchengine fix-session list`
     """
@@ -38,17 +38,17 @@ def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json
 
 @app.command
 def forget(name: str, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "") -> int:
-    """Remove a session that is no longer used, and make room for another one.
+    """Remove a FIX session that is no longer used, to make room for another.
 
     Example: `matchengine fix-session forget MATCHENGINE/ALICE`
 
-    If the client logs on again, it has to begin with new numbers (ResetSeqNumFlag). Exit code 1 if there is no such
-    session.
+    If the client logs on again, it must reset its sequence numbers (ResetSeqNumFlag). The exit code is 1 if the session
+    does not exist.
 
     Parameters
     ----------
     name
-        As `matchengine fix-session list` shows it.
+        The session's name, as shown by `matchengine fix-session list`.
 
     """
     if all(session.name != name for session in run(_read(addresses, tls)).sessions):

@@ -27,7 +27,9 @@ from matchengine.venue.client.arguments import assets_of
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.rejections import explain_listing
 
-app = App(name="instrument", help="Create, change, list and rule instruments.", result_action="return_value")
+app = App(
+    name="instrument", help="Create, change and list instruments, and set their rules.", result_action="return_value"
+)
 app.command(set_, name="set")
 app.command(status)
 
@@ -52,17 +54,17 @@ def add(
 
     Example: `matchengine instrument add ACME --tick 0.01 --lot 1 --base ACME --quote USD`
 
-    A lot must be a whole number of the base asset's units, and tick times lot one of the quote asset's. Without assets,
-    orders need no funds.
+    The lot size must be a multiple of the base asset's smallest unit, and tick size times lot size must be a multiple
+    of the quote asset's smallest unit. If the instrument has no assets, its orders need no funds.
 
     Parameters
     ----------
     symbol
-        Its name: up to 32 printable ASCII characters.
+        The instrument's name: up to 32 printable ASCII characters.
     tick
-        The tick size; its number of decimals is that of all prices.
+        The tick size. All prices have as many decimals as this value.
     lot
-        The smallest quantity step; its number of decimals is that of all quantities.
+        The lot size, which is the smallest quantity step. All quantities have as many decimals as this value.
 
     """
     if assets := given_assets(locals()):
@@ -94,21 +96,22 @@ def change(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Give an instrument another tick or lot size.
+    """Change the tick size or lot size of an instrument.
 
     Example: `matchengine instrument change ACME --tick 0.005`
 
-    No order may be open in it; `matchengine instrument set ACME --phase halted --cancel-orders` cancels them. The
-    instrument gets another number. It keeps its positions, limits and rules, which must be possible in the new sizes.
+    The instrument must have no open orders; `matchengine instrument set ACME --phase halted --cancel-orders` cancels
+    them. The instrument is assigned a new number. It keeps its positions, limits and rules, so these must be
+    representable in the new sizes.
 
     Parameters
     ----------
     symbol
         The instrument.
     tick
-        The new tick size. The default is to leave it.
+        The new tick size. By default it is unchanged.
     lot
-        The new quantity step. The default is to leave it.
+        The new lot size. By default it is unchanged.
 
     """
     if not tick and not lot:
@@ -121,12 +124,12 @@ def change(
 
 @app.command
 def delist(symbol: str, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Accept nothing more in an instrument.
+    """Delist an instrument, so that it accepts no more orders.
 
     Example: `matchengine instrument delist ACME`
 
-    No order may be open in it; `matchengine instrument set ACME --phase halted --cancel-orders` cancels them. Positions
-    stay as they are. The symbol can be listed again, as a new instrument.
+    The instrument must have no open orders; `matchengine instrument set ACME --phase halted --cancel-orders` cancels
+    them. Positions are unchanged. The symbol can be listed again later, as a new instrument.
 
     Parameters
     ----------

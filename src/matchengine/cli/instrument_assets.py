@@ -12,18 +12,23 @@ from matchengine.exchange.types import WHOLE_RATE
 from matchengine.venue.client.arguments import ASSET_OPTIONS
 
 BaseAsset: TypeAlias = Annotated[str | None, Parameter(help="The asset that is traded. Orders then need funds.")]
-QuoteAsset: TypeAlias = Annotated[str | None, Parameter(help="The asset that it is paid with. Neither ever changes.")]
+QuoteAsset: TypeAlias = Annotated[
+    str | None, Parameter(help="The asset that prices are in. Neither asset can be changed later.")
+]
 FeeMode: TypeAlias = Annotated[
     Literal["quote", "received"] | None,
-    Parameter(help="Fees are paid in the quote asset, as at first, or out of what each side receives."),
+    Parameter(help="Charge fees in the quote asset (the initial mode), or in the asset that each side receives."),
 ]
 MaxFee: TypeAlias = Annotated[
     int | None,
     whole(0, WHOLE_RATE),
-    Parameter(help="The highest fee in the quote asset that may be set, in millionths; at first 0. A buy holds it."),
+    Parameter(
+        help="The maximum fee rate that may be charged in the quote asset, in millionths; initially 0. "
+        "A buy order locks enough funds to pay it."
+    ),
 ]
 FeeAccount: TypeAlias = Annotated[
-    int | None, whole(0, LAST_ACCOUNT), Parameter(help="It gets the fees, and pays the rebates; at first 0.")
+    int | None, whole(0, LAST_ACCOUNT), Parameter(help="The account that collects fees and pays rebates; initially 0.")
 ]
 
 

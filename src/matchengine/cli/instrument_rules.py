@@ -70,43 +70,45 @@ def set_(
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
 ) -> int:
-    """Begin a phase of an instrument, or set its limits, its assets and its day.
+    """Set an instrument's trading phase, limits, fees, assets or daily schedule.
 
     Example: `matchengine instrument set ACME --phase opening-auction`
 
-    A limit of `""` and a time of `never` remove a rule. Times are UTC. See docs/risk.md and auctions.md.
+    To remove a rule, set a limit to `""` or a time to `never`. Times are in UTC. See docs/risk.md and docs/auctions.md.
 
-    Assets, the fee mode and the highest fee are set first, and need an empty book. See docs/money.md.
+    The assets, `--fee-mode` and `--max-fee` are applied before the other options, and require an empty book. See
+    docs/money.md.
 
     Parameters
     ----------
     symbol
         The instrument.
     phase
-        Begin this phase now.
+        Switch to this phase now.
     auction_time
-        Seconds that a volatility auction lasts; 0 until a command ends it.
+        Duration of a volatility auction in seconds. With 0, the auction lasts until a command ends it.
     maker_fee
-        What the older order of a trade costs, in millionths of the notional; below 0, a rebate. Fees need assets or
-        positions.
+        Fee for the resting order of a trade, in millionths of the notional. A negative fee is a rebate. Fees require
+        assets or `--positions`.
     taker_fee
-        What the newer order costs.
+        Fee for the incoming order of a trade, in millionths of the notional.
     price_digits
-        Let steps grow with the price: counted in ticks, it has at most this many significant digits.
+        Maximum number of significant digits in a price, counted in ticks. Higher prices then have larger steps.
     refresh_seed
-        Let icebergs that have traded show parts of different sizes. Any number above 0 will do; it is never shown.
+        Randomize the quantity that an iceberg order displays when it refreshes. Use any number above 0. The seed is
+        never shown.
     continuous_at
         When continuous trading begins every day, such as 09:30.
     pre_open_at
-        When orders are first collected.
+        When the pre-open phase begins, in which orders are collected but not matched.
     opening_auction_at
         When the opening auction begins.
     closing_auction_at
         When the closing auction begins.
     closed_at
-        When the day ends.
+        When the trading day ends.
     cancel_orders
-        Then cancel the open orders of all accounts in the instrument.
+        After applying the other options, cancel the open orders of all accounts in the instrument.
 
     """
     # Each option that is a rule has the name of its field in the protocol.
@@ -145,7 +147,7 @@ def status(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Show the phase and the rules of an instrument, and what an auction would do now.
+    """Show an instrument's phase and rules, and the indicative result of an auction.
 
     Example: `matchengine instrument status ACME`
 

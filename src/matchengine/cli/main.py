@@ -120,17 +120,18 @@ def import_commands() -> None:
 
 
 def completion(shell: Literal["bash", "zsh", "fish"]) -> int:
-    """Print the script with which a shell completes commands and options.
+    """Print a shell completion script for the commands and options.
 
     Example: `matchengine completion bash`
 
-    Write it to the file in which the shell looks for it: for bash `matchengine` in the directory
-    `~/.local/share/bash-completion/completions`, for zsh `_cyclopts_matchengine` in a directory of `$fpath`.
+    Save the output where your shell looks for completions. For bash, that is
+    `~/.local/share/bash-completion/completions/matchengine`. For zsh, it is a file named `_cyclopts_matchengine` in a
+    directory on `$fpath`.
 
     Parameters
     ----------
     shell
-        The shell that reads the script.
+        The shell to generate the script for.
 
     """
     import_commands()

@@ -30,30 +30,30 @@ def market(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Let simulated traders make a market on a running cluster.
+    """Run simulated traders that make a market on a running cluster.
 
     Example: `matchengine market ACME --volatility 0.5 --seconds 30 --seed 7`
 
-    Three market makers quote around a value that moves at random. One trader follows trends, and one trades without a
-    reason. In an instrument without other orders, the same seed makes the same trades again. At the end the traders
-    cancel their orders, and the command shows what each has won or lost, before fees.
+    Three market makers quote around a value that moves randomly. One more trader follows trends, and another trades at
+    random. If the instrument has no other orders, the same seed produces the same trades. At the end, the traders
+    cancel their orders, and the command shows each trader's profit or loss before fees.
 
-    In an instrument with assets, it deposits what they need, at first and whenever one runs short.
+    If the instrument has assets, the command deposits funds for the traders at the start and whenever one runs short.
 
     Parameters
     ----------
     symbol
-        The instrument. It is created, with a tick of 0.01 and a lot of 1, if it is not there.
+        The instrument. If it does not exist, it is created with a tick size of 0.01 and a lot size of 1.
     volatility
-        How far the price moves in a minute, in percent: the standard deviation of its change.
+        Standard deviation of the price change over one minute, in percent.
     rate
-        Orders, changes and cancels per second.
+        Orders, amendments and cancellations per second.
     seconds
         How long to trade.
     seed
-        Determines what the traders do.
+        Random seed for the traders.
     price
-        Where the price begins.
+        The starting price.
     account
         The first of the traders' five accounts.
 

@@ -30,22 +30,22 @@ def add(
     addresses: Addresses = DEFAULT_ADDRESSES,
     tls: Tls = "",
 ) -> int:
-    """Make a running node a member.
-
-    The node first joins without a vote and gets one when it has caught up, because a voter that lacks entries can stop
-    a small cluster.  If it does not catch up, or after Ctrl-C, it is removed again.  The command is refused if another
-    node, or a member of another cluster, answers at the address.
+    """Add a running node to the cluster.
 
     Example: `matchengine member add nodeB 127.0.0.1:50052`
+
+    The node joins as a non-voter and is promoted once it has caught up, because a lagging voter can stall a small
+    cluster. If the node does not catch up, or you press Ctrl-C, it is removed again. The command fails if the address
+    belongs to a different node or to a member of another cluster.
 
     Parameters
     ----------
     id
         The new node's id.
     address
-        host:port at which the other nodes reach it.
+        host:port at which the other nodes reach the new node.
     nonvoter
-        Give it no vote. It takes reads, feeds and exports off the voters; see docs/scaling.md.
+        Keep the node as a non-voter, which offloads reads, feeds and exports from the voters; see docs/scaling.md.
 
     """
     if not id:
@@ -68,9 +68,10 @@ def remove(id: str, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "
 
     Example: `matchengine member remove nodeB`
 
-    A node with `--join` stays out if it starts again on its directory, and joins as a new member with an empty one.
+    A removed node that runs with `--join` does not rejoin if it restarts with its old data directory. With an empty
+    directory, it joins as a new member.
 
-    Exit code 1 if the cluster has no such member, or if it is the last voter.
+    The exit code is 1 if the cluster has no such member, or if the member is the last voter.
 
     Parameters
     ----------

@@ -23,10 +23,14 @@ from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 T = TypeVar("T")
 
 _Source: TypeAlias = Annotated[
-    str, Parameter(help="Who instructs, in up to 16 characters. With it and `--number`, a repeat moves nothing.")
+    str,
+    Parameter(
+        help="Name of the instruction's sender, such as a bank; up to 16 characters. "
+        "Repeating an instruction with the same source and `--number` moves no funds."
+    ),
 ]
 _Number: TypeAlias = Annotated[
-    int | None, whole(1, 2**63 - 1), Parameter(help="The place among the instructions of the source: 1, 2, 3, ...")
+    int | None, whole(1, 2**63 - 1), Parameter(help="The instruction's sequence number within its source: 1, 2, 3, ...")
 ]
 _Holder: TypeAlias = Annotated[int, whole(0, LAST_ACCOUNT, "ACCOUNT")]
 _Reservation: TypeAlias = Annotated[int, whole(1, 2**63 - 1, "NUMBER")]
@@ -68,16 +72,16 @@ def add(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Create an asset: a currency, a coin or a share. To do so again does no harm.
+    """Create an asset, such as a currency, a coin or a share. The command is safe to repeat.
 
     Example: `matchengine asset add USD --decimals 2`
 
     Parameters
     ----------
     symbol
-        Its name: up to 16 printable ASCII characters.
+        The asset's name: up to 16 printable ASCII characters.
     decimals
-        Those of its smallest unit, from 0 to 18. They never change.
+        Number of decimal places in the asset's amounts, from 0 to 18. It cannot be changed later.
 
     """
     _send(addresses, tls, lambda client: client.add_asset(symbol, decimals))
@@ -104,7 +108,7 @@ def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json
 
 @assets.command
 def status(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Show what all accounts own together, the next number of each source, open withdrawals and frozen accounts.
+    """Show the total of each asset, the next number of each source, open withdrawals and frozen accounts.
 
     Example: `matchengine asset status`
     """
@@ -134,14 +138,14 @@ def balances(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Show what an account owns. Open orders and withdrawals hold what is locked.
+    """Show an account's balances. Locked funds are reserved for open orders and withdrawals.
 
     Example: `matchengine balances --account 7`
 
     Parameters
     ----------
     all_accounts
-        Of every account. They are read in pages, between which money may move.
+        Show the balances of every account. They are read in pages, and funds may move between two pages.
 
     """
 
@@ -175,20 +179,21 @@ def deposit(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Credit an account, or each of a range of accounts.
+    """Deposit funds into an account, or into each account in a range.
 
     Example: `matchengine deposit 7 USD 1000`, or in a script `matchengine deposit 7 USD 1000 --source bank --number 1`
 
-    Exit code 0 also for a repeated number whose outcome is still kept, and 1 if the exchange refuses a deposit.
+    The exit code is 1 if the exchange rejects a deposit. Repeating a successful deposit with the same source and number
+    exits with 0, as long as the exchange still remembers the outcome.
 
     Parameters
     ----------
     account
-        Its number, or a range such as 1-30, which takes a number of the source for each account.
+        The account number, or a range such as 1-30. A range uses one sequence number of the source per account.
     asset
-        Its symbol.
+        The asset's symbol.
     amount
-        A decimal number.
+        The amount, as a decimal number.
 
     """
     first = _checked_number(source, number)
@@ -216,18 +221,18 @@ def transfer(
 
     Example: `matchengine transfer 7 8 USD 250`
 
-    Exit code 1 if the exchange refuses that.
+    The exit code is 1 if the exchange rejects the transfer.
 
     Parameters
     ----------
     account
-        The one that pays.
+        The account to debit.
     to_account
-        The one that receives.
+        The account to credit.
     asset
-        Its symbol.
+        The asset's symbol.
     amount
-        A decimal number.
+        The amount, as a decimal number.
 
     """
     moving = fundings.transfer(
@@ -253,16 +258,16 @@ def withdraw(
 
     Example: `matchengine withdraw 7 USD 100 --source bank --number 2`, and then `matchengine withdraw post bank 2`
 
-    Exit code 1 if the exchange refuses that. `matchengine asset status` lists the open withdrawals.
+    The exit code is 1 if the exchange rejects the withdrawal. `matchengine asset status` lists the open withdrawals.
 
     Parameters
     ----------
     account
-        Its number.
+        The account number.
     asset
-        Its symbol.
+        The asset's symbol.
     amount
-        A decimal number.
+        The amount, as a decimal number.
 
     """
     reserving = fundings.withdraw(account, asset, amount, source=source, number=_checked_number(source, number))
@@ -273,16 +278,16 @@ def withdraw(
 def post(
     source: str, number: _Reservation, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False
 ) -> int:
-    """Take the funds of a withdrawal out of the exchange, because they have been paid.
+    """Complete a withdrawal that has been paid out, which removes its funds from the exchange.
 
     Example: `matchengine withdraw post bank 2`
 
     Parameters
     ----------
     source
-        That of the withdrawal.
+        The source that the withdrawal was made with.
     number
-        That of the withdrawal.
+        The withdrawal's sequence number within that source.
 
     """
     return _fund(addresses, tls, [fundings.post_withdrawal(source, number)], json=json)
@@ -292,16 +297,16 @@ def post(
 def void(
     source: str, number: _Reservation, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False
 ) -> int:
-    """Free the funds of a withdrawal again, because they will not be paid.
+    """Cancel a withdrawal that will not be paid out, which unlocks its funds.
 
     Example: `matchengine withdraw void bank 2`
 
     Parameters
     ----------
     source
-        That of the withdrawal.
+        The source that the withdrawal was made with.
     number
-        That of the withdrawal.
+        The withdrawal's sequence number within that source.
 
     """
     return _fund(addresses, tls, [fundings.void_withdrawal(source, number)], json=json)
@@ -354,19 +359,19 @@ def bust(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Book the opposite of a trade, fees included, and tell both parties. The last price stays.
+    """Reverse a trade, including its fees, and notify both parties. The last price does not change.
 
     Example: `matchengine bust 42`
 
-    Orders that hold what a party has to give back are cancelled, the newest first. Exit code 1 if the trade is busted
-    already, or if a party cannot give back what it has received even then.
+    If the funds that a party must return are locked by open orders, those orders are cancelled, newest first. The exit
+    code is 1 if the trade is already busted, or if a party still cannot return what it received.
 
     Parameters
     ----------
     trade_id
-        The trade's number, as its fills have it.
+        The trade id, as shown in the trade's fills.
     covering_account
-        It takes over the lots that a party cannot give back, at the price of the trade.
+        An account that takes over, at the trade's price, the lots that a party cannot return.
 
     """
     _send(addresses, tls, lambda client: client.bust(trade_id, covering_account=covering_account))

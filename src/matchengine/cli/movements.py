@@ -47,16 +47,16 @@ def movements(
     json: Json = False,
     csv: Csv = False,
 ) -> int:
-    """Print every change of an account's balances, the oldest first.
+    """Print every change to an account's balances, oldest first.
 
     Example: `matchengine movements --account 7 --asset USD --from today`
 
-    The balance is free and locked together. Exit code 1 if some movements are no longer kept.
+    The balance shown is the sum of free and locked funds. The exit code is 1 if some movements are no longer retained.
 
     Parameters
     ----------
     follow
-        Print those from now on, until Ctrl-C.
+        Print new movements as they happen, until Ctrl-C.
 
     """
     if follow and any((from_, to, last)):
@@ -92,8 +92,8 @@ def statement(
 
     Example: `matchengine statement --account 7 --from 2026-12-01 --to 2027-01-01`
 
-    Without `--from`, the period begins with the exchange. Exit code 1 if a part of it is no longer kept.
-
+    Without `--from`, the period starts when the exchange was created. The exit code is 1 if part of the period is no
+    longer retained.
     """
     paging(from_, to, None)
     print_rows = row_printer(_STATEMENT, _STATEMENT, json=json, csv=csv, as_json=json_line)

@@ -151,12 +151,12 @@ def node(
 
     Example: `matchengine node --id nodeA --address 127.0.0.1:50051 --data-dir data/nodeA --bootstrap`
 
-    Programs that send many single orders use the binary protocol of docs/protocol.md, on a port of its own:
-    `--order-entry 127.0.0.1:7001`. Give one to every node, because any of them may lead.
+    Programs that send many single orders can use the binary protocol (docs/protocol.md), which has its own port:
+    `--order-entry 127.0.0.1:7001`. Set this option on every node, because any node may become the leader.
 
-    To recover a cluster that has permanently lost a majority of its voters, put a file `peers.json` with the new
-    members into `data_dir`: `[{"id": "nodeA", "address": "127.0.0.1:50051", "non_voter": false}]`. The node applies it
-    once at its start and renames it. Acknowledged writes may be lost: read docs/operations.md first.
+    To recover a cluster that has permanently lost a majority of its voters, list the new members in a file named
+    `peers.json` in `data_dir`: `[{"id": "nodeA", "address": "127.0.0.1:50051", "non_voter": false}]`. The node applies
+    the file once at startup and then renames it. Acknowledged writes may be lost, so read docs/operations.md first.
 
     Parameters
     ----------
@@ -169,74 +169,78 @@ def node(
     listen
         host:port to bind if it differs from `address`, for example 0.0.0.0:50051 behind NAT or in a container.
     bootstrap
-        Found a new cluster with this node as its only member. Add the others with `matchengine member add`.
+        Create a new cluster with this node as its only member. Add the other nodes with `matchengine member add`.
     members
-        Found a new cluster of these voters, each of which gets the same list: `nodeA=host:port,nodeB=host:port,...`.
+        Create a new cluster with these voters: `nodeA=host:port,nodeB=host:port,...`. Pass the same list to each voter.
     join
-        The voters' addresses, with commas. The node becomes a member by itself, and takes the place of its earlier self
-        if `data_dir` was lost; `id` gets a suffix for that. `matchengine cluster init` founds such a cluster.
+        The voters' addresses, separated by commas. The node joins the cluster automatically. If it has lost its
+        `data_dir`, it replaces its own previous membership; a suffix is added to `id` to tell the two apart. Run
+        `matchengine cluster init` once to create such a cluster.
     nonvoter
-        With `--join`: become a member without a vote.
+        With `--join`, join as a non-voter.
     profile
-        Timeouts: `fast` by default, or `hashicorp`, five times as long, for slow links and clusters with Go programs.
+        Raft timeouts: `fast` (the default), or `hashicorp`, whose timeouts are five times as long. Use `hashicorp` for
+        slow links and for clusters that include Go programs.
     engine
         The Raft backend: `matchengine`, or `hashicorp` for HashiCorp Raft.
     feature_level
-        First feature level of a new cluster, for example `0.0` if older versions will join; by default the newest.
+        Initial feature level of a new cluster, for example `0.0` if older versions will join. The default is the newest
+        level.
     order_entry
-        host:port for binary order entry over TCP, for example 127.0.0.1:7001. Without it there is only gRPC.
+        host:port for binary order entry over TCP, for example 127.0.0.1:7001. Without it, the node serves only gRPC.
     metrics
         host:port for `/metrics`, `/livez` and `/readyz`, for example 127.0.0.1:9101; see docs/monitoring.md.
     tls
-        Directory with the certificate of this node, as `matchengine cert node` makes it. Without it, nothing is
+        Directory with this node's certificate, created by `matchengine cert node`. Without it, traffic is not
         encrypted.
     insecure
-        Listen beyond the loopback interface without `--tls`: anyone who can reach the node can trade.
+        Allow a non-loopback address without `--tls`. Anyone who can reach the node can then trade.
     connections
-        Maximum number of connections. Beyond it, those that have sent the least are ended.
+        Maximum number of connections. Above this limit, the node closes the connections that have sent the least.
     client_orders
         Maximum orders per second from one client, so that it does not slow down the others; 0 for no limit.
     journal
-        `on` keeps past orders, executions and trades in `data_dir`; `off` only the newest, in memory.
+        `on` stores past orders, executions and trades in `data_dir`; `off` keeps only the most recent ones, in memory.
     journal_days
-        Days for which the journal keeps them; 0 for no limit.
+        Number of days for which the journal retains entries; 0 for no limit.
     journal_size
-        MiB that the journal may take, above which it deletes the oldest entries; 0 for no limit.
+        Maximum size of the journal in MiB, above which the oldest entries are deleted; 0 for no limit.
     feed_memory
-        MiB of the journal's newest entries that stay in memory; with `--journal off`, all that the node remembers.
+        MiB of the newest journal entries to keep in memory. With `--journal off`, the node keeps no other history.
     feed_batches
         Has no effect.
     client_calls
-        Maximum gRPC calls per second of one client; 0 for no limit.
+        Maximum gRPC calls per second from one client; 0 for no limit.
     client_open_calls
-        Maximum number of gRPC calls of one client that are in flight, streams included; 0 for no limit.
+        Maximum number of gRPC calls in flight per client, including streams; 0 for no limit.
     client_memory
-        MiB that the requests of one client may take while they have no answer; 0 for no limit.
+        Maximum MiB of requests in flight per client; 0 for no limit.
     client_sessions
-        Maximum number of open sessions of one certificate; 0 for no limit.
+        Maximum number of open sessions per certificate; 0 for no limit.
     client_subscriptions
-        Maximum number of books, trades and accounts that one client follows; 0 for no limit.
+        Maximum number of subscriptions to books, trades and accounts per client; 0 for no limit.
     subscriptions
-        The same for all clients together; 0 for no limit.
+        Maximum number of subscriptions across all clients; 0 for no limit.
     request_memory
-        MiB that the requests of all clients may take while they have no answer; 0 for no limit.
+        Maximum MiB of requests in flight across all clients; 0 for no limit.
     memory
-        MiB of the whole node, above which it ends connections of clients; 0 for no limit.
+        Memory use of the whole node in MiB, above which it closes client connections; 0 for no limit.
     quiet_share
         Has no effect.
     trailing_entries
-        Entries that stay in the log after a snapshot, so that a node that was away needs no snapshot.
+        Number of entries to keep in the log after a snapshot, so that a node that was briefly offline can catch up
+        without a snapshot.
     until_eof
-        Also stop when standard input ends, so that nodes stop with the program that started them.
+        Also stop when standard input is closed, so that the node stops with the program that started it.
     log
-        Form of the log on stderr: `text`, or `json` for programs, with one object for each event.
+        Format of the log on stderr: `text`, or `json` with one object per event.
     log_level
-        Lowest level of log lines on stderr: debug, info, warning or error.
+        Minimum level of the messages logged to stderr.
     config
-        A TOML file with any of these settings, for example `data_dir = "data/nodeA"`. Variables of the environment take
-        precedence over it, and options over both.
+        A TOML file with any of these settings, for example `data_dir = "data/nodeA"`. Environment variables override
+        the file, and options override both.
     print_config
-        Check the settings, print them as such a file, and exit.
+        Validate the settings, print them as a TOML file, and exit.
 
     """
     settings = {name: value for name, value in locals().items() if name not in ("config", "print_config")}

@@ -22,21 +22,22 @@ Addresses: TypeAlias = Annotated[
     Parameter(
         name=("--addresses", "--target"),
         env_var="MATCHENGINE_ADDRESSES",
-        help="Nodes as host:port, separated by commas, with or without `multi:///` before them; "
-        "name all voters, so that any of them may fail.",
+        help="Nodes as host:port, separated by commas; a `multi:///` prefix is optional. "
+        "List all voters, so that the command still works when one is down.",
     ),
 ]
 Tls: TypeAlias = Annotated[
     str,
     Parameter(
         env_var="MATCHENGINE_TLS",
-        help="Directory with the certificate to show, made by `matchengine cert`. Without it, nothing is encrypted.",
+        help="Directory with your certificate, created by `matchengine cert`. Without it, traffic is not encrypted.",
     ),
 ]
 WebKeys: TypeAlias = Annotated[
     Path,
     Parameter(
-        env_var="MATCHENGINE_WEB_KEYS", help="File with the keys of web clients, as `matchengine access key` adds them."
+        env_var="MATCHENGINE_WEB_KEYS",
+        help="File with the API keys of web clients. `matchengine access key` adds keys to it.",
     ),
 ]
 Probes: TypeAlias = Annotated[str, Parameter(help="host:port for `/livez` and `/readyz`; see docs/monitoring.md.")]

@@ -98,7 +98,7 @@ def submit(
 
     Example: `matchengine submit ACME buy 100 10.25`
 
-    Exit code 1 if the exchange rejects it.
+    The exit code is 1 if the exchange rejects the order.
 
     Parameters
     ----------
@@ -107,44 +107,46 @@ def submit(
     side
         `buy` or `sell`.
     quantity
-        A decimal number.
+        The quantity, as a decimal number.
     price
         The limit price, a decimal number. Without a price the order is a market order.
     amount
-        In the place of a market order's quantity: trade for at most this much, such as `100.00`. Fees come on top.
+        For a market order, the maximum notional to trade, such as `100.00`, instead of a quantity. Fees are extra.
     id
-        The order's client id, a number or a text of up to 36 characters, unique among the account's open orders.
-        The default is the current time in nanoseconds.
+        The client order id: a number, or a string of up to 36 characters. It must be unique among the account's open
+        orders. The default is the current time in nanoseconds.
     tif
-        Time in force: good till cancel, immediate or cancel, fill or kill, for the trading day, or for one
-        auction only. For a market order without a stop, `gtc` means `ioc`; it takes part in an auction with `day`,
-        `opening` or `close`.
+        Time in force: good till cancelled, immediate or cancel, fill or kill, the trading day, the opening auction or
+        the closing auction. For a market order without a stop price, `gtc` means `ioc`. To enter a market order in an
+        auction, use `day`, `opening` or `close`.
     until
         Cancel the order at this time, for example `2026-12-24T16:00`, in UTC.
     stop
-        Wait until the last trade has reached this price.
+        The stop price. The order waits until the last trade price reaches it.
     take_profit
-        The price has to move in the order's favour to `stop`: a sell waits until it has risen there.
+        Trigger when the price moves in the order's favour. For example, a sell waits until the price rises to `--stop`.
     trail
-        Let the stop price follow the last trade at this distance, such as `0.50` or `1.5%`; in the place of `stop`.
+        Use a trailing stop instead of `--stop`. The stop price follows the last trade price at this distance, such as
+        `0.50` or `1.5%`.
     activation
-        Begin to trail when a trade has reached this price.
+        Start trailing once a trade reaches this price.
     peg
-        Take the best price of the order's side, of the other side, or the midpoint; `price` is then the limit.
+        Peg the order to the best price on its own side (`primary`), the best price on the other side (`market`), or the
+        midpoint. `--price` is then the limit.
     offset
         Add this to the pegged price, such as `-0.05`.
     floating
-        Let the price follow the book. Others do not see the order then, and it cannot be `post_only`.
+        Keep repricing the pegged order as the book changes. A floating order is hidden and cannot be `--post-only`.
     display
-        Show only this quantity at a time.
+        Display only this quantity at a time (an iceberg order).
     min
-        Cancel the order unless this quantity trades at once.
+        Cancel the order unless at least this quantity trades immediately.
     post_only
-        Reject the order if it would trade at once.
+        Reject the order if it would trade immediately.
     self_trade
-        What happens where the order meets one of its account, or of its account's group.
+        What to do when the order would match another order of the same account or account group.
     partner
-        The client id of an open order: one of the two cancels the other.
+        The client order id of an open order to link with this one, so that one cancels the other (OCO).
 
     """
     if until is not None and tif != "gtc":
@@ -201,12 +203,12 @@ def cancel(
 
     Example: `matchengine cancel 17`
 
-    Exit code 1 if the order is not open; the command then reports how it has ended.
+    If the order is not open, the command reports how it ended and exits with code 1.
 
     Parameters
     ----------
     id
-        The order's client id.
+        The client order id.
 
     """
 
@@ -242,11 +244,12 @@ def cancel_all(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Cancel all orders of an account, or those in one instrument, or those on one side.
+    """Cancel all orders of an account, optionally only in one instrument or on one side.
 
     Example: `matchengine cancel-all ACME`
 
-    With `--after` they are all cancelled later, unless the command is repeated before.
+    `--after` sets a dead man's switch: all orders are cancelled after the delay, unless you repeat the command before
+    then.
 
     Parameters
     ----------
@@ -255,7 +258,7 @@ def cancel_all(
     side
         `buy`, `sell` or `both`.
     after
-        Seconds from now; 0 revokes an earlier command.
+        Delay in seconds; 0 turns off a scheduled cancellation.
 
     """
     if after is not None and (symbol or side != "both"):
@@ -285,12 +288,12 @@ def reduce(
 
     Example: `matchengine reduce 17 40`
 
-    Exit code 1 when the order is not open, or when the exchange rejects the change.
+    The exit code is 1 if the order is not open, or if the exchange rejects the change.
 
     Parameters
     ----------
     id
-        The order's client id.
+        The client order id.
     quantity
         The quantity to subtract, a decimal number. If nothing remains, the order is cancelled.
 
@@ -317,28 +320,30 @@ def replace(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Change the quantity or price of an open order. A new price or a larger quantity loses its place in the queue.
+    """Change the quantity or price of an open order.
 
     Example: `matchengine replace 17 100 10.30`, or `matchengine replace 17 --price 10.30`
 
-    The order keeps whatever is not given. Exit code 1 when it is not open, or when the exchange rejects the change.
+    The order loses its place in the queue if its price changes or its quantity increases. Values that you do not
+    specify stay unchanged. The exit code is 1 if the order is not open, or if the exchange rejects the change.
 
     Parameters
     ----------
     id
-        The order's client id.
+        The client order id.
     quantity
         The new total quantity, including what has been executed; a decimal number.
     price
         The new limit price, a decimal number.
     stop
-        The new stop price of an order that waits for one.
+        The new stop price, for a stop order that has not triggered yet.
     new_id
-        A new client id for the order; 0 keeps the old one.
+        A new client order id; 0 keeps the current id.
     post_only
-        Reject the change if the order would trade at once. `--no-post-only` lets a post-only order trade.
+        Reject the change if the order would trade immediately. `--no-post-only` allows a post-only order to trade.
     self_trade
-        What happens where the changed order meets one of its account. `allowed` turns its prevention off.
+        What to do when the changed order would match another order of the same account. `allowed` turns self-trade
+        prevention off.
 
     """
     if not (quantity or price or stop):
@@ -375,14 +380,14 @@ def order(
 
     Example: `matchengine order 17`
 
-    Exit code 1 if it is not open. One that has ended is shown as long as the journal keeps it.
+    The exit code is 1 if the order is not open. An order that has ended is still shown while the journal retains it.
 
     Parameters
     ----------
     id
-        The order's client id.
+        The client order id.
     order_id
-        The exchange's id of the order, instead of its client id.
+        The order id assigned by the exchange, instead of the client order id.
 
     """
     if bool(id) is bool(order_id):

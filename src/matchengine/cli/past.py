@@ -41,30 +41,35 @@ from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NoJournalErr
 PrintRows: TypeAlias = Callable[[Sequence[Any]], None]
 
 Csv: TypeAlias = Annotated[
-    Flag, Parameter(help="Print CSV. An apostrophe precedes a text that a spreadsheet would execute or change.")
+    Flag, Parameter(help="Print CSV. Text that a spreadsheet would execute or alter is prefixed with an apostrophe.")
 ]
 From: TypeAlias = Annotated[
     OptionalTime,
     Parameter(
-        name="--from", help="From this time on: `2026-12-22`, `14:03+01:00`, `today` or `'2h ago'`; UTC by default."
+        name="--from", help="Start at this time: `2026-12-22`, `14:03+01:00`, `today` or `'2h ago'`; UTC by default."
     ),
 ]
-To: TypeAlias = Annotated[OptionalTime, Parameter(help="Before this time, written as `--from`.")]
-Last: TypeAlias = Annotated[int | None, whole(1, MAX_PAGE_ROWS), Parameter(help="Only the last so many.")]
+To: TypeAlias = Annotated[OptionalTime, Parameter(help="Stop before this time, in the same format as `--from`.")]
+Last: TypeAlias = Annotated[
+    int | None, whole(1, MAX_PAGE_ROWS), Parameter(help="Print only this many rows, the most recent ones.")
+]
 Symbol: TypeAlias = Annotated[str, Parameter(help="Only in this instrument.", show_default=False)]
 ClientId: TypeAlias = Annotated[
-    OptionalOrderName, Parameter(name="--id", help="Only the newest order with this client id.", show_default=False)
+    OptionalOrderName,
+    Parameter(name="--id", help="Only the newest order with this client order id.", show_default=False),
 ]
 OrderId: TypeAlias = Annotated[
-    int, whole(0, 2**64 - 1), Parameter(help="Only the order with this id of the exchange.", show_default=False)
+    int, whole(0, 2**64 - 1), Parameter(help="Only the order with this exchange order id.", show_default=False)
 ]
 AllAccounts: TypeAlias = Annotated[
-    Flag, Parameter(help="In the place of `--account`. With certificates, this is for administrators.")
+    Flag,
+    Parameter(help="Include all accounts instead of `--account`. With certificates, this requires the admin role."),
 ]
 ClusterId: TypeAlias = Annotated[
     str,
     Parameter(
-        help="Refuse any cluster but the one with this identity, such as a restored one, whose sequences differ.",
+        help="Fail unless the cluster has this identity. "
+        "This guards against reading from a restored cluster, whose sequence numbers differ.",
         show_default=False,
     ),
 ]
@@ -87,18 +92,21 @@ def executions(
     json: Json = False,
     csv: Csv = False,
 ) -> int:
-    """Print what an account has traded, the oldest first.
+    """Print an account's executions, oldest first.
 
     Example: `matchengine executions --account 7 --from 2026-12-22 --to 2026-12-23`
 
-    Each line begins with the report's sequence, its number among those of the account. With `--json`, each line is a
-    page. The command says so if some reports are no longer kept. Its exit code is then 1 if it has a condition, such
-    as a time, or prints all as CSV.
+    Each line starts with the report's sequence number within the account. With `--json`, each line is one page of
+    reports.
+
+    The command warns if some reports are no longer retained. The exit code is then 1 if you used a filter, such as a
+    time, or asked for the whole history as CSV.
 
     Parameters
     ----------
     from_
-        From this time on: `2026-12-22`, `14:03+01:00`, `today` or `'2h ago'`; UTC by default. Or from this sequence on.
+        Start at this sequence number, or at this time: `2026-12-22`, `14:03+01:00`, `today` or `'2h ago'`; UTC by
+        default.
     all_
         Print all reports about the account's orders, not only fills.
 
@@ -165,16 +173,17 @@ def parties(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Show who has traded with whom. With certificates, this is for administrators.
+    """Show the buyer and the seller of a trade.
 
     Example: `matchengine parties 17`
 
-    Exit code 1 if the trade does not exist, or is no longer kept.
+    With certificates, this requires the admin role. The exit code is 1 if the trade does not exist or is no longer
+    retained.
 
     Parameters
     ----------
     trade_id
-        The trade's number, which both parties' reports and the list of trades have.
+        The trade id, as shown in execution reports and in the list of trades.
 
     """
 

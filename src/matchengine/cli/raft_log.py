@@ -20,7 +20,7 @@ from matchengine.replication.storage.files import OsFileSystem
 from matchengine.replication.storage.stopped_log import stopped_log
 from matchengine.util.printable import json_line, printable
 
-app = App(name="log", help="Read the log of a node that does not run.", result_action="return_value")
+app = App(name="log", help="Read the Raft log of a stopped node.", result_action="return_value")
 
 
 @app.command
@@ -32,18 +32,20 @@ def show(
     last: Annotated[int | None, whole(1, 2**63)] = None,
     json: Json = False,
 ) -> int:
-    """Print the entries in a node's directory, one in a line: index, term, time of the leader, and content.
-
-    Entries that a snapshot has replaced are missing.  Those at the end may not be committed.  Nothing is changed, so
-    this also serves for a node that refuses to start.  Exit code 1: a part of the log cannot be read.  The backend
-    `hashicorp` opens its log as at a start: it drops a torn end, and shows nothing behind damage.
+    """Print the log entries of a stopped node, one per line: index, term, the leader's timestamp and content.
 
     Example: `matchengine log show data/nodeA --first 1000 --last 1010`
+
+    Entries that were compacted into a snapshot are not shown, and the last entries may be uncommitted. The command
+    changes nothing, so you can also use it on a node that refuses to start. The exception is the `hashicorp` backend,
+    which opens its log as it does at startup: it drops a partly written tail, and shows no entries after a damaged one.
+
+    The exit code is 1 if part of the log cannot be read.
 
     Parameters
     ----------
     data_dir
-        The directory of a node that is stopped.
+        The data directory of a stopped node.
     first
         Index of the first entry to print.
     last

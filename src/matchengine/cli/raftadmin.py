@@ -41,12 +41,12 @@ def raftadmin(
 
     Example: `matchengine raftadmin --leader multi:///127.0.0.1:50051,127.0.0.1:50052 add_voter nodeB 127.0.0.1:50052 0`
 
-    Without a command it lists all commands; with too few arguments it lists the arguments of the command.
+    Omit the command to list all commands. Omit a command's arguments to see which arguments it takes.
 
     Parameters
     ----------
     leader
-        Call the leader, which is found by the health service.
+        Send the call to the leader, which is found through the health service.
     health_check_service
         The name of the health service that reports leadership.
 

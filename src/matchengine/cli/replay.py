@@ -40,22 +40,24 @@ def replay(
 
     Example: `matchengine replay normal.bin.xz --format flash --nodes 3 --kill-leader-at 0.3,0.7 --json`
 
-    Exit code 0: no differences; 1: differences; 2: invalid, empty or truncated input; 3: the nodes failed.
+    The exit code is 0 if there are no differences, and 1 if there are. It is 2 if the input is invalid, empty or
+    truncated, and 3 if the nodes failed.
 
     Parameters
     ----------
     path
-        csv: a table of orders, as in docs/data.md.  flash: a `.bin` file.  lobster: a directory with the message and
-        orderbook files of one day, or with `commands.csv`, `trades.csv` and `book.csv`.  Files may be compressed.
+        The recording, which may be compressed. For csv, a table of orders as described in docs/data.md. For flash, a
+        `.bin` file. For lobster, a directory with one day's message and orderbook files, or with `commands.csv`,
+        `trades.csv` and `book.csv`.
     format
         Format of the recording.
     nodes
-        0: match in this process, without a log; 1: one durable node; 3: a cluster.
+        Number of nodes: 0 to match in this process without a log, 1 for a single durable node, or 3 for a cluster.
     batch
         Maximum number of messages per batch.
     kill_leader_at
-        Fractions of the messages, separated by commas. When that share is acknowledged, the leader is killed with
-        SIGKILL and started again.
+        When to kill the leader, as fractions of the recording separated by commas. Once that fraction of the messages
+        is acknowledged, the leader is killed with SIGKILL and restarted.
     expect_sha256
         Expected SHA-256 of the report stream (flash).
     reports
@@ -69,7 +71,7 @@ def replay(
     engine
         Raft backend of the nodes: matchengine, hashicorp, or mixed for both in one cluster.
     ignore_column
-        Leave out this column of the orders, without a refusal or a warning. The option may be repeated.
+        Ignore this column of the order table, without an error or a warning. Can be repeated.
 
     """
     require_fresh()

@@ -23,13 +23,14 @@ app = App(name="session", help="List and close the sessions of clients.", result
 def list_(
     *, name: str | None = None, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False
 ) -> int:
-    """List the open sessions; with JSON, one object per line.
+    """List the open client sessions.
 
     Example: `matchengine session list --name desk-7`
 
-    `number` identifies a session for `matchengine session close NUMBER`; commands cannot be sent with it.  `idle` is
-    the time since the last entry of the session that the leader has seen since its election.  `answers` and `bytes` are
-    held until the client acknowledges them.
+    `number` identifies a session for `matchengine session close NUMBER`; it cannot be used to send commands. `idle` is
+    the time since the session's last log entry, if the current leader has seen one since its election. `answers` and
+    `bytes` show the responses that are held until the client acknowledges them. With `--json`, the command prints one
+    object per line.
 
     Parameters
     ----------
@@ -61,12 +62,12 @@ def close(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Close one session by its number, or all sessions of clients with one name.
+    """Close a session by its number, or all sessions of the clients with a given name.
 
     Example: `matchengine session close 4711`, or `matchengine session close --name desk-7`
 
-    The answers held for the client are dropped.  Its next command is refused with the reason that an operator closed
-    the session.  Exit code 1 if no such session is open.
+    The responses held for the client are dropped. The client's next command is rejected, with an error that says an
+    operator closed the session. The exit code is 1 if no such session is open.
 
     Parameters
     ----------

@@ -36,20 +36,22 @@ def simulate(
     workers: Whole = 1,
     json: Json = False,
 ) -> int:
-    """Simulate clusters under faults from a seed, and check every rule after every step.
+    """Simulate clusters under faults, deterministically from a seed, and check every invariant after every step.
 
     Example: `matchengine simulate --seed 7 --steps 20000 --nodes 3 --faults power,partition,pause`
 
-    With `--seed` one run is made, without it fresh seeds are run: for `--seconds`, or as many as `--seeds` says.  For
-    a failure the command prints the seed, the command that repeats it, the smallest schedule of faults that still
-    fails, and the trace with a column for each node.  Exit code 0 if every rule held.
+    With `--seed`, the command runs that one seed. Without it, the command runs new random seeds for `--seconds`, or
+    until it has run `--seeds` of them.
+
+    For each failure, it prints the seed, the command that reproduces the failure, the smallest fault schedule that
+    still fails, and a trace with a column for each node. The exit code is 0 if every invariant held.
 
     Parameters
     ----------
     seed
         Seed of the run. The same seed gives the same run on every machine.
     steps
-        Number of events under faults. Then the faults end and the cluster has to recover.
+        Number of events to simulate with faults. After that, the faults stop and the cluster must recover.
     nodes
         Number of voters at the start; 0 lets the seed decide.
     faults
@@ -59,11 +61,11 @@ def simulate(
     trace
         Print the whole trace.
     seconds
-        How long to run fresh seeds.
+        How long to run random seeds.
     seeds
-        How many seeds to run, however long that takes; with `--seed`, that one and those after it.
+        Number of seeds to run, with no time limit. With `--seed`, the seeds are consecutive and start at that seed.
     workers
-        Number of processes for fresh seeds.
+        Number of processes that run seeds in parallel.
     json
         Print one JSON object.
 

@@ -22,17 +22,17 @@ def trace(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Show how long an entry takes until it is in the log, on each disk, committed and executed.
-
-    The leader replicates entries without effect, one after the other.  They wait like any command behind those of
-    clients.  Times are in milliseconds since the entry was proposed.
+    """Measure how long a log entry takes to be appended, written to each disk, committed and executed.
 
     Example: `matchengine trace --count 100`
+
+    The leader replicates no-op entries, one at a time. They queue with the clients' commands like any other entry.
+    Times are in milliseconds since the entry was proposed.
 
     Parameters
     ----------
     count
-        Number of entries.  With JSON, each is a line.
+        Number of entries to measure. With `--json`, each entry is printed on its own line.
 
     """
 

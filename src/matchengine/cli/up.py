@@ -34,20 +34,20 @@ _MAX_SHOWN: Final = 5
 
 
 def up(file: Path | None = None, /, *, engine: ClusterEngine | None = None, json: Json = False) -> int:
-    """Run the venue that a file declares, with its nodes, gateways and order flow, until Ctrl-C or SIGTERM.
+    """Run the venue described in a file, with its nodes, gateways and order flow, until Ctrl-C or SIGTERM.
 
     Example: `matchengine up venue.toml`
 
-    It prints the addresses and keys, and starts again any process that is killed. The next start continues with the
-    same books, balances and keys. `matchengine init` writes a file to begin with; see docs/venue.md.
+    The command prints the addresses and API keys, and restarts any process that is killed. The next run continues with
+    the same books, balances and keys. `matchengine init` writes an example file to start from; see docs/venue.md.
 
     Parameters
     ----------
     file
-        The venue file. Without it, a crypto market with simulated traders opens, whose data is in `crypto-data`.
-        Its file is `crypto-data/venue.toml`, which the first start writes.
+        The venue file. Without a file, the command opens a crypto market with simulated traders and stores its data in
+        `crypto-data`. The first run writes that market's venue file to `crypto-data/venue.toml`.
     engine
-        Raft backend of the nodes, instead of that in the file: matchengine, hashicorp, or mixed for both.
+        Override the Raft backend set in the file: matchengine, hashicorp, or mixed for both.
     json
         Print a line of JSON when the venue is open, and one for each later event.
 

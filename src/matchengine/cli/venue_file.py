@@ -30,16 +30,17 @@ _IN_A_LINE: Final = 3
 def init(
     example: Literal["crypto", "stocks", "class"] = "crypto", file: Path = _DEFAULT_FILE, /, *, json: Json = False
 ) -> int:
-    """Write a commented venue file, for `matchengine up` and `matchengine apply`.
+    """Write an example venue file, with comments, for `matchengine up` and `matchengine apply`.
 
     Example: `matchengine init class`
 
     Parameters
     ----------
     example
-        A crypto spot market, a stock market with auctions, or a class of 30 with a ranking.
+        The example to write: a crypto spot market, a stock market with auctions, or a class of 30 students with a
+        ranking.
     file
-        The new file. One that exists is never replaced.
+        The file to create. An existing file is never overwritten.
 
     """
     try:
@@ -64,28 +65,28 @@ def apply(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Bring a running cluster to a venue file: show the difference, ask, and make the changes.
+    """Update a running cluster to match a venue file, after showing the changes and asking for confirmation.
 
     Example: `matchengine apply venue.toml --dry-run`
 
-    It is safe to repeat and to interrupt, never funds twice, and removes nothing. Without `--addresses`, the cluster is
-    the one that `matchengine up` runs for this file. See docs/venue.md.
+    The command is safe to repeat or interrupt. It never deposits funds twice, and it removes nothing. Without
+    `--addresses`, it updates the cluster that `matchengine up` is running for this file. See docs/venue.md.
 
-    Exit code 1: something cannot be changed, or the answer was no; 2: a mistake in the file, no venue, or nobody
-    to ask.
+    The exit code is 1 if a change is not possible or you decline. It is 2 if the file contains an error, the venue is
+    not running, or the command cannot ask for confirmation.
 
     Parameters
     ----------
     file
-        The venue file; `matchengine init` writes one. If there is no `venue.toml`, the default is
-        `crypto-data/venue.toml`, which `matchengine up` runs when it gets no file.
+        The venue file; `matchengine init` writes an example. If `venue.toml` does not exist, the default is
+        `crypto-data/venue.toml`, the file that `matchengine up` uses when run without arguments.
     yes
-        Do not ask. This is required without a terminal.
+        Do not ask for confirmation. Required with `--json` or without a terminal.
     dry_run
-        Only show the difference.
+        Show the changes without making them.
     keys
-        File with the keys of web clients. The default is that of `matchengine up` if there is one, otherwise
-        `web-keys.json`.
+        File with the API keys of web clients. The default is the key file of `matchengine up` if the venue's data
+        directory exists, and `web-keys.json` otherwise.
 
     """
     # By identity: a file that the user has named never stands for another venue.

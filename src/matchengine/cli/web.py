@@ -44,40 +44,43 @@ def web(
     log: LogForm = "text",
     log_level: Literal["debug", "info", "warning", "error"] = "info",
 ) -> int:
-    """Serve the exchange by REST and WebSocket, with the conventions of Binance's spot market, and a page for browsers.
+    """Run a web gateway: REST and WebSocket in the style of Binance's spot API, and a trading page.
 
     Example: `matchengine web --addresses 127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053`
 
-    Any number of gateways can run beside each other: they keep nothing but the file of keys. See docs/web.md.
+    Any number of gateways can run at the same time, because their only state is the key file. See docs/web.md.
 
     Parameters
     ----------
     address
-        host:port to listen at.
+        host:port to listen on.
     quote
-        The quote asset of instruments whose symbols do not name one, such as `ACME`.
+        The quote asset to assume for an instrument whose symbol names none, such as `ACME`.
     ranking
-        Show everybody the names and profits of these accounts, such as `1-30` or `7,9,20-29`.
+        Publish a ranking with the names and profits of these accounts, such as `1-30` or `7,9,20-29`. Anyone can see
+        it.
     ranking_asset
-        The asset of those profits. The default is the quote asset of the first instrument.
+        The asset in which the ranking measures profit. The default is the quote asset of the first instrument.
     strict
-        A venue file with `strict` in its table `[venue]`. The gateway then refuses what Binance refuses.
+        A venue file that sets `strict` in its `[venue]` table. The gateway then rejects what Binance would reject.
     https
-        Directory with `tls.crt` and `tls.key` for encrypted connections of clients.
+        Directory with `tls.crt` and `tls.key`, for serving clients over HTTPS.
     insecure
-        Listen beyond the loopback interface without `--https`. The page then logs in only through an HTTPS proxy.
+        Allow a non-loopback address without `--https`. Logging in on the page then requires an HTTPS proxy.
     max_client_weight
-        Request weight of one account or address per second, counted by the minute; 0 for no limit. An order weighs 1.
+        Maximum request weight per second for one account or IP address, counted per minute; 0 for no limit. An order
+        has a weight of 1.
     max_requests
-        Requests in flight. Clients without a key have half of them together, and one client has an eighth.
+        Maximum number of requests in flight. Clients without a key may use half of this limit between them, and any
+        single client an eighth.
     max_client_connections
-        Connections from one address.
+        Maximum number of connections from one IP address.
     until_eof
-        Also stop when standard input ends.
+        Also stop when standard input is closed.
     log
-        Form of the log on stderr: `text`, or `json` for programs.
+        Format of the log on stderr: `text` or `json`.
     log_level
-        Lowest level of log lines on stderr: debug, info, warning or error.
+        Minimum level of the messages logged to stderr.
 
     """
     try:

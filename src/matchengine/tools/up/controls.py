@@ -80,16 +80,16 @@ class Controls:
                 self._lead_flow(symbol, middle)
 
     async def move_price(self, symbol: str, price: str, *, gap: bool = False) -> None:
-        """Trade up or down to a price.  Limit orders on the way are filled, and so are stops, at their stop prices.
+        """Trade up or down to a price. Limit orders on the way are filled, and stop orders fill at their stop prices.
 
         Parameters
         ----------
         symbol
             The instrument, such as BTCUSDT.
         price
-            The last price afterwards.  The venue's own orders are placed around it.
+            The new last price. The venue's own orders are placed around it.
         gap
-            Jump there, so that stops are filled at the new price.
+            Jump straight to the price, so that stop orders are filled at the new price.
 
         """
         async with self._acting() as (client, reader):
@@ -102,9 +102,9 @@ class Controls:
         Parameters
         ----------
         order_id
-            The id that the exchange has given the order.
+            The order id assigned by the exchange.
         quantity
-            How much of it trades; by default all that is left.
+            The quantity to fill. The default is the whole remaining quantity.
 
         """
         if not whole_number("order_id", order_id, 64):
@@ -117,7 +117,7 @@ class Controls:
             self._lead_flow(order.symbol, order.price)
 
     async def halt(self, symbol: str) -> None:
-        """Halt trading.  New orders are rejected, and open ones stay and can be cancelled.
+        """Halt trading. New orders are rejected; open orders stay in the book and can be cancelled.
 
         Parameters
         ----------
@@ -135,7 +135,7 @@ class Controls:
         symbol
             The instrument, such as BTCUSDT.
         phase
-            The phase that begins.
+            The phase to switch to.
 
         """
         if phase not in (names := get_args(ResumedPhase)):
@@ -171,13 +171,13 @@ class Controls:
     # --- the clock -------------------------------------------------------------------------
 
     async def now(self) -> datetime:
-        """The time of the market, in UTC."""
+        """Return the market's current time, in UTC."""
         return _EPOCH + timedelta(microseconds=self._clock.now_ns() // 1000)
 
     async def advance(
         self, *, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0, to: datetime | None = None
     ) -> datetime:
-        """Move the market's clock forward, and return its time.  All that is due on the way happens in order.
+        """Advance the market's clock, and return the new time. Events that fall due on the way happen in order.
 
         Parameters
         ----------
@@ -216,16 +216,16 @@ class Controls:
     # --- faults ----------------------------------------------------------------------------
 
     async def inject(self, fault: str, *, seconds: float | None = None, error: bool = False) -> None:
-        """Begin a fault of the drill on Binance's API, in the place of the fault before it.
+        """Inject one of the drill's faults into the Binance API, replacing any fault that is active.
 
         Parameters
         ----------
         fault
             lost-answer, lost-cancel, slow-answers, rate-limit, dropped-streams, silent-streams or clock-offset.
         seconds
-            How late answers are, how long the rate limit lasts, or how far the clock is off.
+            The delay of responses, the duration of the rate limit, or the offset of the clock, depending on the fault.
         error
-            Replace a lost answer by status 503 with the code -1007, instead of cutting its connection.
+            For a lost response, return status 503 with code -1007 instead of closing the connection.
 
         """
         if fault in _OTHER_FAULTS:
@@ -233,7 +233,7 @@ class Controls:
         self._interference.begin(proxy_fault(fault, seconds=seconds, has_error=error))
 
     async def recover(self) -> None:
-        """End the fault, if there is one."""
+        """End the injected fault, if there is one."""
         self._interference.end()
         await self._settle()
 
