@@ -1,7 +1,7 @@
-"""Clients of a cluster, which find the leader and have each command executed exactly once.
+"""Cluster clients, which find the leader and execute each command exactly once.
 
-Clients of gRPC services of your own find the leader with :func:`channel_target` and :func:`leader_options`, which make
-one channel for all nodes, and :func:`may_retry`.
+To call your own gRPC services on the leader, build one channel for all nodes with :func:`channel_target` and
+:func:`leader_options`, and retry the errors that :func:`may_retry` accepts.
 """
 
 from matchengine import compat

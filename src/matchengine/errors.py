@@ -1,6 +1,6 @@
-"""Every error that a user of the library can meet, all under :class:`MatchEngineError`.
+"""The library's exceptions, which all derive from :class:`MatchEngineError`.
 
-Arguments that are wrong by themselves raise TypeError or ValueError instead, before anything is sent or stored.
+Malformed arguments raise TypeError or ValueError instead, before anything is sent or stored.
 """
 
 from __future__ import annotations
@@ -10,16 +10,16 @@ from typing import Any
 
 
 class MatchEngineError(Exception):
-    """Base of all errors of this package that a caller may want to handle."""
+    """The base class of all exceptions of this package that a caller may want to handle."""
 
 
 # --- commands and requests -----------------------------------------------------------------
 
 
 class NotLeaderError(MatchEngineError):
-    """This node does not lead; nothing was executed.
+    """This node is not the leader; nothing was executed.
 
-    ``leader_id`` and ``leader_address`` are empty when no leader is known.
+    ``leader_id`` and ``leader_address`` name the leader, and are empty if no leader is known.
     """
 
     def __init__(self, leader_id: str = "", leader_address: str = "") -> None:
@@ -34,13 +34,13 @@ class UnknownOutcomeError(MatchEngineError):
 
 
 class RefusedError(MatchEngineError):
-    """The request was refused before anything was executed; the text says why."""
+    """The request was refused before anything was executed; the message says why."""
 
 
 class FundingError(MatchEngineError):
-    """The exchange has refused deposits, transfers or withdrawals, and executed the others of the same call.
+    """The exchange refused some deposits, transfers or withdrawals, and executed the rest of the call.
 
-    ``outcomes`` has a ``FundingOutcome`` for each instruction, and ``reason`` is that of the first refusal.
+    ``outcomes`` contains a ``FundingOutcome`` for each instruction, and ``reason`` is the reason for the first refusal.
     """
 
     def __init__(self, outcomes: Sequence[Any]) -> None:
@@ -56,24 +56,24 @@ class FundingError(MatchEngineError):
 
 
 class BusyError(RefusedError):
-    """Too much is waiting already; retry later."""
+    """Too much work is already queued; retry later."""
 
 
 class ForbiddenError(RefusedError):
-    """The caller may not do this; the text says which role or grant it lacks."""
+    """The caller lacks permission; the message names the missing role or grant."""
 
 
 class NothingNewError(RefusedError):
-    """Nothing was applied since the last snapshot, or ever."""
+    """No snapshot was taken, because no entry has been applied since the last snapshot, or at all."""
 
     def __init__(self) -> None:
         super().__init__("nothing new to snapshot")
 
 
 class GapError(RefusedError):
-    """No node keeps what a feed or a query asks for.  The text says from when on the record is complete.
+    """No node keeps the history that a feed or a query requested.
 
-    ``complete_since`` is that time, in nanoseconds since the epoch; 0 if the nodes do not tell it.
+    ``complete_since`` is the time from which the history is complete, in nanoseconds since the epoch, or 0 if unknown.
     """
 
     def __init__(self, text: str = "", complete_since: int = 0) -> None:
@@ -82,16 +82,16 @@ class GapError(RefusedError):
 
 
 class HistoryChangedError(RefusedError):
-    """The cluster no longer has what a feed has delivered, as after a recovery from a lost majority.
+    """The cluster has lost events that a feed already delivered, for example in a recovery from a lost majority.
 
-    Its positions now stand for other events, so the subscriber has to read the state again.
+    The feed's positions now refer to different events, so the subscriber must read the state again.
     """
 
 
 class RejectedError(MatchEngineError):
-    """The state machine rejected the command; the text is the machine's own.
+    """The state machine rejected the command; the message comes from the machine.
 
-    ``Machine.execute`` raises it to reject a command, and the client that sent the command gets it raised again.
+    Raise it in ``Machine.execute`` to reject a command.  The client that sent the command then raises it too.
     """
 
 
@@ -105,26 +105,26 @@ class NoLeaderError(MatchEngineError):
 class SessionExpiredError(MatchEngineError):
     """The cluster no longer knows the session.
 
-    Commands that were not acknowledged may or may not have taken effect: open a new client and read the state.
+    Unacknowledged commands may or may not have taken effect: open a new client and read the state.
     """
 
 
 class SessionClosedError(SessionExpiredError):
-    """The cluster or an operator closed the session; the text says why.
+    """The cluster or an operator closed the session; the message says why.
 
-    Commands that were not acknowledged may or may not have taken effect: open a new client and read the state.
+    Unacknowledged commands may or may not have taken effect: open a new client and read the state.
     """
 
 
 class SessionRefusedError(MatchEngineError):
-    """The cluster does not serve this session; nothing further was executed.  The text says why."""
+    """The cluster refuses to serve this session, and executed nothing further; the message says why."""
 
 
 class WrongClusterError(MatchEngineError):
-    """``address`` answers for the cluster ``found``, not for ``expected``; nothing was executed there.
+    """The node at ``address`` belongs to the cluster ``found`` instead of ``expected``; it executed nothing.
 
-    ``found`` is empty for a cluster without an identity.  Commands that the client's own cluster had not answered may
-    or may not have taken effect, and its positions in feeds mean nothing in the other one.
+    ``found`` is empty for a cluster without an identity.  Commands that were in flight to the original cluster may or
+    may not have taken effect, and its feed positions are meaningless in the other cluster.
     """
 
     def __init__(self, address: str, expected: str, found: str) -> None:
@@ -141,40 +141,40 @@ class WrongClusterError(MatchEngineError):
 
 
 class StoppedError(MatchEngineError):
-    """The node has stopped and executed nothing, or the client was closed.
+    """The node has stopped without executing the command, or the client was closed; the message says why.
 
-    Commands that a closed client had in flight may still take effect.  The text says why.
+    Commands that were in flight when a client was closed may still take effect.
     """
 
 
 class EngineError(MatchEngineError):
-    """The process that runs the backend cannot be started, has failed, or is gone: the node stops."""
+    """The backend's process could not start, failed or exited.  The node stops."""
 
 
 class MachineError(MatchEngineError):
     """The state machine failed on a committed entry or broke its contract.
 
-    Every node stops at the same entry, and again at each start, until the machine's program is corrected.  A client
-    also raises it for a result that does not have the declared type; the nodes go on then.
+    Every node stops at the same entry, and again on each restart, until the machine's code is fixed.  A client also
+    raises this error if a result does not have the declared type; in that case the nodes keep running.
     """
 
 
 class NewerVersionError(MatchEngineError):
-    """A committed command or a snapshot needs a newer version than this one: the node stops.
+    """A committed command or a snapshot requires a newer version of the program.
 
-    Guessing would make this replica differ from the others; stopping loses nothing.
+    The node stops, which loses nothing, rather than risk diverging from the other replicas.
     """
 
 
 class StorageError(MatchEngineError):
-    """The disk failed or holds something that must not be trusted: the node stops.
+    """The disk failed or contains data that cannot be trusted.  The node stops.
 
-    The text names the file, the offset where there is one, and what to do.
+    The message names the file, the offset if there is one, and the remedy.
     """
 
 
 class CorruptionError(StorageError):
-    """Bytes on disk do not match their checksum where no crash can explain it."""
+    """Data on disk does not match its checksum, and a crash cannot explain the mismatch."""
 
 
 class DataDirError(StorageError):
@@ -193,11 +193,11 @@ class RecoveryError(StorageError):
 
 
 class ClusterError(MatchEngineError):
-    """A local cluster could not be started, or made no progress; the text ends with the last log lines of its nodes."""
+    """A local cluster failed to start or made no progress; the message ends with its nodes' last log lines."""
 
 
 class InputError(MatchEngineError, ValueError):
-    """A recording or an option of its replay is invalid; the text names the place, the value and the rule."""
+    """A recording, a replay option or a venue file is invalid; the message names the place, value and rule."""
 
 
 # --- texts ---------------------------------------------------------------------------------

@@ -1,7 +1,7 @@
-"""For gRPC services of your own.
+"""Helpers for your own gRPC services.
 
-:func:`serve` combines groups of services for ``RaftNode``'s ``services`` argument.  The groups of every node (peers,
-status, administration, health, reflection) always come with it.
+:func:`serve` combines groups of services for ``RaftNode``'s ``services`` argument.  It always adds the core services:
+peers, status, administration, health and reflection.
 """
 
 from matchengine import compat

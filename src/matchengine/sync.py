@@ -1,9 +1,9 @@
-"""Clients without ``async``, for scripts and notebooks.
+"""Blocking clients, for scripts and notebooks.
 
-They have the names and methods of the asynchronous ones in :mod:`matchengine`, take the same arguments and raise the
-same errors, but every call returns only with its result.  Each has an event loop on a thread of its own from ``open``
-to ``close``, or within ``with``.  One client may be used from several threads.  Do not call one from the thread whose
-event loop runs the node: the node could not answer.
+They have the same names, methods, arguments and errors as the asynchronous clients in :mod:`matchengine`, but each call
+blocks until its result is ready.  While it is open, each client runs an event loop on its own thread.  Several threads
+may share a client.  Do not call a client from the thread that runs the node's event loop, because the node could not
+respond.
 """
 
 # ruff: noqa: SLF001 - the classes of this file share the thread of a client
@@ -58,7 +58,7 @@ class _Blocking(Generic[X]):
         self._process = 0
 
     def open(self) -> None:
-        """Connect.  A client opens once: RefusedError for one that was closed or could not connect."""
+        """Connect to the cluster.  A client opens only once: raises RefusedError after a close or a failed open."""
         if self._loop is not None or self._owner is not self:
             return
         if self._thread is not None:
@@ -74,7 +74,7 @@ class _Blocking(Generic[X]):
             raise
 
     def close(self) -> None:
-        """End the session, the connections and the thread.  In a forked child it leaves them to the parent."""
+        """Close the session and the connections, and stop the thread.  Does nothing in a forked child process."""
         if self._loop is not None and not self._is_inherited():
             try:
                 self._run(_leave(self._client))
@@ -97,7 +97,7 @@ class _Blocking(Generic[X]):
         """The result of ``work``, which runs on the client's thread; Ctrl-C cancels it."""
         if threading.current_thread() is self._owner._thread:
             work.close()
-            raise RefusedError("this runs on the client's own thread, as callbacks of submit do, and cannot wait there")
+            raise RefusedError("cannot block on the client's own thread, for example in a callback of submit()")
         future = self._give(work)
         try:
             return future.result()
@@ -199,15 +199,15 @@ class _BlockingSession(_Blocking[S], Generic[S, C, A]):
     """What clients with a session share."""
 
     def apply(self, command: C) -> A:
-        """One command; returns its answer.
+        """Send one command and return its response.
 
-        UnknownOutcomeError when nothing of the answer comes in time: the command may still take effect, once.
+        Raises UnknownOutcomeError if no part of the response arrives in time; the command may still take effect once.
         """
         answer: A = self._run(self._client.apply(command))
         return answer
 
     def submit(self, command: C) -> Future[A]:
-        """Queue one command as soon as the window has room; the future gets its answer."""
+        """Wait for room in the window, queue one command, and return a future for its response."""
         queued: asyncio.Future[A] = self._run(self._client.submit(command))
 
         async def answer() -> A:
@@ -216,12 +216,12 @@ class _BlockingSession(_Blocking[S], Generic[S, C, A]):
         return self._give(answer())
 
     def slices(self, command: C) -> Iterator[A]:
-        """One command, its answer in slices as they come."""
+        """Send one command and yield its response in slices as they arrive."""
         return self._iterate(cast("AsyncGenerator[A, None]", self._client.slices(command)))
 
 
 class Client(_BlockingSession[machine.Client, bytes, bytes]):
-    """See :class:`matchengine.Client`."""
+    """The blocking version of :class:`matchengine.Client`."""
 
     def __init__(
         self,
@@ -239,7 +239,7 @@ class Client(_BlockingSession[machine.Client, bytes, bytes]):
 
 
 class MachineClient(_Blocking[machine.MachineClient[C, R]], Generic[C, R]):
-    """See :class:`matchengine.MachineClient`."""
+    """The blocking version of :class:`matchengine.MachineClient`."""
 
     def __init__(
         self,
@@ -268,7 +268,7 @@ class MachineClient(_Blocking[machine.MachineClient[C, R]], Generic[C, R]):
 
 
 class Lease:
-    """See :class:`matchengine.store.Lease`.  The client's thread keeps it alive."""
+    """The blocking version of :class:`matchengine.store.Lease`.  The client's thread keeps the lease alive."""
 
     def __init__(self, client: _Blocking[Any], lease: store.Lease) -> None:
         self._client = client
@@ -312,7 +312,7 @@ def _holding(
 
 
 class StoreClient(_Blocking[store.StoreClient]):
-    """See :class:`matchengine.store.StoreClient`."""
+    """The blocking version of :class:`matchengine.store.StoreClient`."""
 
     def __init__(
         self, addresses: str | Sequence[str], *, name: str = "", timeout_s: float = TIMEOUT_S, tls: TlsPath = ""
@@ -337,7 +337,7 @@ class StoreClient(_Blocking[store.StoreClient]):
 
 
 class ExchangeReader(_Blocking[exchange.ExchangeReader]):
-    """See :class:`matchengine.ExchangeReader`."""
+    """The blocking version of :class:`matchengine.ExchangeReader`."""
 
     def __init__(
         self,
@@ -448,12 +448,12 @@ class SharedReports:
             self._reader._run(self._shared.run())
 
     def batches(self, account: int, after: int, trader: str = "") -> Iterator[ReportBatch]:
-        """The reports of an account after the sequence ``after``, as :meth:`ExchangeReader.report_batches` has them."""
+        """Yield an account's reports after the sequence ``after``, like :meth:`ExchangeReader.report_batches`."""
         return self._reader._iterate(self._shared.batches(account, after, trader))
 
 
 class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, exchange_pb2.SubmitResponse]):
-    """See :class:`matchengine.ExchangeClient`."""
+    """The blocking version of :class:`matchengine.ExchangeClient`."""
 
     def __init__(
         self,

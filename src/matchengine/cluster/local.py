@@ -58,12 +58,13 @@ def require_engine(engine: ClusterEngine) -> None:
 
 
 class LocalCluster:
-    """``size`` nodes in ``folder``; the first founds the cluster, the others are added as voters.
+    """A cluster of ``size`` node processes in ``folder``.  The first founds it, and the others join as voters.
 
-    With ``order_entry`` each of them has a port for binary order entry.  ``certificates`` is the directory of an
-    authority that has certificates for ``node1`` and so on, and for an administrator ``operator``; ``tls`` is the
-    directory of the latter, or ``""``.  Without ``addresses``, the nodes get free ports.  ``options`` are further
-    ones of ``matchengine node``.
+    With ``order_entry``, each node has a port for binary order entry.  ``certificates`` is the directory of an
+    authority with certificates for ``node1``, ``node2`` and so on, and for an administrator named ``operator``; the
+    attribute ``tls`` is then the operator's directory.  Without ``addresses``, the nodes use free ports.  ``options``
+    are extra arguments for ``matchengine node``.  Methods that wait raise ClusterError after two minutes, or if a
+    process exits.
     """
 
     def __init__(
@@ -105,15 +106,15 @@ class LocalCluster:
         return [node.address for node in self.nodes]
 
     def node_at(self, address: str) -> NodeProcess:
-        """The node with this address."""
+        """Return the node with this address."""
         return next(node for node in self.nodes if node.address == address)
 
     async def leader(self) -> NodeProcess:
-        """The node that leads, as soon as there is one."""
+        """Wait for a leader and return it; raises NoLeaderError after two minutes."""
         return self.node_at(await self._finder.find(STEP_S))
 
     async def start(self) -> None:
-        """Start all nodes and make them one cluster.  Nodes that have data go on with it."""
+        """Start all nodes and join them into one cluster.  Nodes with existing data keep it."""
         for node in self.nodes:
             node.start()
         await self.until("a node leads", self._has_leader)
@@ -121,13 +122,13 @@ class LocalCluster:
             await self._join(node)
 
     async def stop(self) -> None:
-        """Kill all processes before anything else, so that none survives a Ctrl-C."""
+        """Kill all node processes, and then close the connections.  No process survives a Ctrl-C during the close."""
         for node in self.nodes:
             node.kill()
         await self._channels.close()
 
     async def caught_up(self, node: NodeProcess) -> None:
-        """Wait until ``node`` has applied all that the leader had committed at the time of the call."""
+        """Wait until ``node`` has applied everything that the leader had committed at the time of the call."""
         target = 0
 
         async def check() -> bool:
@@ -140,11 +141,11 @@ class LocalCluster:
         await self.until(f"{node.id} has caught up", check)
 
     async def statuses(self) -> list[StatusResponse | None]:
-        """The status of every node; None for a node that does not answer."""
+        """Return the status of every node, with None for a node that does not respond."""
         return list(await asyncio.gather(*(self.admin.try_status(address) for address in self.addresses)))
 
     async def state_hashes(self) -> list[StatusResponse]:
-        """The status of every node with its state hash, all at the same applied index."""
+        """Return every node's status with its state hash, once all nodes are at the same applied index."""
         found: list[StatusResponse] = []
 
         async def check() -> bool:
@@ -159,7 +160,7 @@ class LocalCluster:
         return found
 
     async def until(self, what: str, check: Callable[[], Awaitable[bool]]) -> None:
-        """Poll ``check``; raises ClusterError with the goal ``what`` after a timeout, or if a process has ended."""
+        """Poll ``check`` until it is true; raises ClusterError if a process exits or the goal ``what`` times out."""
         try:
             async with asyncio.timeout(STEP_S):
                 while not await check():
@@ -169,17 +170,17 @@ class LocalCluster:
             raise ClusterError(f"timed out after {STEP_S:g} s waiting until {what}{self.last_words()}") from None
 
     def check_running(self) -> None:
-        """Raise ClusterError if a process has ended by itself."""
+        """Raise ClusterError if a node process has exited."""
         for node in self.nodes:
             if not node.running:
                 raise ClusterError(f"{node.id} has ended by itself{self.last_words()}")
 
     def last_words(self) -> str:
-        """The end of every node's log, for an error's text."""
+        """Return the last lines of every node's log, for an error message."""
         return "".join(f"\n--- {node.id} ---\n{node.last_words()}" for node in self.nodes)
 
     async def let_lead(self, heir: NodeProcess) -> None:
-        """Transfer leadership to ``heir``; returns when it leads."""
+        """Transfer leadership to ``heir``, and wait until it is the leader."""
 
         async def leads() -> bool:
             with contextlib.suppress(grpc.aio.AioRpcError, MatchEngineError):
@@ -195,7 +196,7 @@ class LocalCluster:
         return any(status is not None and is_leader(status) for status in await self.statuses())
 
     async def add_nonvoter(self, new: NodeProcess) -> None:
-        """Start ``new`` as a member without a vote; returns when it has caught up."""
+        """Start ``new`` as a non-voter, and wait until it has caught up."""
         self.nodes.append(new)
         new.start()
         await self.until(f"{new.id} answers", lambda: self._answers(new))
@@ -205,7 +206,7 @@ class LocalCluster:
         await self.caught_up(new)
 
     async def replace(self, old: NodeProcess, new: NodeProcess) -> None:
-        """Replace ``old`` by ``new``, which has a new id.  It joins as a non-voter first, to keep the quorum safe."""
+        """Replace ``old`` with ``new``, which needs a new id.  It first joins as a non-voter, to protect the quorum."""
         await self.add_nonvoter(new)
         await self._changed(f"{new.id} votes", lambda leader: self.admin.add_voter(leader, new.id, new.address))
         await self.until(f"{old.id} follows", lambda: self._follows(old))

@@ -1,7 +1,8 @@
-"""Orders, executions, trades, movements, books and candles as tables of Apache Arrow, for notebooks and research.
+"""Orders, executions, trades, movements, books and candles as Apache Arrow tables, for notebooks and research.
 
-A table becomes a pandas frame with ``table.to_pandas()`` and a polars frame with ``polars.from_arrow(table)``.  Prices
-and quantities are exact decimals, and times are the exchange's, in UTC.
+Convert a table with ``table.to_pandas()`` or ``polars.from_arrow(table)``.  Prices and quantities are exact decimals,
+and times are the exchange's, in UTC.  Functions that read history raise GapError if a requested start or id is no
+longer kept.  Without a start or id, they warn if older rows are missing, and raise only if no row is left.
 """
 
 try:

@@ -13,10 +13,10 @@ _UNITS: Final = {"s": "second", "m": "minute", "h": "hour", "d": "day", "w": "we
 
 
 def candles(trades: pa.Table, interval: str) -> pa.Table:
-    """Prices and volume of each interval in which there are trades; ``time`` is its beginning.
+    """Return a candle with prices and volume for each interval that has trades; ``time`` is the interval's start.
 
-    ``trades`` has the columns ``time``, ``price`` and ``quantity``, the oldest trade first.  ``interval`` is a number
-    with ``s``, ``m``, ``h``, ``d``, ``w`` (from Monday) or ``M`` (a month); ValueError if it is anything else.
+    ``trades`` needs the columns ``time``, ``price`` and ``quantity``, oldest first.  ``interval`` is a number followed
+    by ``s``, ``m``, ``h``, ``d``, ``w`` (weeks from Monday) or ``M`` (months); anything else raises ValueError.
     """
     parts = _INTERVAL.fullmatch(interval)
     if parts is None:

@@ -46,13 +46,14 @@ class Selection(TypedDict, total=False):
 def trades(
     reader: ExchangeReader, symbol: str, *, after: int = 0, since: Time | None = None, until: Time | None = None
 ) -> pa.Table:
-    """The trades of an instrument, the oldest first: from the time ``since`` on and before ``until``.
+    """Return an instrument's trades, oldest first, from ``since`` (inclusive) to ``until`` (exclusive).
 
-    In the place of these, ``after`` is a sequence of the instrument's feed; ``busted`` is then null.
+    Alternatively, start ``after`` a sequence of the instrument's feed; the column ``busted`` is then null.  Raises
+    ValueError if both a sequence and a time are given.
     """
     has_range = since is not None or until is not None
     if after and has_range:
-        raise ValueError(f"after: the sequence {after} goes without since and until; give one or the other")
+        raise ValueError(f"after: the sequence {after} cannot be combined with since or until")
     if not after:
         try:
             pages = reader.pages(reader.past_trades, symbol, since=since, until=until, limit=MAX_PAGE_ROWS)
@@ -66,10 +67,7 @@ def trades(
 
 
 def executions(reader: ExchangeReader, *, all_reports: bool = False, **selection: Unpack[Selection]) -> pa.Table:
-    """What the reader's account has traded, the oldest first.
-
-    With ``all_reports`` there is a row for each report about the account's orders.
-    """
+    """Return the fills of the reader's account, oldest first, or with ``all_reports`` all of its order reports."""
     try:
         pages = reader.pages(reader.past_reports, executions=not all_reports, limit=MAX_PAGE_ROWS, **selection)
         return _whole(_parts(pages, lambda page: column_table(_EXECUTIONS, [*page.reports]), "older reports"))
@@ -80,7 +78,7 @@ def executions(reader: ExchangeReader, *, all_reports: bool = False, **selection
 
 
 def orders(reader: ExchangeReader, **selection: Unpack[Selection]) -> pa.Table:
-    """The last report about each order of the reader's account, open or not; times select by ``entry_time``."""
+    """Return the latest report of each of the account's open or finished orders; times select by ``entry_time``."""
     pages = reader.pages(reader.past_orders, limit=MAX_PAGE_ROWS, **selection)
     return _whole(_parts(pages, lambda page: report_table(page.reports), "older orders"))
 
@@ -93,7 +91,7 @@ def movements(
     until: Time | None = None,
     all_accounts: bool = False,
 ) -> pa.Table:
-    """Every change of the balances of the reader's account, the oldest first."""
+    """Return every balance change of the reader's account, oldest first."""
     pages = reader.pages(
         reader.past_movements, asset=asset, since=since, until=until, all_accounts=all_accounts, limit=MAX_PAGE_ROWS
     )
@@ -103,7 +101,7 @@ def movements(
 def statement(
     reader: ExchangeReader, *, asset: str = "", since: Time | None = None, until: Time | None = None
 ) -> pa.Table:
-    """A row for each asset; see :meth:`matchengine.ExchangeReader.statement`."""
+    """Return the account's statement, with one row per asset; see :meth:`matchengine.ExchangeReader.statement`."""
     return column_table(STATEMENT_COLUMNS, reader.statement(asset=asset, since=since, until=until))
 
 
@@ -116,7 +114,7 @@ def past_candles(
     until: Time | None = None,
     origin: Time | None = None,
 ) -> pa.Table:
-    """Candles that the nodes make of their trades; see :meth:`matchengine.ExchangeReader.candles`."""
+    """Return the candles that the nodes compute from their trades; see :meth:`matchengine.ExchangeReader.candles`."""
     return _whole(_candles(reader, symbol, interval, since=since, until=until, origin=origin))
 
 
@@ -128,7 +126,7 @@ def daily_statistics(
     until: Time | None = None,
     origin: Time | None = None,
 ) -> pa.Table:
-    """A candle for each day with trades.  Days begin at midnight (UTC), or at the time of day of ``origin``."""
+    """Return a candle for each day with trades.  Days start at midnight UTC, or at the time of day of ``origin``."""
     return _whole(_candles(reader, symbol, "1d", since=since, until=until, origin=origin))
 
 

@@ -36,16 +36,16 @@ _ACTIONS: Final = {
 
 
 def order_flow(path: str | PathLike[str], *, ignore: Collection[str] = ()) -> pa.Table:
-    """The orders of a recording, one row for each command.
+    """Read a recording of orders, and return a table with one row per command.
 
-    ``path`` is a directory with a day of LOBSTER, a CSV file with the columns of this table, or a recording in the
-    format of ``matchengine replay --format flash``.  The ids of recorded orders are one higher than there, because 0 is
-    not an id.  A ``replace`` gives an order another price and open quantity, and the last place in the queue.
+    ``path`` is a directory with one day of LOBSTER data, a CSV file with this table's columns, or a recording in the
+    format of ``matchengine replay --format flash``.  Recorded order ids are increased by one, because 0 is not a valid
+    id.  A ``replace`` changes an order's price and open quantity, and moves it to the back of the queue.
 
-    ``cl_ord_id`` is a column of texts if a CSV file has an id that is not a number.  The file's ``symbol``,
-    ``account``, ``stop_price``, ``take_profit``, ``trail``, ``activation_price`` and ``amount`` are kept.  Unless it is
-    in ``ignore``, a column such as ``post_only`` is refused, and one that is not known is left out with a warning.
-    Raises InputError, a ValueError, for a malformed file.
+    ``cl_ord_id`` is a string column if a CSV file contains a non-numeric id.  The file's ``symbol``, ``account``,
+    ``stop_price``, ``take_profit``, ``trail``, ``activation_price`` and ``amount`` are kept.  Unless listed in
+    ``ignore``, an unsupported column such as ``post_only`` is an error, and an unknown column is dropped with a
+    warning.  Raises InputError, a ValueError, for a malformed file.
     """
     place = Path(expand_home(path))
     ignore = [ignore] if isinstance(ignore, str) else ignore
@@ -60,9 +60,9 @@ def order_flow(path: str | PathLike[str], *, ignore: Collection[str] = ()) -> pa
 
 
 def send_orders(client: ExchangeClient, orders: pa.Table, symbol: str, *, account: int = 1) -> pa.Table:
-    """Send order flow to an instrument; returns the reports, with the columns that an answer has.
+    """Send a table of orders to an instrument, and return the exchange's reports as a table.
 
-    Raises ValueError before anything is sent if a row is for another symbol or account, or cannot be sent as it is.
+    Raises ValueError, before anything is sent, if a row is for another symbol or account, or is inconsistent.
     """
     _check_columns(orders, {"symbol": symbol, "account": account})
     _check_rows(orders)

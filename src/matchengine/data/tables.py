@@ -183,6 +183,6 @@ def _sides(sides: Iterable[pb.Side]) -> pa.Array:
 
 
 def book(reader: ExchangeReader, symbol: str, levels: int = 0) -> pa.Table:
-    """The book now, best prices first, the bids before the asks; ``levels`` as in ``ExchangeReader.depth``."""
+    """Return the current book: bids, then asks, best price first.  See ``ExchangeReader.depth`` for ``levels``."""
     depth = reader.depth(symbol, levels)
     return level_table(depth.bids, depth.asks)

@@ -1,7 +1,7 @@
 """Packs and unpacks commands, batches, answers and reports by named fields.
 
 docs/layout.md describes the bytes.  Prices are ticks and quantities are lots.  A value that does not fit its field, and
-bytes that do not have the layout, raise ValueError.  Whether a command is valid is for the exchange to say.
+bytes that do not have the layout, raise ValueError.  Only the exchange checks whether a command is valid.
 
 Rules of this file.  No module outside this package knows where a field of these records is; compiled code finds them in
 ``kernel/records.pxd``.  The names that ``__all__`` leaves out are for the node, which looks through many records
@@ -117,11 +117,11 @@ def _misfit(record: msgspec.Struct, codes: str) -> ValueError:
 
 
 class Attributes(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
-    """What a new order has beyond the fields of a command.
+    """The optional attributes of a new order, which travel in a separate record.
 
     With a ``trail``, ``stop_price`` is the distance from the last trade.  ``oco_leg`` is the ``cl_ord_id`` of an open
-    order; one of the two cancels the other.  With a CANCEL_ALL, ``expire_time`` is how long it waits, in nanoseconds.
-    ``flags`` has bits of :class:`AttributeFlag`.
+    order; either order cancels the other.  For a CANCEL_ALL, ``expire_time`` is the delay in nanoseconds.  ``flags``
+    contains :class:`AttributeFlag` bits.
     """
 
     trail: int = 0
@@ -135,7 +135,7 @@ class Attributes(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True)
     flags: int = 0
 
     def pack(self) -> bytes:
-        """The record that precedes the command."""
+        """Return the packed record, which precedes the command."""
         try:
             trail, peg, *numbers, flags = msgspec.structs.astuple(self)
             return _ATTRIBUTES.pack(CommandType.TERMS, trail, peg, flags, *numbers)
@@ -150,10 +150,11 @@ def unpack_attributes(records: bytes | memoryview, start: int = 0) -> Attributes
 
 
 class Conditions(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
-    """What must hold for a command to be executed, from level 8 on; ``flags`` has bits of :class:`ConditionFlag`.
+    """The conditions under which a command executes, from level 8 on; ``flags`` contains :class:`ConditionFlag` bits.
 
-    ``order_id`` is the exchange's id of the order to cancel or amend.  A NEW that cancels an order first names that by
-    ``order_id``, ``orig_cl_ord_id`` or both.  ``other_leg_price`` is the limit of the OCO leg that follows a new stop.
+    ``order_id`` is the exchange's id of the order to cancel or amend.  A NEW that first cancels an order names it by
+    ``order_id``, ``orig_cl_ord_id`` or both.  ``other_leg_price`` is the limit price of the OCO leg that follows a new
+    stop order.
     """
 
     flags: int = 0
@@ -162,7 +163,7 @@ class Conditions(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True)
     other_leg_price: int = 0
 
     def pack(self) -> bytes:
-        """The record that precedes the command."""
+        """Return the packed record, which precedes the command."""
         try:
             return CONDITION_RECORD.pack(CommandType.TERMS, CONDITIONS_MARK, *msgspec.structs.astuple(self))
         except struct.error:
@@ -177,8 +178,8 @@ def unpack_conditions(records: bytes, start: int) -> Conditions:
 class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     """One command; ``type`` is a :class:`CommandType`.
 
-    ``cl_ord_id`` is the id of a NEW order, or the one that a REPLACE gives it.  CANCEL, REDUCE and REPLACE name their
-    order in ``orig_cl_ord_id``.  ``invalid`` is 0, or the :class:`Reason` with which the exchange shall reject it.
+    ``cl_ord_id`` is the id of a NEW order, or the new id that a REPLACE assigns.  CANCEL, REDUCE and REPLACE name their
+    order in ``orig_cl_ord_id``.  ``invalid`` is 0, or the :class:`Reason` with which the exchange must reject it.
     """
 
     type: int
@@ -197,7 +198,7 @@ class CommandRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tr
     conditions: Conditions | None = None
 
     def pack(self) -> bytes:
-        """Its record, after those of its attributes and its conditions if it has any."""
+        """Return the packed command, preceded by the records of its attributes and conditions, if any."""
         try:
             # The two share a byte, so an order type that is too large would become a time in force.
             how = -1 if self.ord_type > 15 else self.ord_type | self.time_in_force << 4
@@ -255,7 +256,7 @@ def batch_header(batch: bytes) -> BatchHeader:
 
 
 def pack_batch(records: bytes, kind: int = KIND_ORDERS) -> bytes:
-    """The batch of packed commands, joined.  A node accepts up to MAX_COMMANDS records, those of type T included."""
+    """Return a batch of the concatenated ``records``.  A node accepts up to MAX_COMMANDS, including those of type T."""
     count, rest = divmod(len(records), COMMAND_BYTES)
     if rest:
         raise ValueError(f"records: {len(records)} bytes are not whole commands of {COMMAND_BYTES}")
@@ -263,7 +264,7 @@ def pack_batch(records: bytes, kind: int = KIND_ORDERS) -> bytes:
 
 
 def unpack_batch(batch: bytes) -> list[CommandRecord]:
-    """The commands of a batch.  Their positions are what reports have as ``command``."""
+    """Return the commands of a batch.  A report's ``command`` is an index into this list."""
     header = batch_header(batch)
     if header.version != VERSION or header.kind not in _KINDS_WITH_COMMANDS:
         raise ValueError(f"batch: version {header.version}, kind {header.kind} is not version {VERSION} with commands")
@@ -306,7 +307,7 @@ def unpack_definition(batch: bytes) -> Definition:
 class ReportRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     """One execution report; ``command`` is the position of its command in the batch.
 
-    A trade has two with the same ``trade_id``: first the taker's, then the maker's.
+    A trade produces two reports with the same ``trade_id``: first the taker's, then the maker's.
     """
 
     exec_type: int
@@ -327,7 +328,7 @@ class ReportRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tru
     cum_qty: int = 0
 
     def pack(self) -> bytes:
-        """Its record."""
+        """Return the packed report."""
         try:
             return REPORT.pack(*msgspec.structs.astuple(self))
         except struct.error:
@@ -335,9 +336,9 @@ class ReportRecord(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=Tru
 
 
 def shortfall(report: ReportRecord) -> tuple[int, int] | None:
-    """(needed, available) of a rejection with INSUFFICIENT_FUNDS, in units of the asset; None for other reports.
+    """Return (needed, available) in units of the asset for an INSUFFICIENT_FUNDS rejection, and otherwise None.
 
-    They are in the place of ``trade_id``, ``last_px`` and ``last_qty``, which tell of no trade there.
+    Such a report stores these amounts in place of ``trade_id``, ``last_px`` and ``last_qty``.
     """
     is_rejection = report.exec_type in (ExecType.REJECTED, ExecType.CANCEL_REJECTED)
     if not is_rejection or report.reason != Reason.INSUFFICIENT_FUNDS:
@@ -353,7 +354,7 @@ def shortfall_fields(needed: int, available: int) -> tuple[int, int, int]:
 
 
 class AnswerHeader(msgspec.Struct, frozen=True, gc=False):
-    """How an answer begins; ``count`` is the number of its records, and the time is in nanoseconds since the epoch."""
+    """The header of an answer; ``count`` is its number of records, and the time is in nanoseconds since the epoch."""
 
     version: int
     kind: int
@@ -368,19 +369,19 @@ def pack_answer_header(kind: int, count: int, exchange_time: int) -> bytes:
 
 
 def answer_header(answer: bytes) -> AnswerHeader:
-    """The header of an answer, or of its first slice."""
+    """Return the header of an answer, given the answer or its first slice."""
     if len(answer) < ANSWER_HEADER_BYTES:
         raise ValueError(f"answer: {len(answer)} bytes are too few for the header of {ANSWER_HEADER_BYTES}")
     return AnswerHeader(*ANSWER_HEADER.unpack_from(answer))
 
 
 def pack_answer(reports: bytes, exchange_time: int) -> bytes:
-    """The answer with packed reports, joined."""
+    """Return an answer that contains the concatenated packed ``reports``."""
     return pack_answer_header(KIND_ORDERS, _count(reports), exchange_time) + reports
 
 
 def unpack_answer(answer: bytes) -> Iterator[ReportRecord]:
-    """The reports of a whole answer, in the order of execution."""
+    """Return an iterator over the reports of a complete answer, in the order of execution."""
     header = answer_header(answer)
     if header.version != VERSION or header.kind != KIND_ORDERS:
         raise ValueError(f"answer: version {header.version}, kind {header.kind} is not version {VERSION}, kind 1")
@@ -390,7 +391,7 @@ def unpack_answer(answer: bytes) -> Iterator[ReportRecord]:
 
 
 def unpack_reports(reports: bytes | memoryview) -> Iterator[ReportRecord]:
-    """Reports without a header, as packed feeds have them."""
+    """Return an iterator over packed reports without a header, as packed feeds deliver them."""
     _count(reports)
     return starmap(ReportRecord, REPORT.iter_unpack(reports))
 

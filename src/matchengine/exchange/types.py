@@ -65,7 +65,7 @@ class CommandType(IntEnum):
     REPLACE = ord("G")
     REDUCE = ord("R")
     CANCEL_ALL = ord("q")
-    #: No command: what the next one has beyond its own fields.
+    #: Not a command: the attributes or conditions of the next command.
     TERMS = ord("T")
     #: Stands for FIX's SecurityStatus message (35=f): sets a :class:`Rule` of an instrument.
     SET_RULE = ord("f")
@@ -74,7 +74,7 @@ class CommandType(IntEnum):
 
 
 class OrderFlag(IntEnum):
-    """Bits of a command's flags.  Those of a :class:`SelfTrade` lie between them, from ``SELF_TRADE`` on."""
+    """The bits of a command's flags.  The three bits from ``SELF_TRADE`` on hold a :class:`SelfTrade` value."""
 
     #: The quantity of a REPLACE is what remains open.
     QUANTITY_IS_LEAVES = 1
@@ -105,9 +105,9 @@ class ReplaceFlag(IntEnum):
 class AttributeFlag(IntEnum):
     """Bits of the flags in the attributes of an order, from level 7 on."""
 
-    #: A stop order is reached like a stop of the other side.
+    #: The stop order triggers like a stop order on the opposite side.
     TAKE_PROFIT = 1
-    #: The minimum quantity is the price at which a trailing stop begins to follow.
+    #: The field for the minimum quantity holds the price at which a trailing stop starts to trail.
     ACTIVATION = 2
     #: The quantity of a market order is a budget, in ticks times lots.
     BY_AMOUNT = 4
@@ -123,9 +123,9 @@ class ConditionFlag(IntEnum):
     ONLY_LOWER = 4
     #: The last trade must not have reached the stop price or the activation price of the command.
     REJECT_IF_REACHED = 8
-    #: The command needs the order of the last command that is not linked, and cancels that order if it is rejected.
+    #: The command requires the order of the last unlinked command, and its rejection cancels that order.
     LINKED = 16
-    #: A NEW cancels another order first.  It is entered only if that succeeds, unless it has the next flag.
+    #: A NEW cancels another order first.  If the cancel fails, the NEW is entered only with ALLOW_CANCEL_FAILURE.
     CANCEL_FIRST = 32
     ALLOW_CANCEL_FAILURE = 64
     #: The other order is cancelled even if the account's rate does not allow the new one.
@@ -133,19 +133,19 @@ class ConditionFlag(IntEnum):
 
 
 class Trail(IntEnum):
-    """What the stop price of an order is."""
+    """How an order's stop price is interpreted: as a price, or as a trailing distance."""
 
     PRICE = 0
-    #: It follows the last trade at this distance, in ticks or in hundredths of a percent.
+    #: The stop trails the last trade at this distance, in ticks or in hundredths of a percent.
     TICKS = 1
     PERCENT = 2
 
 
 class Peg(IntEnum):
-    """PegPriceType (FIX 1094): the price from which a limit order gets its own.
+    """PegPriceType (FIX 1094): the reference price of a pegged limit order.
 
-    The best price of its own side, of the other side, or the middle between them.  The order gets its price once, when
-    it comes, unless it is FLOATING (0 of PegMoveType, FIX 835): then its price follows, from level 3 on.
+    PRIMARY is the best price on the order's own side, MARKET the best price on the other side, and MIDPOINT the middle.
+    The order is priced once, on entry.  From level 3 on, a FLOATING peg (PegMoveType 0, FIX 835) follows the reference.
     """
 
     NONE = 0
@@ -165,13 +165,13 @@ MAX_FLOATING_OFFSET = 100
 
 
 class SelfTrade(IntEnum):
-    """What happens where an order would trade with another one of its account: the taker's choice counts."""
+    """What happens if an order would trade with an order of the same account.  The taker's choice applies."""
 
     ALLOWED = 0
     CANCEL_NEWEST = 1
     CANCEL_OLDEST = 2
     CANCEL_BOTH = 3
-    #: Both lose the smaller of the two quantities, without a trade.
+    #: Both orders are reduced by the smaller quantity, without a trade.
     DECREMENT = 4
 
 
@@ -319,7 +319,7 @@ class ExecType(IntEnum):
     #: A trade was busted.
     TRADE_CANCEL = ord("H")
     TRIGGERED = ord("L")
-    #: Not FIX's: a balance has changed, and not by an order of its account.  Only full reports have it.
+    #: Not in FIX: a balance changed, but not through one of the account's orders.  Only in full reports.
     MOVEMENT = ord("M")
     #: Stands for FIX's OrderMassCancelReport message (35=r).
     ALL_CANCELED = ord("r")
@@ -417,7 +417,7 @@ class Reason(IntEnum):
     BEYOND_COLLAR = 46
     AUCTION_REMAINDER = 47
     PARTNER_DONE = 48
-    #: No reason, but how a trade came about.
+    #: Not an error: marks a trade that took place in an auction.
     AUCTION = 49
     # instrument definitions
     DUPLICATE_INSTRUMENT = 50
@@ -445,12 +445,12 @@ class Reason(IntEnum):
     DUPLICATE_ASSET = 71
     INVALID_ASSET = 72
     TOO_MANY_ASSETS = 73
-    #: An instrument keeps its base and its quote asset.
+    #: An instrument's base and quote assets cannot be changed.
     ASSETS_ARE_FIXED = 74
     # funding
     INVALID_AMOUNT = 75
     SAME_ACCOUNT = 76
-    #: All accounts together would have MAX_AMOUNT_UNITS of the asset.
+    #: The total of all accounts would reach MAX_AMOUNT_UNITS of the asset.
     TOTAL_OUT_OF_LIMITS = 77
     TOO_MANY_SOURCES = 78
     NUMBER_SKIPPED = 79
@@ -460,7 +460,7 @@ class Reason(IntEnum):
     DONE_BEFORE = 81
     TOO_MANY_WITHDRAWALS = 82
     UNKNOWN_WITHDRAWAL = 83
-    #: It was posted and cannot be voided, or the other way round.
+    #: The withdrawal was posted and cannot be voided, or was voided and cannot be posted.
     WITHDRAWAL_ENDED = 84
     # busts
     INVALID_TRADE = 85
@@ -472,7 +472,7 @@ class Reason(IntEnum):
     ACCOUNT_FROZEN = 89
     TOO_MANY_FREEZES = 90
     # conditions
-    #: The order with the exchange's id has another client id than the command names.
+    #: The order with the exchange's id has a different client id from the one in the command.
     ORDER_IDS_DIFFER = 91
     WRONG_ORDER_STATUS = 92
     QUANTITY_UNCHANGED = 93

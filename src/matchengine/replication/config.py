@@ -34,46 +34,42 @@ COUNTS: Final = (
 
 
 class NodeConfig(msgspec.Struct, frozen=True):
-    """The settings of one node.
+    """The settings of one node.  Raises ValueError, naming the field, for settings that cannot work.
 
-    ``address`` is where peers and clients reach the node, ``listen`` (by default the same) what it binds; both are
-    ``host:port``.  ``data_dir`` is the directory of its log and snapshots, which belongs to this node alone.
+    ``address`` is the ``host:port`` at which peers and clients reach the node, and ``listen`` is the address that it
+    binds (by default the same).  ``data_dir`` holds its log and snapshots, and must not be shared.  In paths, ``~`` is
+    the home directory.
 
-    A node with an empty directory either founds a cluster or waits to be added to one:
+    A node with an empty directory waits to be added to a cluster, unless it founds one:
 
-    - ``members``, for example ``{"a": "host:port", "b": "host:port"}``, founds a cluster of all these voters.  Each of
-      them is started with the same ``members``, the same ``feature_level`` and the same version.  The
-      setting may stay: a node whose directory has a log follows the log, so later changes of the membership hold.
-    - ``bootstrap`` founds a cluster with this node as its only voter; the others are added.
+    - ``members``, such as ``{"a": "host:port", "b": "host:port"}``, founds a cluster of these voters.  Start all of
+      them with the same ``members``, ``feature_level`` and version.  The setting may stay afterwards: once the
+      directory contains a log, the log determines the membership.
+    - ``bootstrap`` founds a cluster with this node as its only voter; add the other nodes later.
 
-    ``order_entry`` is where a node of an exchange takes binary order entry (``docs/protocol.md``), by default nowhere.
-    ``metrics`` is where Prometheus reads the node's metrics (``docs/monitoring.md``), by default nowhere.
+    ``order_entry`` is an exchange node's address for binary order entry (``docs/protocol.md``), and ``metrics`` is the
+    address for Prometheus (``docs/monitoring.md``).  Both are off by default.
 
-    ``connections`` is how many connections of clients and peers may be open, for gRPC and for binary order entry each,
-    and never more than half of the files that the process may open.  Beyond that the node ends those that have sent the
-    least; binary order entry refuses new ones.
+    ``connections`` limits the open connections of clients and peers, separately for gRPC and binary order entry, and is
+    capped at half of the process's limit on open files.  Above the limit, gRPC closes the least active connections, and
+    binary order entry refuses new ones.  For the following limits, 0 means unlimited:
 
-    ``client_orders`` is how many orders a second this node takes from one client, ``client_calls`` how many gRPC calls,
-    and ``client_open_calls`` how many of these may be in flight, streams included.  ``client_memory`` is how many MiB
-    the requests of a client may take that have no answer yet, ``request_memory`` those of all clients.
-    ``client_sessions`` is how many sessions one certificate may have.  ``client_subscriptions`` is how many feeds and
-    watches one client may have, ``subscriptions`` all of them.  ``memory`` is how many MiB the node may have before it
-    ends connections of clients.  0 means any number.
+    - ``client_orders``, ``client_calls``: orders and gRPC calls per second from one client.
+    - ``client_open_calls``: one client's gRPC calls in flight, including streams.
+    - ``client_memory``, ``request_memory``: MiB of unanswered requests, from one client and from all clients.
+    - ``client_sessions``: sessions per certificate.
+    - ``client_subscriptions``, ``subscriptions``: feeds and watches, for one client and for all clients.
+    - ``memory``: MiB that the node may use before it closes client connections.
 
-    ``quiet_share`` has no effect.
+    ``timing`` is ``FAST`` (the default on both backends) or ``HASHICORP``.  ``snapshots`` determines when snapshots are
+    taken, and ``trailing_entries`` how many entries then stay in the log (HashiCorp Raft's TrailingLogs).  Sessions
+    expire after ``session_idle_s`` of silence; idle clients send a keep-alive every 30 s, so allow at least a minute.
+    ``engine`` is ``"matchengine"`` or ``"hashicorp"``, and ``engine_program`` overrides the path of the HashiCorp
+    binary.  ``feature_level`` is the initial level of a cluster that this node founds; it defaults to the newest, and a
+    lower level lets older versions join.  ``quiet_share`` has no effect.
 
-    ``timing`` is ``FAST`` by default on either backend, or ``HASHICORP``.  ``snapshots`` says when snapshots are
-    taken.  ``session_idle_s`` ends client sessions that were silent for longer, by an entry in the log.  Clients
-    without commands are heard every 30 s, so a minute is the least that is useful.
-    ``trailing_entries`` is HashiCorp Raft's TrailingLogs: how many entries stay in the log after a snapshot.
-    ``engine`` is ``"matchengine"`` or ``"hashicorp"``, whose binary is ``engine_program`` if it is not the
-    one of this package.  ``feature_level`` is where a cluster that this node founds begins, by default at this
-    version's newest; lower levels let older versions join.
-
-    ``tls`` is a directory with the node's certificate (``docs/security.md``).  Without it there is no authentication
-    and no encryption, and only ``insecure`` lets the node listen beyond the loopback interface.
-
-    In paths, ``~`` is the home directory.  Raises ValueError, which names the field, for settings that cannot work.
+    ``tls`` is the directory of the node's certificate (``docs/security.md``).  Without it, there is no authentication
+    or encryption, and the node listens beyond the loopback interface only if ``insecure`` is set.
     """
 
     id: str
@@ -147,7 +143,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
 
     def _check_security(self) -> None:
         if self.tls and self.insecure:
-            raise ValueError("insecure: given together with tls; a node has one of the two")
+            raise ValueError("insecure: given together with tls; set only one of them")
         for field, value in (
             ("listen" if self.listen else "address", self.listen_address),
             ("order_entry", self.order_entry),
@@ -190,18 +186,18 @@ class NodeConfig(msgspec.Struct, frozen=True):
 
     @property
     def listen_address(self) -> str:
-        """What is bound."""
+        """The address that the node binds: ``listen``, or else ``address``."""
         return self.listen or self.address
 
     @property
     def order_entry_address(self) -> str:
-        """Where clients reach binary order entry: on the host of ``address`` if all interfaces are bound; or ""."""
+        """The address for order entry clients, or ``""``.  A wildcard host is replaced by the host of ``address``."""
         host, _, port = self.order_entry.rpartition(":")
         return f"{self.address.rpartition(':')[0]}:{port}" if _is_any(host) else self.order_entry
 
     @property
     def local_address(self) -> str:
-        """Where this machine reaches the node: what is bound, or the loopback interface if all of them are."""
+        """The address at which this machine reaches the node: the bound address, or loopback if that is a wildcard."""
         host, _, port = self.listen_address.rpartition(":")
         return {"0.0.0.0": f"127.0.0.1:{port}", "[::]": f"[::1]:{port}"}.get(host, self.listen_address)  # noqa: S104
 

@@ -29,19 +29,19 @@ M_co = TypeVar("M_co", bound=StateMachine, covariant=True)
 
 
 class Node(compat.OldNodeMembers, Generic[M_co]):
-    """One server of a cluster that replicates ``machine``; an async context manager, or :meth:`start` and :meth:`stop`.
+    """One server of a cluster that replicates ``machine``.  Use ``async with``, or :meth:`start` and :meth:`stop`.
 
-    Commands come from clients only (:meth:`client`, :class:`matchengine.Client`), each in a session, so that each takes
-    effect exactly once; the machine sees nothing of the sessions.  ``services`` are gRPC services of your own, to be
-    served beside the node's.  They get the :class:`matchengine.RaftNode` underneath, whose ``machine`` is the session
-    table around yours.  They send commands through a client as well.
+    Send commands through a client (:meth:`client` or :class:`matchengine.Client`).  Its session makes each command take
+    effect exactly once, and is invisible to the machine.  ``services`` adds your own gRPC services.  They receive the
+    underlying :class:`matchengine.RaftNode`, whose ``machine`` is the session table that wraps your machine, and they
+    too send commands through a client.
 
-    All methods belong to the event loop in which the node was started.  Membership changes, the transfer of leadership
-    and :meth:`upgrade` raise NotLeaderError, which names the leader, on a node that does not lead.
+    Call all methods from the event loop that started the node.  Membership changes, :meth:`transfer_leadership` and
+    :meth:`upgrade` raise NotLeaderError, which names the leader, unless this node is the leader.
     """
 
     def __init__(self, config: NodeConfig, machine: M_co, services: Sequence[AddServices] = ()) -> None:
-        """Raises TypeError for what is no storable state machine, and ValueError for an exchange's settings."""
+        """Raises TypeError unless ``machine`` is a storable state machine, and ValueError if ``order_entry`` is set."""
         require_machine(machine)
         if config.order_entry:
             raise ValueError(
@@ -55,7 +55,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
 
     @property
     def config(self) -> NodeConfig:
-        """The settings."""
+        """The node's settings."""
         return self._raft.config
 
     @property
@@ -66,26 +66,26 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     # --- life ------------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Open the directory, bind the address and take part in the cluster, once.
+        """Open the data directory, bind the address and join the cluster.  A node can start only once.
 
-        Raises StorageError for a directory and OSError for an address that cannot be used, MachineError if the
-        machine's classes do not fit the stored data, and StoppedError when the node was started before.
+        Raises StorageError if the directory is unusable, OSError if the address is unusable, MachineError if the
+        machine's classes do not fit the stored data, and StoppedError if the node was started before.
         """
         await self._raft.start()
 
     async def stop(self) -> None:
-        """Hand leadership over if another node can take it, and stop."""
+        """Stop the node, first transferring leadership if another node can take over."""
         await self._raft.stop()
 
     async def wait_stopped(self) -> None:
-        """Return when the node has stopped; raises the error that stopped it, if one did."""
+        """Wait until the node has stopped, and raise the error that stopped it, if any."""
         await self._raft.wait_stopped()
 
     async def run(self) -> None:
-        """Start, and serve until the process gets SIGTERM or Ctrl-C; for a process that exists for this node.
+        """Start the node and serve until SIGTERM or Ctrl-C.  Use it in a process that is dedicated to this node.
 
         Unlike :meth:`start`, it tunes the process: threads, garbage collector, malloc, open files and gRPC's log.
-        Raises what :meth:`start` and :meth:`wait_stopped` raise.
+        Raises the same errors as :meth:`start` and :meth:`wait_stopped`.
         """
         await run_node(self._raft)
 
@@ -111,10 +111,10 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     def client(self, *, name: str = "", timeout_s: float = TIMEOUT_S) -> Client: ...
 
     def client(self, *, name: str = "", timeout_s: float = TIMEOUT_S) -> Client | MachineClient[Any, Any]:
-        """A client in this process with a session of its own, to be used with ``async with``.
+        """Return a new client with its own session, to be used with ``async with``.
 
-        It follows the leader, which may be another node.  For a :class:`matchengine.Machine` it takes the machine's
-        commands and returns its results, otherwise bytes.  With ``tls`` it shows the node's own certificate.
+        The client follows the leader, which may be another node.  It is typed for a :class:`matchengine.Machine`, and
+        uses bytes for other machines.  With ``tls``, it presents the node's own certificate.
         """
         addresses = tuple(
             dict.fromkeys((self.config.local_address, self.config.address, *self.config.members.values()))
@@ -125,82 +125,81 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         return Client(addresses, name=name, timeout_s=timeout_s, tls=self.config.tls)
 
     async def read_index(self) -> Index:
-        """Wait until :attr:`machine` has every command that was answered before this call; returns the applied index.
+        """Wait until :attr:`machine` reflects every command completed before this call, and return the applied index.
 
-        Read the machine before the next ``await``.  Raises NotLeaderError when no leader is known.
+        Read the machine before the next ``await``.  Raises NotLeaderError if no leader is known.
         """
         return await self._raft.read_index()
 
     async def examine(self, look: Callable[[], T]) -> tuple[Index, T]:
-        """The applied index, and ``look()`` of :attr:`machine` at that index.
+        """Run ``look()``, a slow read of :attr:`machine`, on a thread; return the applied index and the result.
 
-        For what takes long: it runs on a thread, and commands wait meanwhile.  Raises BusyError while the machine is
-        being replaced by a snapshot.
+        Commands wait until it returns.  Raises BusyError while the machine is being restored from a snapshot.
         """
         return await self._raft.examine(look)
 
     # --- members ---------------------------------------------------------------------------
 
     async def add_voter(self, id: str, address: str) -> Index:  # noqa: A002 - the name in NodeConfig
-        """Make a running node a voter, or give a voter a new address; returns the index of the new configuration.
+        """Make a running node a voter, or change a voter's address, and return the index of the new configuration.
 
-        RefusedError when the node says that its version is too old for the cluster's feature level, or its classes do
-        not fit those of this node.  This and the other changes also raise it if no majority of the new voters answers
-        within ten seconds.
+        Raises RefusedError if the node's version is too old for the cluster's feature level, or its classes do not fit
+        this node's classes.  Every membership change also raises RefusedError unless a majority of the new voters
+        responds within ten seconds.
         """
         return await self._change(ChangeKind.ADD_VOTER, id, address)
 
     async def add_nonvoter(self, id: str, address: str) -> Index:  # noqa: A002 - as above
-        """Make a running node a member that gets all commands and answers reads, but has no vote."""
+        """Add a running node that replicates and serves reads but does not vote; see :meth:`add_voter`."""
         return await self._change(ChangeKind.ADD_NONVOTER, id, address)
 
     async def demote(self, id: str) -> Index:  # noqa: A002 - as above
-        """Take a voter's vote away; it stays a member."""
+        """Turn a voter into a non-voter, and return the index of the new configuration."""
         return await self._change(ChangeKind.DEMOTE_VOTER, id)
 
     async def remove(self, id: str) -> Index:  # noqa: A002 - as above
-        """Take a node out of the cluster.  To join again it needs an empty directory and a new id."""
+        """Remove a node, and return the new configuration's index.  Rejoining needs an empty directory and a new id."""
         return await self._change(ChangeKind.REMOVE_SERVER, id)
 
     async def _change(self, kind: ChangeKind, server_id: str, address: str = "") -> Index:
         return await self._raft.change_membership(ChangeMembership(kind, server_id, address))
 
     async def transfer_leadership(self, target: str | None = None) -> None:
-        """Hand leadership to the voter ``target``, or to the one that is furthest ahead."""
+        """Transfer leadership to the voter ``target``, or by default to the most up-to-date voter."""
         await self._raft.transfer_leadership(target)
 
     async def upgrade(self, levels: Levels | None = None, *, dry_run: bool = False) -> Upgrade:
-        """Raise the cluster's feature levels to ``levels``, or to the highest that every member can execute.
+        """Raise the cluster's feature levels to ``levels``, or by default to the highest that every member supports.
 
-        RefusedError names each member in the way.
+        Returns the levels ``before`` and ``after``.  Raises RefusedError, which names each member that prevents it.
         """
         return await self._raft.feature_levels.upgrade(levels, dry_run=dry_run)
 
     # --- standing --------------------------------------------------------------------------
 
     async def snapshot(self) -> Index:
-        """Take a snapshot now; returns its index.  NothingNewError when nothing was applied since the last."""
+        """Take a snapshot and return its index; raises NothingNewError if nothing was applied since the last one."""
         return await self._raft.snapshot()
 
     async def status(self) -> EngineStatus:
-        """Role, term, members and log of this node right now."""
+        """Return this node's current role, term, members and log positions."""
         return await self._raft.status()
 
     def on_leadership(self, callback: Callable[[bool], None]) -> None:
-        """Call ``callback(leading)`` whenever this node starts or ceases to lead."""
+        """Register ``callback(leading)`` to be called whenever this node gains or loses leadership."""
         self._raft.on_leadership(callback)
 
     @property
     def is_leader(self) -> bool:
-        """Whether this node leads, as far as it knows."""
+        """Whether this node is the leader, as far as it knows."""
         return self._raft.is_leader
 
     @property
     def leader_id(self) -> str:
-        """Id of the known leader, or ``""``."""
+        """The leader's id, or ``""`` if no leader is known."""
         return self._raft.leader_id
 
     @property
     def leader_address(self) -> str:
-        """Address of the known leader, or ``""``."""
+        """The leader's address, or ``""`` if no leader is known."""
         return self._raft.leader_address

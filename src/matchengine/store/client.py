@@ -56,7 +56,7 @@ class Lease:
 
     @property
     def token(self) -> int:
-        """The fencing token of a lock or an election, which is the lease's id.  Each later holder has a larger one."""
+        """The fencing token of a lock or an election: the lease's id, which is larger for each later holder."""
         return self.id
 
     @property
@@ -65,14 +65,14 @@ class Lease:
         return self._lost.is_set() or monotonic() >= self._deadline_s
 
     async def wait_lost(self, timeout_s: float | None = None) -> bool:
-        """Wait until the lease is lost, or for ``timeout_s``; returns :attr:`is_lost`."""
+        """Wait until the lease is lost or ``timeout_s`` has passed, and return :attr:`is_lost`."""
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
                 await self._lost.wait()
         return self.is_lost
 
     async def resign(self) -> None:
-        """End the lease, as leaving its block does.  If the cluster cannot be reached, the lease expires there."""
+        """End the lease now, as leaving its block does.  If the cluster is unreachable, the lease expires instead."""
         wait_s = _SHORT_WAIT_S if self.is_lost or _is_cancelled() else None
         self._lost.set()
         if self._renewing is not None:
@@ -105,10 +105,11 @@ class Lease:
 
 
 class StoreClient:
-    """A client of nodes that run a :class:`Store`; see :class:`matchengine.Client` for arguments and errors.
+    """A client for nodes that run a :class:`Store`; see :class:`matchengine.Client` for arguments and errors.
 
-    Keys and values are strings.  Reads are linearizable, and a write takes effect once.  A write with ``fence`` raises
-    RejectedError unless that is the token of a lock's present holder.
+    Keys and values are strings; other types raise TypeError.  Reads are linearizable, and each write takes effect once.
+    A write raises RejectedError if its key is empty or longer than 1,024 characters, its ``lease`` has ended, or its
+    ``fence`` is not the token of a lock's current holder.
     """
 
     def __init__(
@@ -124,7 +125,7 @@ class StoreClient:
         await self._client.open()
 
     async def close(self) -> None:
-        """End the leases that this client keeps alive, the session and the connections."""
+        """End this client's leases, and close the session and the connections."""
         self._is_closing = True
         try:
             await asyncio.gather(*(lease.resign() for lease in self._leases))
@@ -144,12 +145,12 @@ class StoreClient:
     # --- keys ------------------------------------------------------------------------------
 
     async def get(self, key: str) -> KeyValue | None:
-        """The key with its value and revision, or None."""
+        """Return the key with its value and revision, or None if it does not exist."""
         _check_text(key=key)
         return await self._client.query(Store.get, key)
 
     async def get_prefix(self, prefix: str, *, after: str = "", limit: int | None = None) -> list[KeyValue]:
-        """The keys that begin with ``prefix``, in order.  For the next page, pass the last key as ``after``."""
+        """Return the keys that start with ``prefix``, in order.  For the next page, pass the last key as ``after``."""
         _check_text(prefix=prefix, after=after)
         return await self._client.query(Store.get_prefix, prefix, after, limit)
 
@@ -162,7 +163,7 @@ class StoreClient:
         if_revision: int | None = None,
         fence: SupportsIndex | None = None,
     ) -> int:
-        """Set a key, which is deleted when ``lease`` ends.  Returns its revision, or 0 if ``if_revision`` differs."""
+        """Set a key and return its revision, or 0 if ``if_revision`` does not match.  It expires with ``lease``."""
         _check_text(key=key, value=value)
         return await self._client.apply(Put(key, value, index(lease or 0), if_revision, _token(fence)))
 
@@ -175,45 +176,48 @@ class StoreClient:
         lease: SupportsIndex | None = None,
         fence: SupportsIndex | None = None,
     ) -> bool:
-        """Set a key if its value is ``expected``, where None means that it is missing.  Returns whether it was set."""
+        """Set a key if its value is ``expected`` (None: if it does not exist), and return whether it was set."""
         _check_text(key=key, value=value, expected="" if expected is None else expected)
         if_revision = 0 if expected is None else None
         command = Put(key, value, index(lease or 0), if_revision, _token(fence), if_value=expected)
         return bool(await self._client.apply(command))
 
     async def delete(self, key: str, *, if_revision: int | None = None, fence: SupportsIndex | None = None) -> bool:
-        """Delete a key.  Returns False if it is missing, or if ``if_revision`` differs."""
+        """Delete a key.  Returns False if it does not exist or ``if_revision`` does not match."""
         _check_text(key=key)
         return bool(await self._client.apply(Delete(key, if_revision, _token(fence))))
 
     async def delete_prefix(self, prefix: str, *, fence: SupportsIndex | None = None) -> int:
-        """Delete all keys that begin with ``prefix``, which must not be empty.  Returns their number."""
+        """Delete all keys that start with ``prefix``, which must not be empty, and return how many were deleted."""
         _check_text(prefix=prefix)
         return await self._client.apply(DeletePrefix(prefix, _token(fence)))
 
     def watch(self, key: str) -> AsyncGenerator[KeyValue | None]:
-        """The result of :meth:`get` now and after each change.  Of several quick changes, only the last may appear."""
+        """Yield the result of :meth:`get` now and after each change.  Rapid changes may be merged into the last."""
         _check_text(key=key)
         return self._client.watch(Store.get, key)
 
     def watch_prefix(self, prefix: str) -> AsyncGenerator[list[KeyValue]]:
-        """The whole result of :meth:`get_prefix` now and after each change, as in :meth:`watch`."""
+        """Yield the whole result of :meth:`get_prefix` now and after each change, like :meth:`watch`."""
         _check_text(prefix=prefix)
         return self._client.watch(Store.get_prefix, prefix)
 
     # --- leases ----------------------------------------------------------------------------
 
     async def grant(self, ttl_s: float) -> int:
-        """The id of a new lease that is not kept alive, for keys that are to expire after ``ttl_s``."""
+        """Create a lease that expires after ``ttl_s`` and is not renewed, and return its id.
+
+        Here and in the other methods, ``ttl_s`` must be between 0.1 seconds and 365 days, or ValueError is raised.
+        """
         return await self._client.apply(Grant(_ttl_ms(ttl_s)))
 
     async def revoke(self, lease: SupportsIndex) -> bool:
-        """End a lease of any client, which deletes its keys and releases its lock.  Returns False if it had ended."""
+        """End any client's lease, deleting its keys and releasing its lock.  Returns False if it had already ended."""
         return bool(await self._client.apply(Revoke(index(lease))))
 
     @asynccontextmanager
     async def lease(self, ttl_s: float = TTL_S) -> AsyncIterator[Lease]:
-        """A lease that is kept alive until the block ends.  If this process dies, it expires within ``ttl_s``."""
+        """Hold a lease and renew it until the block ends.  If this process dies, it expires within ``ttl_s``."""
         lease = Lease(self, Grant(_ttl_ms(ttl_s)))
         try:
             await lease._begin()
@@ -238,9 +242,9 @@ class StoreClient:
     def lock(
         self, name: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
     ) -> AbstractAsyncContextManager[Lease]:
-        """Wait for the lock in the order of arrival, and hold it until the block ends or its lease is lost.
+        """Acquire a lock, first come first served, and hold it until the block ends or its :class:`Lease` is lost.
 
-        Raises TimeoutError after ``timeout_s``; with 0, it does not wait for another holder.
+        Raises TimeoutError after ``timeout_s``; with 0, it raises immediately if the lock is held.
         """
         return self.campaign(name, "", ttl_s=ttl_s, timeout_s=timeout_s)
 
@@ -248,7 +252,7 @@ class StoreClient:
     async def campaign(
         self, name: str, value: str, *, ttl_s: float = TTL_S, timeout_s: float | None = None
     ) -> AsyncIterator[Lease]:
-        """Wait to become the leader of an election: a :meth:`lock` whose holder announces ``value``."""
+        """Wait to become the leader of an election, which is a :meth:`lock` whose holder announces ``value``."""
         _check_text(name=name, value=value)
         if timeout_s is not None and not timeout_s >= 0:
             raise ValueError(f"timeout_s: {timeout_s} is not at least 0; None waits without a limit")
@@ -264,12 +268,12 @@ class StoreClient:
             await lease.resign()
 
     async def holder(self, name: str) -> Holder | None:
-        """The token and the value of the lock's holder or the election's leader, or None."""
+        """Return the token and value of the lock's holder or the election's leader, or None."""
         _check_text(name=name)
         return await self._client.query(Store.holder, name)
 
     def observe(self, name: str) -> AsyncGenerator[Holder | None]:
-        """The result of :meth:`holder` now and after each change, as in :meth:`watch`."""
+        """Yield the result of :meth:`holder` now and after each change, like :meth:`watch`."""
         _check_text(name=name)
         return self._client.watch(Store.holder, name)
 

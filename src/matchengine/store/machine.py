@@ -25,8 +25,8 @@ class _Command(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True)
 class Put(_Command):
     """Set a key, which is deleted when ``lease`` ends.  Returns the new revision.
 
-    With ``if_revision`` or ``if_value``, it changes nothing and returns 0 unless the key has that revision or value; a
-    missing key has revision 0.  With ``fence``, it is rejected unless that is the token of a lock's present holder.
+    If ``if_revision`` or ``if_value`` does not match, it changes nothing and returns 0; a missing key has revision 0.
+    The command is rejected if ``fence`` is given and is not the token of a lock's current holder.
     """
 
     key: str
@@ -38,7 +38,7 @@ class Put(_Command):
 
 
 class Delete(_Command):
-    """Delete a key, under the conditions of :class:`Put`.  Returns the number of deleted keys."""
+    """Delete a key, with the same conditions as :class:`Put`.  Returns the number of deleted keys."""
 
     key: str
     if_revision: int | None = None
@@ -46,30 +46,30 @@ class Delete(_Command):
 
 
 class DeletePrefix(_Command):
-    """Delete all keys that begin with ``prefix``.  Returns their number."""
+    """Delete all keys that start with ``prefix``.  Returns the number of deleted keys."""
 
     prefix: str
     fence: int | None = None
 
 
 class Grant(_Command):
-    """Begin a lease, which expires ``ttl_ms`` after its last :class:`KeepAlive`.  Returns its id."""
+    """Create a lease, which expires ``ttl_ms`` after its last :class:`KeepAlive`.  Returns its id."""
 
     ttl_ms: int
 
 
 class Acquire(_Command):
-    """Begin a lease that waits for the lock ``name``, and then holds it until the lease ends.  Returns its id."""
+    """Create a lease that waits for the lock ``name``, and then holds it until the lease ends.  Returns its id."""
 
     name: str
     ttl_ms: int
     value: str = ""
-    #: A unique text that the client chooses, for :class:`Release`.
+    #: A unique string that the client chooses, for :class:`Release`.
     owner: str = ""
 
 
 class Release(_Command):
-    """End the leases of ``owner`` at the lock ``name``.  Returns their number.
+    """End the leases with which ``owner`` holds or awaits the lock ``name``.  Returns how many were ended.
 
     Unlike :class:`Revoke`, it works for a client that has not received the response to its :class:`Acquire`.
     """
@@ -79,19 +79,19 @@ class Release(_Command):
 
 
 class KeepAlive(_Command):
-    """Restart the time of a lease.  Returns 1, or 0 if the lease has ended."""
+    """Renew a lease for its full time to live.  Returns 1, or 0 if the lease has ended."""
 
     lease: int
 
 
 class Revoke(_Command):
-    """End a lease, which deletes its keys and releases its lock.  Returns 1, or 0 if it has ended before."""
+    """End a lease, which deletes its keys and releases its lock.  Returns 1, or 0 if it had already ended."""
 
     lease: int
 
 
 class Expire(_Command):
-    """End the leases that have expired, as every other command does first.  Returns 0."""
+    """End all expired leases, which every other command also does first.  Returns 0."""
 
 
 Command: TypeAlias = Put | Delete | DeletePrefix | Grant | Acquire | Release | KeepAlive | Revoke | Expire
@@ -137,12 +137,12 @@ class Store(Machine[Command, int]):
     queues: dict[str, list[int]] = field(default_factory=dict)
     #: The time of the last command.
     stamp_ns: int = 0
-    #: The clock of the deadlines.  It adds up the forward steps of the log's time, so it neither goes back with a
-    #: leader's clock nor stands still until that has caught up.
+    #: The clock for deadlines: the sum of the forward steps of the log's time.  If a leader's clock jumps back, this
+    #: clock neither goes back nor pauses.
     elapsed_ns: int = 0
 
     def execute(self, command: Command) -> int:
-        """See the classes of the commands.  Time passes, and leases expire, even if the command is rejected."""
+        """Execute one command, as its class describes.  Leases expire even if the command is rejected."""
         self._pass_time(self.entry.appended_at)
         match command:
             case Put():
@@ -173,7 +173,7 @@ class Store(Machine[Command, int]):
 
     @timer
     def next_expiry(self) -> tuple[int, Command] | None:
-        """When the leader has to send a command, so that a lease expires although no client sends one."""
+        """Return when the next lease expires, so that the leader sends :class:`Expire` even if all clients are idle."""
         if not self.deadlines:
             return None
         return self.stamp_ns + self.deadlines[0][0] - self.elapsed_ns, Expire()
@@ -182,12 +182,12 @@ class Store(Machine[Command, int]):
 
     @query
     def get(self, key: str) -> KeyValue | None:
-        """The key with its value, if it exists."""
+        """Return the key with its value, or None if it does not exist."""
         return self.values.get(key)
 
     @query
     def get_prefix(self, prefix: str, after: str = "", limit: int | None = None) -> list[KeyValue]:
-        """The keys that begin with ``prefix`` and are greater than ``after``, in order, and at most ``limit``."""
+        """Return up to ``limit`` keys that start with ``prefix`` and are greater than ``after``, in order."""
         if limit is not None and limit < 1:
             raise ValueError(f"limit: {limit} is not at least 1")
         start = max(bisect_left(self.keys, prefix), bisect_right(self.keys, after))
@@ -196,13 +196,13 @@ class Store(Machine[Command, int]):
 
     @query
     def holder(self, name: str) -> Holder | None:
-        """Who holds the lock, if anyone does."""
+        """Return the lock's holder, or None."""
         queue = self.queues.get(name)
         return Holder(queue[0], self.leases[queue[0]].value) if queue else None
 
     @query
     def standing(self, token: int) -> Literal["holds", "waits", "ended"]:
-        """Whether the lease that :class:`Acquire` has returned holds its lock."""
+        """Return whether a lease from :class:`Acquire` holds its lock, waits for it, or has ended."""
         lease = self.leases.get(token)
         if lease is None or not lease.lock:
             return "ended"

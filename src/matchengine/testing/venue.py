@@ -65,20 +65,20 @@ strict.market_max_quantity = "100"
 class Venue:
     """One node and both gateways on free loopback ports, in this process.  Use it with ``with`` or ``async with``.
 
-    ``file`` is the text of a venue file, or its path.  Paths in a text are relative to the current directory.  The
-    file's nodes, addresses, directory and TLS do not count, so that of ``matchengine up`` can be used as it is.  By
-    default there are an empty book of BTCUSDT with Binance's filters and without fees, the operator ``admin``, and the
-    accounts ``alice`` and ``bob``.  Each account has 100,000 USDT, 10 BTC, a key, and a FIX session with its name in
-    capitals.
+    ``file`` is the text of a venue file, or its path.  Paths inside a text are relative to the current directory.  The
+    file's nodes, addresses, directory and TLS settings are ignored, so a file for ``matchengine up`` works unchanged.
+    The default venue has an empty BTCUSDT book with Binance's filters and no fees, the operator ``admin``, and the
+    accounts ``alice`` and ``bob``.  Each account has 100,000 USDT, 10 BTC, an API key, and a FIX session under its name
+    in capitals.
 
-    ``clock_start`` and ``clock_speed`` override those of the file.  By default the clock stands at a midnight in UTC.
+    ``clock_start`` and ``clock_speed`` override the file's settings.  By default, the clock is stopped at midnight UTC.
 
-    The data is temporary, unless a ``directory`` is given.  A later venue there continues with the same books,
+    The data is temporary unless you pass ``directory``.  A later venue in that directory continues with the same books,
     balances, keys and ports.
 
-    Raises InputError for a mistake in the file.  Addresses, keys and clients raise RefusedError while the venue is not
-    open.  The controls return when their effects are visible on every route.  They raise ValueError for a bad argument,
-    and RefusedError if the state of the market is in the way.
+    Raises InputError for an invalid file.  Addresses, keys and clients raise RefusedError while the venue is not open.
+    Controls such as :meth:`set_book` return once their effects are visible through every API.  They raise ValueError
+    for an invalid argument, and RefusedError if the state of the market prevents the action.
     """
 
     _loop: asyncio.AbstractEventLoop
@@ -114,12 +114,12 @@ class Venue:
 
     @property
     def url(self) -> str:
-        """Of the REST API and the page, such as ``http://127.0.0.1:40123``."""
+        """The base URL of the REST API and the web page, such as ``http://127.0.0.1:40123``."""
         return f"http://{self._venue.web}"
 
     @property
     def ws_url(self) -> str:
-        """Of the WebSockets, such as ``ws://127.0.0.1:40123``; a client appends ``/ws`` or ``/ws-api/v3``."""
+        """The base URL of the WebSockets, such as ``ws://127.0.0.1:40123``; append ``/ws`` or ``/ws-api/v3``."""
         return f"ws://{self._venue.web}"
 
     @property
@@ -134,33 +134,34 @@ class Venue:
 
     @property
     def directory(self) -> Path:
-        """Where the node's data and the keys are."""
+        """The directory that contains the node's data and the keys."""
         return self._venue.directory
 
     @property
     def keys(self) -> dict[str, ApiKey]:
-        """The API keys by the names of their accounts and operators; each has a ``key`` and a ``secret``."""
+        """The API keys by account or operator name; each has a ``key`` and a ``secret``."""
         return self._venue.keys
 
     # --- clients ---------------------------------------------------------------------------
 
     def client(self, account: str | int) -> sync.ExchangeClient:
-        """An open blocking client for the account with this name or number, which the venue closes at its end.
+        """Return an open blocking client for the account with this name or number.  The venue closes it.
 
-        It can also do what operators do.  Raises ValueError for a name that the file lacks, as the other clients do.
+        The client may also send operator commands.  All methods that take an account raise ValueError for an unknown
+        name.
         """
         return self._clients.enter_context(sync.ExchangeClient(self.address, account=self._number(account)))
 
     def reader(self, account: str | int) -> sync.ExchangeReader:
-        """An open blocking reader of the markets and of this account, which the venue closes at its end."""
+        """Return an open blocking reader for the markets and this account.  The venue closes it."""
         return self._clients.enter_context(sync.ExchangeReader(self.address, account=self._number(account)))
 
     def async_client(self, account: str | int) -> ExchangeClient:
-        """A client for this account, to be used with ``async with``."""
+        """Return a client for this account, to be used with ``async with``."""
         return ExchangeClient(self.address, account=self._number(account))
 
     def async_reader(self, account: str | int) -> ExchangeReader:
-        """A reader of the markets and of this account, to be used with ``async with``."""
+        """Return a reader for the markets and this account, to be used with ``async with``."""
         return ExchangeReader(self.address, account=self._number(account))
 
     def _number(self, account: str | int) -> int:
@@ -174,13 +175,14 @@ class Venue:
     # --- ccxt ------------------------------------------------------------------------------
 
     def ccxt(self, name: str, kind: Callable[[dict[str, Any]], Any] | None = None, **config: Any) -> Any:
-        """A client of ccxt with the key of the account ``name``, all of whose addresses lead to this venue.
+        """Return a ccxt client that points at this venue and uses the API key of the account ``name``.
 
-        ``kind`` is ``ccxt.binance`` by default, and ``config`` adds to its settings.  The venue closes that client.
-        The test closes one of another kind, such as ``ccxt.pro.binance`` or ``ccxt.async_support.binance``.
+        ``kind`` defaults to ``ccxt.binance``, and ``config`` adds settings.  The venue closes the default client; if
+        you pass a ``kind``, such as ``ccxt.pro.binance``, close the client yourself.  Raises ValueError if ``name`` has
+        no key.
         """
         if name not in self.keys:
-            raise ValueError(f"name: {name!r} has no key in the venue file; keys have {', '.join(self.keys) or 'none'}")
+            raise ValueError(f"name: {name!r} has no key in the venue file; these do: {', '.join(self.keys) or 'none'}")
         key = self.keys[name]
         # ccxt's own limit would make a test sleep between its requests.
         settings = {"apiKey": key.key, "secret": key.secret, "enableRateLimit": False, **config}
@@ -204,7 +206,7 @@ class Venue:
     # --- controls --------------------------------------------------------------------------
 
     def set_book(self, symbol: str, bids: Levels = (), asks: Levels = ()) -> None:
-        """Replace the venue's own orders by these pairs of price and quantity.
+        """Replace the venue's own orders with these (price, quantity) pairs.
 
         Users' orders stay, and trade if the new orders cross them.  Otherwise the last price does not change.
         """
@@ -213,18 +215,21 @@ class Venue:
     def move_price(self, symbol: str, price: Number, *, gap: bool = False) -> None:
         """Trade up or down to ``price``, and place the venue's own orders around it.
 
-        Limit orders on the way are filled.  Stops are filled at their stop prices, or in a ``gap`` at the new price.
+        Limit orders along the way are filled.  Stop orders fill at their stop prices, or with ``gap`` at the new price.
         """
         self._call(self._venue.controls.move_price(symbol, _texts(price), gap=gap))
 
     def fill(self, order_id: int | str, quantity: Number | None = None) -> None:
-        """Move the price to a resting order, and trade ``quantity`` of it; by default all that is left.
+        """Move the price to a resting order and fill ``quantity`` of it, by default the whole remainder.
 
-        ``order_id`` is the exchange's, as in ccxt's ``order["id"]``.  Orders that are ahead of it are filled first.
+        ``order_id`` is the exchange's id, like ccxt's ``order["id"]``.  Orders ahead of it in the book are filled
+        first.
         """
         if isinstance(order_id, str):
             if not order_id.isdecimal():
-                raise ValueError(f"order_id: {order_id[:40]!r} is not the number that the exchange has given an order")
+                raise ValueError(
+                    f"order_id: {order_id[:40]!r} is not the number that the exchange assigned to an order"
+                )
             order_id = int(order_id)
         self._call(self._venue.controls.fill(order_id, _texts(quantity)))
 
@@ -237,28 +242,28 @@ class Venue:
         self._call(self._venue.controls.resume(symbol, phase))
 
     def now(self) -> datetime:
-        """The time of the market, in UTC."""
+        """Return the market's time, in UTC."""
         return self._call(self._venue.controls.now())
 
     def advance(
         self, *, days: float = 0, hours: float = 0, minutes: float = 0, seconds: float = 0, to: datetime | None = None
     ) -> datetime:
-        """Move the market's clock forward by a duration, or ``to`` a time (by default in UTC), and return its time.
+        """Move the market's clock forward by a duration or ``to`` a time (by default in UTC); return the new time.
 
-        Candles end, orders expire, phases begin and flows trade in the order of their times.
+        Candles close, orders expire, phases begin and order flows trade in chronological order.
         """
         return self._call(self._venue.controls.advance(days=days, hours=hours, minutes=minutes, seconds=seconds, to=to))
 
     def inject(self, fault: str, *, seconds: float | None = None, error: bool = False) -> None:
-        """Begin a fault of the drill, such as ``"lost-answer"``, in the place of the fault before it.
+        """Start one of the drill's faults, such as ``"lost-answer"``, replacing any active fault.
 
-        ``seconds`` is how late answers are, how long a rate limit lasts, or how far the clock is off.  With ``error``,
-        status 503 replaces a lost answer; otherwise its connection is cut.
+        ``seconds`` is the delay of responses, the duration of a rate limit, or the offset of the clock.  With
+        ``error``, a lost response becomes status 503 instead of a dropped connection.
         """
         self._call(self._venue.controls.inject(fault, seconds=seconds, error=error))
 
     def recover(self) -> None:
-        """End the fault, if there is one."""
+        """End the active fault, if any."""
         self._call(self._venue.controls.recover())
 
     def _call(self, work: Coroutine[Any, Any, T]) -> T:
@@ -268,7 +273,7 @@ class Venue:
     # --- what a test asserts ---------------------------------------------------------------
 
     def fills(self, account: str | int) -> list[Fill]:
-        """The trades of the account's orders, oldest first, without those that were busted."""
+        """Return the account's fills, oldest first, excluding busted trades."""
 
         async def read(reader: ExchangeReader) -> list[pb.Report]:
             pages = reader.pages(reader.past_reports, executions=True)
@@ -279,11 +284,11 @@ class Venue:
         ]
 
     def open_orders(self, account: str | int) -> list[OpenOrder]:
-        """The account's open orders, oldest first."""
+        """Return the account's open orders, oldest first."""
         return [*map(OpenOrder.from_response, self._read(account, ExchangeReader.open_orders))]
 
     def balances(self, account: str | int) -> dict[str, Balance]:
-        """The account's balance of each asset of the venue, by its symbol."""
+        """Return the account's balance in each of the venue's assets, by symbol."""
         balances = {
             asset.symbol: Balance(Decimal(0), Decimal(0)) for asset in self._read(account, ExchangeReader.assets)
         }
@@ -303,10 +308,10 @@ class Venue:
     # --- opening and closing ---------------------------------------------------------------
 
     def open(self) -> None:
-        """Return when the file is applied, the gateways listen, and the flows have filled their books.
+        """Start the venue, and wait until the file is applied, the gateways listen and the flows have filled the books.
 
-        Raises RefusedError if the directory is in use or its data does not fit the file, and if the venue was opened
-        before.  Raises ValueError for the directory of a cluster with other nodes.
+        Raises RefusedError if the directory is in use, its data does not fit the file, or the venue was opened before.
+        Raises ValueError if the directory belongs to a cluster with other nodes.
         """
         self._start()
         try:
@@ -316,9 +321,9 @@ class Venue:
             raise
 
     def close(self) -> None:
-        """Close the blocking clients, stop everything, and remove temporary data; does nothing the second time.
+        """Close the blocking clients, stop the venue and remove temporary data.  A second call does nothing.
 
-        Raises the error that has stopped the node, the FIX gateway or a flow, if one has.
+        Raises the error that stopped the node, the FIX gateway or a flow, if any.
         """
         try:
             self._clients.close()

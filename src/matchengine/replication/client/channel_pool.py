@@ -33,10 +33,10 @@ _asking: dict[tuple[asyncio.AbstractEventLoop, str, str], asyncio.Future[StatusR
 
 
 class ClusterIdentity:
-    """The cluster to which a client keeps: the one with this ``id``, or else the first that answers.
+    """Pins a client to one cluster: the cluster with this ``id``, or by default the first that responds.
 
-    Clients that get the same object keep to the same cluster.  ``id`` is what ``matchengine cluster status`` shows.  It
-    stays empty for a cluster below library level 4.
+    Clients that share this object use the same cluster.  ``matchengine cluster status`` shows the ``id``, which is
+    empty for a cluster below library level 4.
     """
 
     def __init__(self, id: str = "") -> None:  # noqa: A002 - as that of a node

@@ -81,11 +81,13 @@ class _Bytes:
 
 
 class Client(SessionClient[bytes, bytes]):
-    """A session with a cluster that replicates any state machine: bytes in, bytes out.
+    """A client that sends commands as bytes to a cluster that replicates any state machine.
 
-    Use it with ``async with``, in one event loop.  ``addresses`` are those of one or more nodes, as
-    ``"host:port,host:port"`` or a sequence; the leader is found through any of them.  A command takes effect once,
-    whatever fails meanwhile.
+    Use it with ``async with``, in one event loop.  Each command takes effect exactly once, even across failovers.
+
+    ``addresses`` lists one or more nodes, as ``"host:port,host:port"`` or a sequence; any one is enough to find the
+    leader.  ``name`` labels the session, ``timeout_s`` limits how long a call waits, and ``window`` limits the commands
+    in flight.  ``tls`` is the directory of a certificate (``docs/security.md``).
     """
 
     def __init__(
@@ -102,7 +104,10 @@ class Client(SessionClient[bytes, bytes]):
         self._watches = ClientWatches(self._begin_watch)
 
     async def open(self) -> None:
-        """Find the leader and open the session.  A viewer gets none, and can only read."""
+        """Find the leader and open a session.  With a viewer's certificate, the client has no session and only reads.
+
+        Raises NoLeaderError after ``timeout_s``, SessionRefusedError or WrongClusterError.
+        """
         if viewer := self.channels.viewer():
             await self.nodes.meet(
                 await LeaderFinder(self.addresses, self.channels).find(self.timeout_s), self.timeout_s
@@ -114,14 +119,14 @@ class Client(SessionClient[bytes, bytes]):
             await super().open()
 
     async def close(self) -> None:
-        """End the watches, the session and the connections."""
+        """Close the watches, the session and the connections."""
         self._watches.close()
         await super().close()
 
     def check(self, command: bytes) -> None:
-        """TypeError for what is not ``bytes``, RefusedError for a command that no entry can hold.
+        """Raise TypeError if the command is not ``bytes``, and RefusedError if it is too large for a log entry.
 
-        It gets no sequence: the server would refuse it, and every later command would wait behind it.
+        The check runs before the command is numbered, because a refused number would block all later commands.
         """
         if not isinstance(command, bytes):
             raise TypeError(f"command: {type(command).__name__} is not bytes")
@@ -129,7 +134,10 @@ class Client(SessionClient[bytes, bytes]):
             raise RefusedError(f"command: {len(command)} bytes are above the limit of {MAX_COMMAND_BYTES}; split it")
 
     async def query(self, request: bytes) -> bytes:
-        """A linearizable read, from any node; RefusedError when the machine cannot answer it."""
+        """Run a linearizable query on any node, and return the machine's answer.
+
+        Raises RefusedError if the machine cannot answer, and NoLeaderError if no node responds within ``timeout_s``.
+        """
         self.session.require_open()
         message, reads = pb.QueryRequest(query=request), self._reads
         reads.timeout_s = self.timeout_s
@@ -142,10 +150,10 @@ class Client(SessionClient[bytes, bytes]):
         return response.answer
 
     async def watch(self, request: bytes) -> AsyncGenerator[bytes]:
-        """The answer to a query now, and then the newest answer whenever it has changed, through failovers.
+        """Yield the answer to a query now and whenever it changes, across failovers.
 
-        Answers may be skipped, but never go back.  It raises what :meth:`query` raises, and StoppedError when the
-        client is closed.
+        Intermediate answers may be skipped, but an older answer never follows a newer one.  Raises the same errors as
+        :meth:`query`, and StoppedError when the client is closed.
         """
         self.session.require_open()
         async with aclosing(self._watches.watch(request)) as answers:
@@ -159,9 +167,9 @@ class Client(SessionClient[bytes, bytes]):
 
 
 class MachineClient(Generic[C, R]):
-    """A session with a cluster that replicates ``machine``, a class derived from :class:`matchengine.Machine`.
+    """A typed client for a cluster that replicates ``machine``, a subclass of :class:`matchengine.Machine`.
 
-    It takes the machine's commands and returns its results; otherwise it is as :class:`Client`.
+    It sends the machine's commands and returns its results.  See :class:`Client` for the other arguments.
     """
 
     def __init__(
@@ -178,11 +186,11 @@ class MachineClient(Generic[C, R]):
         self._client = Client(addresses, name=name, timeout_s=timeout_s, window=window, tls=tls)
 
     async def open(self) -> None:
-        """Find the leader and open the session."""
+        """Find the leader and open a session; raises the same errors as :meth:`Client.open`."""
         await self._client.open()
 
     async def close(self) -> None:
-        """End the session and the connections."""
+        """Close the session and the connections."""
         await self._client.close()
 
     async def __aenter__(self) -> Self:
@@ -195,18 +203,19 @@ class MachineClient(Generic[C, R]):
         await self._client.close()
 
     async def apply(self, command: C) -> R:
-        """Have the machine execute one command, once; returns its result.
+        """Execute one command exactly once, and return its result.
 
-        RejectedError when the machine rejects the command, RefusedError when it is too large, TypeError when it is not
-        one of the machine's, and UnknownOutcomeError when no answer comes in time: it may still take effect, once.
-        MachineError when it was executed, but its result does not have the type that the machine declares.
+        Raises RejectedError if the machine rejects the command, RefusedError if it is too large, and TypeError if it is
+        not a command of this machine.  Raises UnknownOutcomeError on a timeout (the command may still take effect), and
+        MachineError if the command was executed but its result does not have the declared type.
         """
         return self._codec.result_in(await self._client.apply(self._codec.encode(command)))
 
     async def query(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """A linearizable read, from any node: ``await client.query(Store.get, "key")`` calls the method there.
+        """Run a linearizable query on any node and return its result: ``await client.query(Store.get, "key")``.
 
-        ``method`` is one of the machine's that is marked with ``@query``.  RefusedError when it raises.
+        Raises TypeError unless ``method`` is marked with ``@query``, RefusedError if the method raises, and
+        NoLeaderError if no node responds within ``timeout_s``.
         """
         request, result_in = self._codec.ask(method, *args, **kwargs)
         found: T = result_in(await self._client.query(request))
@@ -215,9 +224,9 @@ class MachineClient(Generic[C, R]):
     async def watch(
         self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs
     ) -> AsyncGenerator[T]:
-        """The result of a query now, and whenever it has changed: ``async for value in client.watch(Store.get, "k")``.
+        """Yield a query's result now and whenever it changes: ``async for value in client.watch(Store.get, "k")``.
 
-        See :meth:`Client.watch`.
+        See :meth:`Client.watch` for guarantees and errors.
         """
         request, result_in = self._codec.ask(method, *args, **kwargs)
         async with aclosing(self._client.watch(request)) as answers:

@@ -299,7 +299,7 @@ _TOO_LARGE: Final = "message larger than max"
 
 
 def may_retry(error: grpc.RpcError) -> bool:
-    """Whether the cause is temporary, not the request."""
+    """Return whether a gRPC error has a temporary cause, so that the same request may succeed later."""
     return error.code() in _RETRY and not _is_too_large(error)
 
 

@@ -210,9 +210,9 @@ _FAMILIES: Final = ((socket.AF_INET, "ipv4"), (socket.AF_INET6, "ipv6"))
 
 
 def channel_target(target: str) -> str:
-    """The gRPC target for all of :func:`parse_addresses`, with resolved names.
+    """Return one gRPC target for all addresses in ``"host:port,host:port"``, with host names resolved.
 
-    Raises ValueError for a malformed address, for an unknown name, and if neither IPv4 nor IPv6 reaches all.
+    Raises ValueError for a malformed address or an unknown name, or if neither IPv4 nor IPv6 reaches all addresses.
     """
     found = [_resolve(address) for address in parse_addresses(target)]
     for family, scheme in _FAMILIES:
@@ -222,7 +222,7 @@ def channel_target(target: str) -> str:
 
 
 def leader_options(service: str) -> tuple[tuple[str, str], ...]:
-    """Options for a channel that sends requests only to nodes where ``service`` is healthy."""
+    """Return the options for a channel that sends requests only to nodes where ``service`` is healthy."""
     config = {"loadBalancingConfig": [{"round_robin": {}}], "healthCheckConfig": {"serviceName": service}}
     return (("grpc.service_config", json.dumps(config)),)
 

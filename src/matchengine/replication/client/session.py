@@ -445,12 +445,12 @@ class _Stream(Generic[C, A]):
 
 
 class SessionClient(Generic[C, A]):
-    """What all clients share: addresses, channels, one session, and its life.
+    """The base class of clients that have a session.
 
-    Use it as an async context manager, or call :meth:`open` and :meth:`close`.  ``addresses`` is
-    ``"host:port,…"`` or a sequence; one that answers is enough.  ``window`` bounds the commands
-    in flight, ``timeout_s`` how long a call waits, or how long nothing may come of a long answer.
-    ``tls`` is the directory of a certificate (``docs/security.md``), ``cluster`` the one to which the client keeps.
+    Use it with ``async with``, or call :meth:`open` and :meth:`close`.  ``addresses`` is ``"host:port,…"`` or a
+    sequence; one reachable node is enough.  ``window`` limits the commands in flight.  ``timeout_s`` limits how long a
+    call waits for a response, or for its next slice.  ``tls`` is the directory of a certificate (``docs/security.md``),
+    and ``cluster`` pins the client to one cluster.
     """
 
     def __init__(
@@ -473,11 +473,11 @@ class SessionClient(Generic[C, A]):
         self.session = ClientSession(wire, self.nodes, name=name, window=window, new_stream=new_stream)
 
     async def open(self) -> None:
-        """Find the leader and open the session."""
+        """Find the leader and open the session; raises NoLeaderError, SessionRefusedError or WrongClusterError."""
         await self.session.open(self.timeout_s)
 
     async def close(self) -> None:
-        """End the session and the connections."""
+        """Close the session and the connections.  Commands in flight fail with StoppedError."""
         try:
             await self.session.close()
         finally:
@@ -497,18 +497,18 @@ class SessionClient(Generic[C, A]):
         await self.close()
 
     def check(self, command: C) -> None:
-        """Raise what is to be raised for a command that cannot be sent; it gets no sequence."""
+        """Raise an error if the command cannot be sent.  Called before the command gets a sequence number."""
 
     async def submit(self, command: C) -> asyncio.Future[A]:
-        """Queue one command as soon as the window has room; the future gets its answer."""
+        """Wait for room in the window, queue one command, and return a future for its response."""
         self.check(command)
         return await self.session.submit(command)
 
     async def apply(self, command: C) -> A:
-        """One command, its answer awaited.
+        """Send one command and return its response.
 
-        UnknownOutcomeError when nothing of the answer comes for ``timeout_s``: the session keeps trying, so the
-        command may still take effect, once.
+        Raises UnknownOutcomeError if no part of the response arrives for ``timeout_s``.  The session keeps retrying, so
+        the command may still take effect once.
         """
         self.check(command)
         clock = asyncio.get_running_loop().time
@@ -523,9 +523,9 @@ class SessionClient(Generic[C, A]):
             raise self._no_answer() from None
 
     async def slices(self, command: C) -> AsyncIterator[A]:
-        """One command, its answer in slices as they come; a small answer is one slice.
+        """Send one command and yield its response in slices as they arrive; a small response is a single slice.
 
-        UnknownOutcomeError as from :meth:`apply`.
+        Raises UnknownOutcomeError like :meth:`apply`.
         """
         self.check(command)
         queue: asyncio.Queue[Any] = asyncio.Queue()

@@ -92,13 +92,12 @@ class LogFigures(msgspec.Struct, frozen=True):
 
 
 class EngineStatus(ServerStatus, frozen=True, kw_only=True):
-    """The status of a server, with what its backend adds.
+    """A server's status, with additional figures from its backend.
 
-    ``fsync_us`` is the median of the last log syncs, ``terms_seen`` the number of terms since the start.
-    ``last_contact_ms`` is the time since the last message from a leader: 0 on the leader, None if there was none.
-    ``syncs`` has the durations of all log syncs, ``peers`` the leader's view of its followers, and ``durable_index``
-    the last entry on this server's disk; only the backend ``matchengine`` knows them.  It also has ``log`` and
-    ``traffic``, if the node has a metrics port.
+    ``fsync_us`` is the median duration of recent log syncs, and ``terms_seen`` the number of terms since the start.
+    ``last_contact_ms`` is the time since the last message from a leader: 0 on the leader, None if there was none.  Only
+    the backend ``matchengine`` reports ``syncs`` (the durations of all log syncs), ``peers`` (the leader's view of its
+    followers), ``durable_index`` (the last entry on disk) and, with a metrics port, ``log`` and ``traffic``.
     """
 
     address: str

@@ -40,13 +40,13 @@ _SHOWN: Final = 40
 
 
 class Levels(msgspec.Struct, frozen=True):
-    """A pair of levels: the library's and the machine's."""
+    """A pair of feature levels: one for the library and one for the state machine."""
 
     library: int = 0
     machine: int = 0
 
     def covers(self, other: Levels) -> bool:
-        """Whether a version with these newest levels can execute everything at ``other``."""
+        """Return whether both levels are at least as high as the levels of ``other``."""
         return self.library >= other.library and self.machine >= other.machine
 
     @classmethod
@@ -60,11 +60,11 @@ class Levels(msgspec.Struct, frozen=True):
         return cls(*map(int, parts))
 
     def joined(self, other: Levels) -> Levels:
-        """The higher level of each kind."""
+        """Return the higher library level and the higher machine level of the two pairs."""
         return Levels(max(self.library, other.library), max(self.machine, other.machine))
 
     def common(self, other: Levels) -> Levels:
-        """The lower level of each kind, which two versions can both execute."""
+        """Return the lower library level and the lower machine level, which both versions can execute."""
         return Levels(min(self.library, other.library), min(self.machine, other.machine))
 
     def __str__(self) -> str:

@@ -52,47 +52,46 @@ def ordered_json(value: object) -> bytes:
 
 
 def query(method: F) -> F:
-    """Mark a method of a :class:`Machine` as a read: clients may call it, and it must not change the state."""
+    """Mark a :class:`Machine` method as a query that clients may call.  The method must not change the state."""
     method.__dict__["is_query"] = True
     return method
 
 
 class Machine(msgspec.Struct, Generic[C, R], eq=False):
-    """A replicated object: its annotated fields are the state, and :meth:`execute` changes them by one command.
+    """A replicated object whose annotated fields are its state, and whose :meth:`execute` applies one command.
 
-    ``class Counter(Machine[int, int])`` takes numbers and answers with numbers.  Commands, results and fields may be of
-    any type that msgspec encodes as JSON: numbers, strings, lists, dicts, dataclasses, ``msgspec.Struct``.  Floats have
-    to be finite, because JSON has no others.  A ``Decimal`` in a command may be NaN or infinite: reject it, because
-    comparing it raises.  Every node creates the machine with the same arguments.  What holds for a
-    :class:`matchengine.StateMachine` holds here: no clock, no random numbers, no dependence on the order of a set.
+    ``class Counter(Machine[int, int])`` takes integers as commands and returns integers.  Commands, results and fields
+    may have any type that msgspec encodes as JSON: numbers, strings, lists, dicts, dataclasses, ``msgspec.Struct``.
+    Floats must be finite.  A ``Decimal`` in a command may be NaN or infinite: reject such values, because comparing
+    them can raise.  Create the machine with the same arguments on every node.  Like any
+    :class:`matchengine.StateMachine`, it must not depend on a clock, random numbers or the order of a set.
     """
 
     def execute(self, command: C, /) -> R:
-        """Change the state by one command and return its result, within milliseconds.
+        """Apply one command to the state and return its result, within milliseconds.
 
-        Raise :class:`matchengine.RejectedError`, before anything is changed, to reject the command.  Any other
-        exception stops every node.  Bytes that are not a command never come here: the client gets a RejectedError.
+        To reject the command, raise :class:`matchengine.RejectedError` before changing anything.  Any other exception
+        stops every node.  Malformed commands never reach this method: their client raises RejectedError.
         """
         raise NotImplementedError
 
     @property
     def entry(self) -> Entry:
-        """The entry that is being executed: its time (``appended_at``), ``index``, ``client`` and feature ``level``.
+        """The log entry being executed, with its time (``appended_at``), ``index``, ``client`` and feature ``level``.
 
-        From library level 2 on, several commands may have the same index, so it is not unique.  Raises LookupError
-        outside of :meth:`execute`.
+        From library level 2 on, several commands may share an index.  Raises LookupError outside :meth:`execute`.
         """
         return _ENTRY.get()
 
     @query
     def copy(self) -> Self:
-        """The whole state, as a query; for a large one, write queries that return what is needed."""
+        """Return a copy of the whole state.  This is a query; for a large state, write narrower queries."""
         return deepcopy(self)
 
     # --- StateMachine ----------------------------------------------------------------------
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
-        """See :class:`matchengine.StateMachine`."""
+        """Call :meth:`execute` for each entry and return the encoded results; see :class:`matchengine.StateMachine`."""
         return [self._answer(entry) for entry in entries]
 
     def _answer(self, entry: Entry) -> bytes:
@@ -113,18 +112,18 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
             _ENTRY.reset(token)
 
     def snapshot(self) -> Iterator[bytes]:
-        """All fields.  A machine whose fields msgspec cannot encode overrides this, :meth:`restore` and the hash.
+        """Return all fields as chunks of JSON; raises MachineError, naming the field, if one would not restore equal.
 
-        Raises MachineError, which names the field, for a state that would not come back equal.
+        If msgspec cannot encode your fields, override this method, :meth:`restore` and :meth:`state_hash`.
         """
         data = codec_of(type(self)).snapshot_of(self)
         return (data[start : start + _CHUNK_BYTES] for start in range(0, len(data), _CHUNK_BYTES))
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Take all fields from a snapshot; one that the snapshot's older version did not have gets its default.
+        """Load all fields from a snapshot.  Fields that an older snapshot lacks get their defaults.
 
-        A field that a newer version has added is left out, as it is when this version executes the commands itself, and
-        the node logs that.  Raises ValueError for a snapshot that does not fit in any other way.
+        Fields that a newer version added are ignored, as if this version had executed the commands, and the node logs
+        them.  Raises ValueError if the snapshot does not fit in any other way.
         """
         codec, data = codec_of(type(self)), b"".join(chunks)
         try:
@@ -138,11 +137,11 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
             setattr(self, name, getattr(restored, name))
 
     def state_hash(self) -> bytes:
-        """See :class:`matchengine.Hashable`."""
+        """Return the SHA-256 digest of the state; see :class:`matchengine.Hashable`."""
         return sha256(ordered_json(self)).digest()
 
     def query(self, request: bytes) -> bytes:
-        """See :class:`matchengine.Queryable`; calls the method that ``request`` names."""
+        """Call the query that ``request`` names, and return its encoded result; see :class:`matchengine.Queryable`."""
         return codec_of(type(self)).answer_query(self, request)
 
 

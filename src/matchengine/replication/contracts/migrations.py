@@ -15,10 +15,10 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 def migration(method: F) -> F:
-    """Mark a class method of a :class:`Machine` that converts a command or the state of an earlier version.
+    """Mark a :class:`Machine` class method that converts a command or the state of an earlier version.
 
-    Its one parameter has the earlier class as its type.  It returns ``Self`` for a state, and otherwise a command.  It
-    is called for what the present classes cannot read completely, and must be deterministic.
+    Annotate its only parameter with the earlier class.  It returns ``Self`` for a state, and otherwise a command.  It
+    is called for data that the current classes cannot read completely, and must be deterministic.
     """
     getattr(method, "__func__", method).__dict__["is_migration"] = True
     return method

@@ -26,28 +26,26 @@ class StateMachine(Protocol):
     """
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
-        """Process committed commands in order and return one answer for each.
+        """Execute committed commands in order, and return one answer for each.
 
-        Entries have type COMMAND and indexes that never fall.  From library level 2 on, commands
-        of client sessions that came in one entry of the log have the same index.  Bytes that
-        cannot be understood are answered with a deterministic reject of the machine's own
-        making; the only exception that may leave is :class:`NewerVersionError`.  Any
-        exception, and any other result, stops the node; see :func:`answers_of`.
+        Entries have type COMMAND, and their indexes never decrease.  From library level 2 on, session commands that
+        share a log entry have the same index.  Answer malformed bytes with a deterministic rejection of your own, and
+        raise nothing but :class:`NewerVersionError`.  Any exception or invalid return value stops the node.
         """
         ...
 
     def snapshot(self) -> Iterator[bytes]:
-        """Freeze the state and return its bytes in chunks of at most about 1 MiB.
+        """Capture the state and return its bytes in chunks of at most about 1 MiB.
 
-        The call itself takes the copy; the iterator is drained later, on another thread,
-        while ``apply`` goes on, or ``restore`` replaces the state.
+        The call itself must take the copy: another thread consumes the iterator later, while ``apply`` continues or
+        ``restore`` replaces the state.
         """
         ...
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        """Replace the whole state by a snapshot's; the chunk bounds are arbitrary.
+        """Replace the whole state with a snapshot, whose chunks may be split at any byte.
 
-        May raise ``ValueError`` for bytes that are not a snapshot; the node then stops.
+        May raise ``ValueError`` if the bytes are not a snapshot, which stops the node.
         """
         ...
 
@@ -66,14 +64,14 @@ class Execution(Protocol):
 
 @runtime_checkable
 class Interruptible(Protocol):
-    """A state machine that can execute one command in steps, so that a large one does not hold the node's thread.
+    """A state machine that can execute a command in steps, so that a large command does not block the node's thread.
 
-    Between two steps the node serves its network but calls no other method of the machine: the state may be
-    half-way through the command.  After a command that was not finished, the only call that may follow is ``restore``.
+    Between steps, the node serves its network but calls no other method of the machine, so the state may be
+    inconsistent.  If a command is abandoned, the only call that may follow is ``restore``.
     """
 
     def begin(self, entry: Entry) -> Execution:
-        """Begin to execute one committed command; the rules for errors are those of ``apply``."""
+        """Start one committed command and return its execution.  The rules for errors are the same as for ``apply``."""
         ...
 
 
@@ -104,10 +102,10 @@ class Expanding(Protocol):
 
 @runtime_checkable
 class Leveled(Protocol):
-    """A state machine whose commands differ between versions of its program.
+    """A state machine whose behaviour differs between versions of its program.
 
-    ``apply`` finds the cluster's level for the machine in ``entry.level`` and must behave at each level as the
-    first version with that level did.
+    ``entry.level`` is the cluster's machine level.  At each level, ``apply`` must behave exactly like the version that
+    introduced that level.
     """
 
     @property
@@ -139,7 +137,7 @@ class Hashable(Protocol):
     """A state machine whose replicas can be compared by a digest."""
 
     def state_hash(self) -> bytes:
-        """A digest of the state: equal on all replicas at the same log index."""
+        """Return a digest of the state, which must be equal on all replicas at the same log index."""
         ...
 
 
@@ -192,7 +190,7 @@ def require_machine(machine: object) -> None:
 def require_plain_function(owner: type, name: str, method: object) -> None:
     """Raise TypeError for a coroutine function: a node does not await the methods of its machine."""
     if inspect.iscoroutinefunction(method):
-        raise TypeError(f"machine: {owner.__name__}.{name} is a coroutine function; it must be a plain one")
+        raise TypeError(f"machine: {owner.__name__}.{name} is a coroutine function; define it without async")
 
 
 def answers_of(machine: StateMachine, entries: Sequence[Entry]) -> Sequence[bytes]:

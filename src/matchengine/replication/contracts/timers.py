@@ -16,13 +16,14 @@ Alarm: TypeAlias = tuple[int, bytes]
 
 
 def timer(method: F) -> F:
-    """Mark a method of a :class:`Machine` that returns a time and the command to apply then, or None.
+    """Mark a :class:`Machine` method as a timer, which returns a time and the command to apply then, or None.
 
-    The time is in nanoseconds since the Unix epoch, as ``entry.appended_at``.  Only the leader calls the method, which
-    must not change the state.  The command may come late or twice, so ``execute`` has to check the time itself.
+    The time is in nanoseconds since the Unix epoch, like ``entry.appended_at``.  Only the leader calls the method,
+    which must not change the state.  The command may arrive late or twice, so ``execute`` must check the time itself.
+    Raises TypeError for an ``async`` method.
     """
     if inspect.iscoroutinefunction(method):
-        raise TypeError(f"timer: {method.__qualname__} is a coroutine function; it must be a plain one")
+        raise TypeError(f"timer: {method.__qualname__} is a coroutine function; define it without async")
     method.__dict__["is_timer"] = True
     return method
 

@@ -134,13 +134,12 @@ class Group:
     # --- proposals and members -------------------------------------------------------------
 
     def propose(self, data: bytes, extensions: bytes = b"") -> asyncio.Future[Outcome]:
-        """Replicate one command (at most ``MAX_ENTRY_BYTES``); the future gets its index and result.
+        """Replicate one command of up to ``MAX_ENTRY_BYTES``, and return a future for its index and result.
 
-        ``extensions`` travel with the entry and mean nothing to this library, as in HashiCorp's Raft.
-        The future raises NotLeaderError, BusyError, RefusedError or StoppedError if the command was not executed, and
-        UnknownOutcomeError if it may still take effect.
-
-        The call itself raises RefusedError for a machine with sessions, such as that of a :class:`matchengine.Node`.
+        ``extensions`` are opaque bytes that are stored with the entry, as in HashiCorp Raft.  The future raises
+        NotLeaderError, BusyError, RefusedError or StoppedError if the command was not executed, and UnknownOutcomeError
+        if it may still take effect.  The call itself raises RefusedError if the machine uses sessions, as it does in a
+        :class:`matchengine.Node`.
         """
         if isinstance(self.machine, SessionMachine):
             raise RefusedError(
@@ -152,29 +151,29 @@ class Group:
     def propose_envelope(self, envelope: bytes, extensions: bytes = b"") -> asyncio.Future[Outcome]:
         """Replicate an entry of :mod:`matchengine.replication.sessions.envelopes`; for the library's own services.
 
-        The result is the session table's answer, whose status the caller checks.  The future raises as that of
-        :meth:`propose`.
+        Returns a future for the session table's answer, whose status the caller must check.  See :meth:`propose` for
+        errors.
         """
         self._send_waiting()
         return _future_of(lambda done: self._propose(envelope, done, extensions))
 
     def propose_command(self, command: SessionCommand) -> asyncio.Future[Outcome]:
-        """Replicate one command of a client session; the future gets its own answer, or an error as in :meth:`propose`.
+        """Replicate one command of a client session, and return a future for its answer; see :meth:`propose`.
 
-        Small commands of many sessions may share an entry.  Those of one session keep the order of the calls, and no
-        entry that :meth:`propose_envelope` or :meth:`barrier` appends later overtakes them.
+        Small commands of many sessions may share an entry.  A session's commands stay in call order, and later calls of
+        :meth:`propose_envelope` or :meth:`barrier` never overtake them.
         """
         return _future_of(lambda done: self.commands.propose(command, done))
 
     async def barrier(self) -> Index:
-        """Wait until everything proposed before has been applied here; returns the index."""
+        """Wait until this node has applied all earlier proposals, and return the index."""
         self._send_waiting()
         return await self._index(lambda done: self._with_stamp(lambda: self.backend.replica.barrier(done), done))
 
     async def change_membership(self, change: ChangeMembership) -> Index:
-        """Add, demote or remove one server; returns the index of the new configuration.
+        """Add, demote or remove one server, and return the index of the new configuration.
 
-        RefusedError when a server to be added says that it is too old for the cluster's feature level.
+        Raises RefusedError if a new server's version is too old for the cluster's feature level.
         """
         self._send_waiting()
         return await self.feature_levels.change_membership(
@@ -182,7 +181,7 @@ class Group:
         )
 
     async def transfer_leadership(self, target: str | None = None) -> None:
-        """Hand leadership to ``target``, or to the voter that is furthest ahead."""
+        """Transfer leadership to ``target``, or by default to the most up-to-date voter."""
         self._send_waiting()
         await self._index(lambda done: self.backend.replica.transfer_leadership(target, done))
 
@@ -225,15 +224,15 @@ class Group:
         return await self._index(lambda done: self.backend.replica.wait_beyond(index, done))
 
     async def confirm_read_index(self) -> Index:
-        """Leader only: an index from which reads are linearizable, confirmed by a quorum."""
+        """Return an index, confirmed by a quorum, from which reads are linearizable.  Only the leader can do this."""
         return await self._index(lambda done: self.backend.replica.read_index(done))  # noqa: PLW0108 - none before open
 
     async def ask_read_index(self, leader_address: str) -> Index:
-        """See :class:`ingress.contracts.ReadSource`."""
+        """Request a read index from the leader at this address, and return it."""
         return await self._reader.read_index(leader_address)
 
     async def reach(self, index: Index) -> None:
-        """See :class:`ingress.contracts.ReadSource`."""
+        """Wait until this node has applied ``index``."""
         await self._copied.wait()
         await self._index(lambda done: self.backend.replica.wait_applied(index, done))
 
@@ -273,16 +272,16 @@ class Group:
     # --- status ----------------------------------------------------------------------------
 
     async def status(self) -> EngineStatus:
-        """The current status of this node."""
+        """Return this node's current status."""
         return await self._ask(self.backend.status)
 
     def on_leadership(self, callback: Callable[[bool], None]) -> None:
-        """Call ``callback(leading)`` whenever this node starts or ceases to lead."""
+        """Register ``callback(leading)`` to be called whenever this node gains or loses leadership."""
         self._watchers.append(callback)
 
     @property
     def is_leader(self) -> bool:
-        """Whether this node leads, as far as it knows."""
+        """Whether this node is the leader, as far as it knows."""
         return self._leading
 
     @property
@@ -297,17 +296,17 @@ class Group:
 
     @property
     def leader_id(self) -> str:
-        """Id of the known leader, or ``""``."""
+        """The leader's id, or ``""`` if no leader is known."""
         return self.backend.replica.soft_state.leader_id if self.has_opened else ""
 
     @property
     def leader_address(self) -> str:
-        """Address of the known leader, or ``""``."""
+        """The leader's address, or ``""`` if no leader is known."""
         return self.backend.replica.soft_state.leader_address if self.has_opened else ""
 
     @property
     def applied(self) -> Index:
-        """Index of the newest entry that :attr:`machine` has passed."""
+        """The index of the last entry that was applied to :attr:`machine`."""
         return self.backend.replica.applied
 
     @property

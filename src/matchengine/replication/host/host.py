@@ -65,22 +65,22 @@ class Host:
         self._left, self._stopped = asyncio.Event(), asyncio.Event()
 
     def run_until_stopped(self, work: Coroutine[Any, Any, None]) -> None:
-        """Run ``work`` beside the node, for a service; it is cancelled when the node stops."""
+        """Run a service's ``work`` as a background task, which is cancelled when the node stops."""
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
     def add_endpoint(self, endpoint: Endpoint) -> None:
-        """Listen on ``endpoint`` as well, from the node's start to its end; for services, before the start."""
+        """Add an endpoint that listens for as long as the node runs.  Services must call this before the start."""
         self._endpoints.append(endpoint)
 
     # --- start -----------------------------------------------------------------------------
 
     async def start(self) -> None:
-        """Bind the ports, open the data directory, and take part in the cluster.
+        """Bind the ports, open the data directory, and join the cluster.  A node can start only once.
 
-        Raises StorageError (directory unusable), OSError (address unusable), or what stopped the node meanwhile.
-        A node starts once: StoppedError for the second time.
+        Raises StorageError if the directory is unusable, OSError if an address is unusable, StoppedError on a second
+        call, or the error that stopped the node while it was starting.
         """
         if self._was_started:
             raise StoppedError(
@@ -138,21 +138,21 @@ class Host:
     # --- stop ------------------------------------------------------------------------------
 
     async def stop(self, *, has_clients: bool = True) -> None:
-        """Hand leadership over if possible, then stop; does nothing if the node does not run.
+        """Transfer leadership if possible, then stop.  Does nothing if the node is not running.
 
-        Without ``has_clients``, it does not take the tenth of a second in which it sends clients to other nodes.
+        ``has_clients=False`` skips the tenth of a second in which the node redirects its clients to other nodes.
         """
         if self.group.has_opened:
             await asyncio.shield(self._begin_to_stop(0 if has_clients else None))
 
     async def shutdown(self, linger_s: float) -> None:
-        """Like :meth:`stop`, but the services run for another ``linger_s``; returns when Raft has ended."""
+        """Stop like :meth:`stop`, but keep the services running for ``linger_s``; returns once Raft has stopped."""
         if self.group.has_opened:
             self._begin_to_stop(linger_s)
             await self._left.wait()
 
     async def wait_stopped(self) -> None:
-        """Return when the node has stopped; raises the error that stopped it, if one did."""
+        """Wait until the node has stopped, and raise the error that stopped it, if any."""
         await self._stopped.wait()
         if self._failure is not None:
             raise self._failure

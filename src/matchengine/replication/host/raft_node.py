@@ -46,10 +46,10 @@ def _property(part: str, original: Any) -> Any:
 
 
 class RaftNode(compat.OldRaftNodeMembers):
-    """One server of a cluster that replicates ``machine``.
+    """The low-level server that replicates ``machine``. gRPC services receive it; most programs use ``Node``.
 
-    All methods belong to the event loop that called :meth:`start`.  A fatal error (a failing
-    disk, an exception from the state machine) stops the node; :meth:`wait_stopped` raises it.
+    Call all methods from the event loop that called :meth:`start`.  A fatal error, such as a disk failure or an
+    exception from the state machine, stops the node, and :meth:`wait_stopped` raises it.
     """
 
     def __init__(self, config: NodeConfig, machine: StateMachine, services: Sequence[AddServices] = ()) -> None:
@@ -59,14 +59,14 @@ class RaftNode(compat.OldRaftNodeMembers):
         self._host = Host(config, machine, lambda server: [add(self, server) for add in services])
         # These two are for the package's own services.
         self.group, self.admission = self._host.group, self._host.admission
-        #: The node's certificate, and whom it trusts; None without TLS.
+        #: The node's certificate, and the authorities that it trusts; None without TLS.
         self.tls = self._host.tls
-        #: What the cluster's members can execute; see ``docs/levels.md``.
+        #: The feature levels of the cluster and its members; see ``docs/levels.md``.
         self.feature_levels = self.group.feature_levels
-        #: None without a metrics port.
+        #: The measurements for the metrics; None without a metrics port.
         self.measurements = self.group.measurements
         self.metrics: list[Metric] = []
-        #: Quotas that hold for gRPC and for other endpoints together.
+        #: Quotas that gRPC and the other endpoints share.
         self.session_limit = self.admission.sessions
         self.request_memory = self.admission.memory
 
@@ -102,14 +102,14 @@ class RaftNode(compat.OldRaftNodeMembers):
     machine_is_readable: bool = _property("group", Group.machine_is_readable)
 
     def add_metric(self, name: str, text: str, read: ReadMetric, label: str = "") -> None:
-        """Show a number of a service in the node's metrics; see :class:`host.measurements.Metric`."""
+        """Add a metric ``matchengine_<name>`` with the help ``text``; the node calls ``read()`` on each scrape."""
         self.metrics.append(Metric(name, text, read, label))
 
     # --- pauses of the group, within the calling client's quota ----------------------------
     # A client keeps its turn until the work has ended: otherwise short deadlines would get around the quota.
 
     async def snapshot(self) -> Index:
-        """Take a snapshot now; returns its index.  NothingNewError when nothing was applied since the last."""
+        """Take a snapshot and return its index; raises NothingNewError if nothing was applied since the last one."""
         async with self.admission.snapshots.turn() as turn:
             began = time.monotonic()
             try:
@@ -118,16 +118,16 @@ class RaftNode(compat.OldRaftNodeMembers):
                 turn.spend_on_snapshot(time.monotonic() - began)
 
     async def examine(self, look: Callable[[], T]) -> tuple[Index, T]:
-        """The applied index, and ``look()`` of :attr:`machine` at that index.
+        """Run ``look()``, a slow read of :attr:`machine`, on a thread; return the applied index and the result.
 
-        For what takes long: it runs on a thread, and entries wait meanwhile.  Raises BusyError while the machine
-        is being replaced by a snapshot, and for a client that has done so too much.
+        Entries wait until it returns.  Raises BusyError while the machine is being restored from a snapshot, or if the
+        calling client has used up its quota of pauses.
         """
         async with self.admission.pauses.turn() as turn:
             return await self.group.examine(turn.timed(look))
 
     async def examine_copy(self, copy: Callable[[], Callable[[], T]]) -> tuple[Index, T]:
-        """As :meth:`examine`; entries and reads wait for ``copy()``, but not for the function that it returns."""
+        """Work like :meth:`examine`, but pause only for ``copy()``, and then run the function that it returns."""
         async with self.admission.pauses.turn() as turn:
             timed_copy = turn.timed(copy, is_copy=True)
             return await self.group.examine_copy(lambda: turn.timed(timed_copy()))

@@ -6,7 +6,7 @@ from matchengine.errors import MatchEngineError
 
 
 class InvalidArgumentError(MatchEngineError):
-    """A request breaks a rule; the text names the field, the value and the rule."""
+    """A request is invalid; the message names the field, the value and the rule."""
 
 
 class NotFoundError(MatchEngineError):

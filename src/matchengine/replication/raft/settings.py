@@ -8,19 +8,19 @@ from matchengine.replication.raft.types import MAX_ENTRY_BYTES, ServerId
 
 
 class Timing(msgspec.Struct, frozen=True):
-    """Timeouts in milliseconds; those for elections are drawn at random from [t, 2t)."""
+    """Raft's timeouts in milliseconds.  An election timeout t is randomized within [t, 2t)."""
 
     name: str
     #: The time between two calls of ``tick()``.
     tick_ms: int
     heartbeat_interval_ms: int
-    #: A follower stands for election after this time without a leader, and a candidate again after the next one.
+    #: A follower starts an election after this time without a leader; a candidate retries after election_timeout_ms.
     heartbeat_timeout_ms: int
     election_timeout_ms: int
-    #: A leader steps down if a majority has not answered for so long.  Not above the heartbeat timeout, so that it is
-    #: gone when its followers elect another one.
+    #: A leader steps down after this time without responses from a majority.  At most the heartbeat timeout, so that
+    #: it steps down before its followers elect a new leader.
     leader_lease_timeout_ms: int
-    #: A new commit index is sent after this time, if no entries carry it before.
+    #: A new commit index is sent after this time, unless entries carry it sooner.
     commit_interval_ms: int
 
 
@@ -52,7 +52,7 @@ class Ticks(msgspec.Struct, frozen=True):
 
 #: For clusters on one machine or one local network.
 FAST = Timing("fast", 10, 40, 200, 200, 200, 10)
-#: HashiCorp Raft's defaults, for slow disks or networks, and for clusters with Go programs that have them.
+#: HashiCorp Raft's defaults, for slow disks or networks, and for clusters with Go programs that use them.
 HASHICORP = Timing("hashicorp", 10, 100, 1000, 1000, 500, 50)
 PROFILES = {FAST.name: FAST, HASHICORP.name: HASHICORP}
 

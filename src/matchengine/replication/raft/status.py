@@ -29,9 +29,9 @@ class PeerStatus(msgspec.Struct, frozen=True):
 
 
 class ServerStatus(msgspec.Struct, frozen=True, kw_only=True):
-    """One server's standing, as every backend tells it.
+    """The status of one server, as every backend reports it.
 
-    ``applied_index`` is the newest index that the state machine has passed.
+    ``applied_index`` is the index of the last entry that was applied to the state machine.
     """
 
     id: ServerId

@@ -52,12 +52,12 @@ class Role(IntEnum):
 
 
 class Entry(msgspec.Struct, frozen=True, gc=False):
-    """One slot of the replicated log.
+    """One entry of the replicated log.
 
-    ``data`` and ``extensions`` are opaque.  ``appended_at`` is the leader's wall clock when it appended the entry (0:
-    none); it is for the state machine and plays no part in the protocol.  ``level`` is the cluster's feature level for
-    the state machine at this entry, and ``client`` the client name of the session that sent the command.  Both are set
-    when the entry is executed, and neither stored nor sent.
+    ``data`` and ``extensions`` are opaque.  ``appended_at`` is the leader's wall clock when it appended the entry, in
+    nanoseconds since the epoch, or 0; only the state machine uses it.  ``level`` is the cluster's machine level at this
+    entry, and ``client`` is the name of the session that sent the command.  These two fields are set when the entry is
+    executed, and are neither stored nor sent.
     """
 
     index: Index

@@ -19,8 +19,8 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
     """A snapshot is due after ``entries`` applied entries or ``bytes`` applied bytes, whichever comes first.
 
     ``entries`` is HashiCorp Raft's SnapshotThreshold.  ``bytes`` bounds disk usage, memory and restart time when
-    entries are large.  It grows with the state: to twice the size of the last snapshot, and at most fourfold.
-    ``head_start`` is the part of both, below 1, that counts as applied after a start or a restore.
+    entries are large; for a large state it rises to twice the last snapshot's size, but at most fourfold.
+    ``head_start`` is the fraction of both thresholds, below 1, that counts as applied after a start or a restore.
     """
 
     entries: int = 8192
@@ -36,11 +36,11 @@ class SnapshotPolicy(msgspec.Struct, frozen=True):
             raise ValueError(f"snapshot.head_start: {self.head_start} is not from 0 to below 1")
 
     def bytes_after(self, snapshot_bytes: int) -> int:
-        """After how many applied bytes a snapshot is due, if the last one had this size."""
+        """Return the number of applied bytes after which a snapshot is due, given the size of the last snapshot."""
         return min(max(self.bytes, _LOG_PER_SNAPSHOT * snapshot_bytes), _MAX_GROWTH * self.bytes)
 
     def staggered(self, server_id: ServerId) -> SnapshotPolicy:
-        """The policy of one replica, with a head start below a half that depends on its id.
+        """Return this policy with a head start below 0.5 that depends on the server's id.
 
         Otherwise all replicas would take their snapshots at the same moment.
         """

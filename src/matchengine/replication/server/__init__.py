@@ -28,7 +28,10 @@ _TRANSPORT: Final = raft_transport_pb2.DESCRIPTOR.services_by_name["RaftTranspor
 
 
 def serve(*application: AddServices) -> AddServices:
-    """A group of groups: ``application``'s services, whose health follows leadership, and every node's own."""
+    """Combine the ``application`` service groups with the core services that every node has, into one group.
+
+    The application's services report healthy only on the leader.
+    """
 
     def add(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
         names = [name for group in application for name in group(node, server)]
@@ -46,7 +49,7 @@ def serve(*application: AddServices) -> AddServices:
 
 
 def machine_services(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
-    """Sessions and Machine, for any state machine inside a SessionMachine."""
+    """Add the Sessions and Machine services for a state machine in a SessionMachine, and return their names."""
     checked = strict(server)
     return (*add_sessions(node, checked), *_add_machine(node, checked))
 

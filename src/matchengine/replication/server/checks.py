@@ -43,10 +43,10 @@ def check_numbering(session_id: int, sequence: int, acknowledged: int) -> None:
 
 
 async def require_level(node: RaftNode, what: str, *, library: int = 0, machine: int = 0) -> None:
-    """Raise RefusedError unless the cluster's feature level has ``what``, a noun that clients read.
+    """Raise RefusedError unless the cluster has reached these levels; ``what`` names the feature in the message.
 
-    A node that does not lead may know an older level than the one in force, so it raises NotLeaderError instead, and
-    its client asks the leader.  A new leader may not have applied its log yet, so it does that first.
+    A follower may know an outdated level, so it raises NotLeaderError instead, and the client asks the leader.  A new
+    leader applies its log before it decides.
     """
     needed, active = Levels(library, machine), node.feature_levels.active
     if active is not None and active.covers(needed):

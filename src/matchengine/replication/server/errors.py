@@ -120,9 +120,10 @@ def unary(
 def retriable(
     method: Callable[[S, Q], Awaitable[R]],
 ) -> Callable[[S, Q, grpc.aio.ServicerContext[Q, R]], Coroutine[Any, Any, R]]:
-    """Like :func:`server.errors.unary`, but an unknown outcome and BusyError are UNAVAILABLE, too.
+    """Wrap a unary handler so that library errors become gRPC statuses, and clients retry the temporary errors.
 
-    For requests that may take effect twice; any other belongs in a session.
+    UnknownOutcomeError and BusyError become UNAVAILABLE.  Use it only for requests that are safe to execute twice; send
+    other requests in a session.
     """
 
     @wraps(method)

@@ -1,8 +1,8 @@
-"""A simulator of the whole system: nodes, disks, network, clocks, clients and operators out of one seed.
+"""A simulator of the whole system: nodes, disks, network, clocks, clients and operators, all driven by one seed.
 
 It runs the program's own code (core, storage, node logic, sessions, state machine, the client's session logic and the
-wire format) in one thread, breaks everything around it, and checks the rules of Raft, of sessions and of reads after
-every step.  A state machine of your own is simulated by a :class:`Workload`::
+wire format) in one thread, injects faults around it, and checks the invariants of Raft, sessions and reads after
+every step.  To simulate your own state machine, write a :class:`Workload`::
 
     result = run(Plan(seed=7, nodes=3), MyWorkload())
     if result.failure:

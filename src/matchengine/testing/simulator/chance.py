@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 class Chance:
-    """A stream of chance, named by ``parts``."""
+    """A reproducible stream of random numbers, seeded by ``parts``."""
 
     __slots__ = ("random",)
 
@@ -26,23 +26,23 @@ class Chance:
         self.random = random.Random(int.from_bytes(digest[:8], "big")).random
 
     def randrange(self, start: int, stop: int) -> int:
-        """A number in [start, stop)."""
+        """Return a number in [start, stop)."""
         return start + int(self.random() * (stop - start))
 
     def choice(self, items: Sequence[T]) -> T:
-        """One of ``items``, of which there is at least one."""
+        """Return one of ``items``, which must not be empty."""
         return items[int(self.random() * len(items))]
 
     def happens(self, probability: float) -> bool:
-        """Whether something of this probability happens."""
+        """Return True with the given probability."""
         return self.random() < probability
 
     def skewed(self, low: int, high: int) -> int:
-        """A number in [low, high), mostly near ``low``."""
+        """Return a number in [low, high), usually near ``low``."""
         x = self.random()
         return low + int(x * x * x * (high - low))
 
     def sample(self, items: Sequence[T], count: int) -> list[T]:
-        """``count`` different elements of ``items``."""
+        """Return ``count`` different elements of ``items``, or all of them if there are fewer."""
         left = list(items)
         return [left.pop(int(self.random() * len(left))) for _ in range(min(count, len(left)))]

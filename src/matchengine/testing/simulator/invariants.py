@@ -24,7 +24,7 @@ UNEXPECTED: Final = "unexpected error"
 
 
 class InvariantError(AssertionError):
-    """The checker ``invariant`` has found that its rule is broken."""
+    """The checker named ``invariant`` found a violation."""
 
     def __init__(self, invariant: str, text: str) -> None:
         super().__init__(f"{invariant}: {text}")

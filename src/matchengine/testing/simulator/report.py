@@ -45,7 +45,7 @@ def schedule(result: Result) -> list[str]:
 
 
 def failure_report(first: Result, shrunk: Result, workload: Workload | None = None) -> str:
-    """Everything about a failure: seed, commands, the smallest schedule, and the end of its trace in columns."""
+    """Return a report of a failure: the seed, the commands, the smallest fault schedule and the end of its trace."""
     trace = run(shrunk.plan, workload, traced=True).trace
     if workload is None or type(workload) is ExchangeWorkload:
         more, again = "--trace", command

@@ -85,5 +85,5 @@ def shrink(
     runs: int = MAX_RUNS,
     progress: Callable[[Result], None] = lambda _result: None,
 ) -> Result:
-    """The smallest run found that breaks the rule that ``failing`` breaks, by at most ``runs`` tries."""
+    """Return the smallest run, found in at most ``runs`` attempts, that violates the same invariant as ``failing``."""
     return _Shrinker(failing, workload, runs, progress).shrink()

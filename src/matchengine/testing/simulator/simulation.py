@@ -62,11 +62,11 @@ DEFAULT_NODES: Final = 0
 
 
 class Plan(msgspec.Struct, frozen=True):
-    """The settings of one run; equal plans give equal runs.
+    """The settings of one run; equal plans produce equal runs.
 
-    ``steps`` are events under faults, ``nodes`` the voters at the start, 0: as many as the seed says.
-    ``keep`` names the faults of the schedule that happen, None all of them.
-    ``without`` names checkers that are left out.
+    ``steps`` is the number of events to simulate under faults.  ``nodes`` is the initial number of voters; 0 lets the
+    seed choose.  ``keep`` lists the numbers of the scheduled faults to inject, or None for all.  ``without`` names
+    checkers to skip.
     """
 
     seed: int
@@ -78,7 +78,7 @@ class Plan(msgspec.Struct, frozen=True):
 
 
 class Result(msgspec.Struct, frozen=True):
-    """How a run went; ``failure`` is None when every rule held."""
+    """The outcome of a run; ``failure`` is None if every invariant held."""
 
     plan: Plan
     failure: InvariantError | None
@@ -90,7 +90,7 @@ class Result(msgspec.Struct, frozen=True):
 
 
 def run(plan: Plan, workload: Workload | None = None, *, traced: bool = False) -> Result:
-    """Run one plan, of the exchange unless ``workload`` says otherwise."""
+    """Simulate one plan with ``workload``, by default the exchange, and return the result."""
     world = World(plan.seed, plan.nodes, workload or ExchangeWorkload(), traced=traced, without=frozenset(plan.without))
     simulation = _Simulation(world, plan)
     failure = None

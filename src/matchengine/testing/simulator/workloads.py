@@ -24,12 +24,11 @@ from matchengine.venue.exchange_machine import RecordedExchange
 
 
 class Workload(Protocol):
-    """A state machine and its users.
+    """A state machine to simulate, with the commands and queries of its clients.
 
-    No two commands may be equal, or the simulator could not tell one that was executed twice.  Equal states must
-    give equal snapshots, byte for byte.  The timers of a :class:`matchengine.Machine` run as on a real node.  If the
-    workload has an attribute ``watchers``, so many clients watch one of its queries each, whose answers must be
-    encodable as JSON.
+    Every command must be unique, so that the simulator can detect a command that is executed twice.  Equal states must
+    produce identical snapshots.  The timers of a :class:`matchengine.Machine` run as on a real node.  The optional
+    attribute ``watchers`` is the number of clients that each watch one query, whose answers must be encodable as JSON.
     """
 
     @property
@@ -38,19 +37,19 @@ class Workload(Protocol):
         ...
 
     def machine(self) -> StateMachine:
-        """A new machine in its first state."""
+        """Return a new machine in its initial state."""
         ...
 
     @compat.without_known
     def command(self, chance: Chance, client: int, number: int, known: Any) -> bytes:
-        """The command with this number, from 1, of the client with this number, from 1.
+        """Return the command ``number`` of the client ``client``; both count from 1.
 
-        ``known`` is what the client has read last, or None.
+        ``known`` is the result of the client's last read, or None.
         """
         ...
 
     def read(self, machine: Any, query: int) -> object:
-        """The answer of ``machine`` to the query with this number, from 0; it must not change the machine."""
+        """Return the answer of ``machine`` to the query with this number, from 0, without changing the machine."""
         ...
 
 
@@ -79,16 +78,16 @@ class ExchangeWorkload:
 
     @property
     def queries(self) -> int:
-        """The book of each symbol."""
+        """The number of queries: one for the book of each symbol."""
         return len(SYMBOLS)
 
     def machine(self) -> RecordedExchange:
-        """An exchange without instruments: the operator lists them."""
+        """Return an exchange without instruments; the operator adds them."""
         return RecordedExchange()
 
     @compat.without_known
     def command(self, chance: Chance, client: int, number: int, known: BookView | None) -> bytes:
-        """A batch of commands, mostly few, or what an operator does."""
+        """Return a batch of commands, usually small, or an operator's command."""
         instruments = (
             _FIRST
             if known is None
@@ -104,7 +103,7 @@ class ExchangeWorkload:
         return random_batch(chance, client, number, instruments) if batch is None else batch
 
     def read(self, machine: RecordedExchange, query: int) -> BookView | None:
-        """The instruments, and the book of one of them; None until all symbols are listed."""
+        """Return the instruments and the book of one instrument, or None until all symbols are listed."""
         engine = machine.engine
         instruments = [instrument for symbol in SYMBOLS if (instrument := engine.find_instrument(symbol.decode()))]
         if len(instruments) < len(SYMBOLS):

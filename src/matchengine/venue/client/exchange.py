@@ -78,22 +78,25 @@ _FEE_MODES: Final = {"quote": pb.FEE_MODE_QUOTE, "received": pb.FEE_MODE_RECEIVE
 
 
 class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
-    """A session with an exchange.
+    """A client that sends orders and administrative commands to an exchange, in one session.
 
-    :meth:`submit`, :meth:`apply` and :meth:`slices` send one batch, which must fit a log entry, as it is.  The other
-    methods take decimal strings.  Their commands share log entries with those of concurrent calls, so one client for
-    many coroutines is much faster than one for each.  Business rejects are reports, never exceptions.
+    Use it with ``async with``.  Most methods take prices and quantities as decimal strings.  Concurrent calls share log
+    entries, so one client for many coroutines is much faster than a client for each.  :meth:`submit`, :meth:`apply` and
+    :meth:`slices` instead send one batch unchanged, which must fit in a log entry.
 
-    With ``order_entry`` the session uses binary order entry (``docs/protocol.md``), which every node must offer.  It is
-    faster for single orders and takes packed batches only: :meth:`submit`, :meth:`apply` and :meth:`slices` raise
-    TypeError for commands with decimal strings, and so do the methods that make them.
+    A rejected order is a report, not an exception.  A call that waits ``timeout_s`` without a response raises
+    UnknownOutcomeError, and its command may still take effect once.  Orders are placed for ``account``, and ``cluster``
+    is a :class:`matchengine.ClusterIdentity`; see :class:`matchengine.Client` for the other common arguments.
 
-    With ``brief``, commands with decimal strings are answered only by rejections and the ends of mass cancellations.
-    That is for those who follow the reports of their accounts anyway, and saves them and the leader much of the work.
+    With ``order_entry``, the client uses binary order entry (``docs/protocol.md``), which every node must offer.  It is
+    faster for single orders but accepts only packed batches: orders with decimal strings raise TypeError.
 
-    With ``full``, they are answered by full reports, as :meth:`ExchangeReader.reports` has them: with the order's
-    quantity, attributes and average price, and the account's balances.  Only :meth:`submit` and :meth:`slices` return
-    the reports of older nodes as they come; the other methods complete them.
+    With ``brief``, orders with decimal strings return only rejections and the final report of a mass cancellation.
+    This saves the client and the leader much work if you subscribe to the account's reports anyway.
+
+    With ``full``, they return full reports like :meth:`ExchangeReader.reports`, including the order's quantity,
+    attributes and average price, and the account's balances.  The client completes the short reports of older nodes,
+    except in :meth:`submit` and :meth:`slices`.
     """
 
     def __init__(
@@ -128,7 +131,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         self._is_full = full
 
     async def apply(self, command: Batch) -> pb.SubmitResponse:
-        """One batch, and its answer; see :meth:`SessionClient.apply`."""
+        """Send one batch and return its response; raises UnknownOutcomeError after ``timeout_s`` of silence."""
         response = await super().apply(command)
         if self._is_full and not isinstance(command, bytes | GatewayBatch):
             add_log_position(response)
@@ -149,7 +152,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             await complete(reports, commands, JournalQueries(reads.beginning_at(self.session.leader)), deadline_s)
 
     def check(self, command: Batch) -> None:
-        """RefusedError for a batch that is too large or empty, TypeError for anything that is not a batch."""
+        """Raise RefusedError if the batch is empty or too large, and TypeError if it is not a batch."""
         self._require_packed(command)
         _check_batch(command)
 
@@ -158,17 +161,17 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         if self._is_packed_only and not isinstance(command, bytes):
             raise TypeError(
                 f"batch: {type(command).__name__} is not bytes; with order_entry=True the client takes packed batches "
-                "only (docs/layout.md), without it also decimal strings"
+                "only (docs/layout.md); omit order_entry to send decimal strings"
             )
 
     # --- orders ----------------------------------------------------------------------------
 
     async def send(self, commands: Sequence[pb.Command]) -> list[pb.Report]:
-        """Any number of commands, in order; all their reports, numbered by command through all batches.
+        """Send any number of commands in order, and return their reports, whose ``command`` indexes ``commands``.
 
-        Concurrent calls are executed in the order in which they were made; of a call with more than MAX_GATHERED, that
-        many at a time, or half as many if any has conditions.  UnknownOutcomeError when no report comes for
-        ``timeout_s``: the commands may still take effect, once.
+        Concurrent calls execute in the order in which they were made, but a call with more than MAX_GATHERED commands
+        (half as many with conditions) is split, and other calls may run between its parts.  Raises RefusedError for an
+        oversized command, and UnknownOutcomeError if no report arrives for ``timeout_s``.
         """
         self._require_packed(commands)
         _check_commands(commands)
@@ -197,10 +200,11 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         conditions: pb.Conditions | None = None,
         **terms: Unpack[OrderTerms],
     ) -> list[pb.Report]:
-        """A limit order; with a ``stop_price``, one that waits for it; with a ``peg``, ``price`` may be "".
+        """Place a limit order, or a stop-limit order if ``stop_price`` is given, and return its reports.
 
-        ``cl_ord_id`` is a number from 1 on, or a text of up to 36 characters, as in all methods.  ``conditions``
-        are checked in the same step, and can cancel another order first; see docs/orders.md.
+        In all methods, ``cl_ord_id`` is a positive integer or a string of up to 36 characters.  With a ``peg``,
+        ``price`` may be ``""``.  ``conditions`` are checked atomically with the order, and can cancel another order
+        first (``docs/orders.md``).  Raises TypeError or ValueError for a malformed argument.
         """
         # Filled in place, because a NewOrder made before its command is copied: a tenth of the client's time per order.
         command = pb.Command(account=self.account, conditions=conditions)
@@ -227,10 +231,10 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         conditions: pb.Conditions | None = None,
         **terms: Unpack[OrderTerms],
     ) -> list[pb.Report]:
-        """A market order, whose remainder is cancelled; with a ``stop_price``, one that waits for it.
+        """Place a market order, or a stop order if ``stop_price`` is given, and return its reports.
 
-        It has a ``quantity`` or an ``amount``.  The default ``time_in_force`` is GTC for one with a stop price, and IOC
-        for others.  With any other than IOC and FOK, it takes part in an auction.
+        Give either ``quantity`` or ``amount``.  Any unfilled remainder is cancelled.  ``time_in_force`` defaults to GTC
+        for a stop order and to IOC otherwise.  Unless it is IOC or FOK, the order can take part in an auction.
         """
         if time_in_force is None:
             time_in_force = GTC if terms.get("stop_price") or terms.get("trail") or terms.get("expire_time") else IOC
@@ -246,17 +250,17 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         return await self.send([pb.Command(account=self.account, new_order=order, conditions=conditions)])
 
     async def cancel_all(self, symbol: str = "", side: pb.Side = pb.SIDE_UNSPECIFIED) -> list[pb.Report]:
-        """Cancel all orders of the account, or those in one instrument or on one side.
+        """Cancel all of the account's orders, optionally only in one instrument or on one side.
 
-        The last report, of type "r", has their number.
+        Returns the reports.  The last report, of type "r", contains the number of cancelled orders.
         """
         request = pb.CancelAll(symbol=symbol, side=side)
         return await self.send([pb.Command(account=self.account, cancel_all=request)])
 
     async def cancel_all_after(self, seconds: float) -> None:
-        """Let all orders of the account be cancelled after a time, unless this is called again; 0 revokes it.
+        """Cancel all of the account's orders after ``seconds``, unless another call resets the timer; 0 stops it.
 
-        RefusedError if the exchange cannot do that yet.
+        Raises RefusedError if the exchange rejects the timer, for example because its feature level is too low.
         """
         request = pb.CancelAll(after=round(seconds * 1e9))
         (report,) = await self.send([pb.Command(account=self.account, cancel_all=request)])
@@ -265,10 +269,10 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
 
     @asynccontextmanager
     async def cancel_on_disconnect(self, seconds: float) -> AsyncGenerator[None]:
-        """While this is open, the account's orders are cancelled if the exchange does not hear from it for a time.
+        """Within the block, have the exchange cancel the account's orders if this client is silent for ``seconds``.
 
-        The orders stay if the block ends without an error.  A call that fails is logged, and the next one is
-        made all the same.
+        The client renews :meth:`cancel_all_after` in the background; it logs a failed renewal and keeps trying.  If the
+        block ends without an exception, the timer is stopped and the orders stay open.
         """
 
         async def go_on() -> None:
@@ -290,13 +294,13 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         await self.cancel_all_after(0)
 
     async def cancel(self, cl_ord_id: int | str = 0, *, conditions: pb.Conditions | None = None) -> list[pb.Report]:
-        """Cancel an open order.  With an ``order_id`` in its ``conditions``, it needs no client id."""
+        """Cancel an open order, named by ``cl_ord_id`` or by ``order_id`` in ``conditions``; return the reports."""
         request = pb.CancelOrder()
         set_client_id(request, "orig_", cl_ord_id)
         return await self.send([pb.Command(account=self.account, cancel=request, conditions=conditions)])
 
     async def reduce(self, symbol: str, cl_ord_id: int | str, quantity: str) -> list[pb.Report]:
-        """Take ``quantity`` off an open order; it keeps its place."""
+        """Reduce an open order by ``quantity``, keeping its place in the queue, and return the reports."""
         change = pb.ReduceOrder(quantity=decimal_text("quantity", quantity))
         set_client_id(change, "orig_", cl_ord_id)
         return await self.send([pb.Command(account=self.account, symbol=symbol, reduce=change)])
@@ -316,11 +320,12 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         stop_price: str = "",
         conditions: pb.Conditions | None = None,
     ) -> list[pb.Report]:
-        """Change price, quantity or stop price of an open order; see ``ReplaceOrder`` in the protocol for the flags.
+        """Change the price, quantity or stop price of an open order, and return the reports.
 
-        The order keeps whatever is not given.  ``post_only=False`` and ``self_trade=SELF_TRADE_ALLOWED`` turn those
-        protections off.  A cluster below machine level 8 cannot keep them, so give both there; the client logs a
-        warning otherwise.
+        Omitted values stay unchanged.  ``quantity`` is the new total including fills, or with ``quantity_is_leaves``
+        the new open quantity.  ``lose_place`` moves the order to the back of the queue.  ``post_only=False`` and
+        ``self_trade=SELF_TRADE_ALLOWED`` turn those protections off.  Below machine level 8, omitting them also turns
+        them off, and the client logs a warning.
         """
         change = pb.ReplaceOrder(
             stop_price=decimal_text("stop_price", stop_price),
@@ -357,18 +362,19 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     # --- instruments -----------------------------------------------------------------------
 
     async def add_instrument(self, symbol: str, tick_size: str, lot_size: str) -> pb.AddInstrumentResponse:
-        """Create an instrument; a refusal of the exchange is named in ``reason``."""
+        """Create an instrument and return the response, whose ``reason`` is set if the exchange refused."""
         return await self._define("AddInstrument", _definition(symbol, tick_size, lot_size))
 
     async def change_instrument(self, symbol: str, tick_size: str = "", lot_size: str = "") -> pb.AddInstrumentResponse:
-        """Give an instrument another tick and lot size; what is left out stays.  Otherwise as :meth:`add_instrument`.
+        """Change the tick size, lot size or both of an instrument without open orders.
 
-        No order may be open there.  The instrument gets another number, and keeps its positions, limits and rules.
+        The instrument gets a new number, and keeps its positions, limits and rules.  Returns the response, whose
+        ``reason`` is set if the exchange refused.
         """
         return await self._define("ChangeInstrument", _definition(symbol, tick_size, lot_size))
 
     async def delist_instrument(self, symbol: str) -> pb.AddInstrumentResponse:
-        """Accept nothing more in an instrument, in which no order may be open.  Otherwise as :meth:`add_instrument`."""
+        """Delist an instrument without open orders, and return the response, whose ``reason`` is set if refused."""
         return await self._define("DelistInstrument", pb.DelistInstrumentRequest(symbol=symbol))
 
     async def _define(
@@ -380,11 +386,10 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         return response
 
     async def set_rules(self, symbol: str, *, cancel_orders: bool = False, **rules: Unpack[RuleArguments]) -> None:
-        """Set rules of an instrument; the phase begins last.  An empty text or 0 removes a rule.
+        """Set an instrument's rules; an empty string or 0 removes a rule.
 
-        With ``cancel_orders``, the open orders of all accounts in the instrument are cancelled then.
-
-        RefusedError for a value that is not valid.
+        A new phase begins after the other rules are set.  ``cancel_orders`` then cancels every account's open orders in
+        the instrument.  Raises RefusedError for an invalid value.
         """
         fields: dict[str, Any] = dict(rules)
         if (rules.get("maker_fee") or 0) < 0:
@@ -393,9 +398,9 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         await self._set("SetRules", request, f"rules of {symbol}")
 
     async def set_limits(self, account: int, symbol: str = "", **limits: Unpack[LimitArguments]) -> None:
-        """Set limits of an account, in one instrument or in all; an empty text, 0 or False removes one.
+        """Set an account's limits in one instrument or in all; an empty string, 0 or False removes a limit.
 
-        RefusedError for a value that is not valid.
+        Raises RefusedError for an invalid value.
         """
         request = pb.SetLimitsRequest(account=account, symbol=symbol, limits=pb.AccountLimits(**limits))
         await self._set("SetLimits", request, f"limits of account {account}")
@@ -406,10 +411,10 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             raise RefusedError(f"{what}: {response.reason}")
 
     async def set_many_limits(self, changes: Iterable[LimitsChange]) -> None:
-        """Make any number of changes such as ``{"account": 7, "symbol": "ACME", "max_position": "500"}``, in order.
+        """Apply changes such as ``{"account": 7, "symbol": "ACME", "max_position": "500"}`` in order.
 
-        Each is as in :meth:`set_limits`.  MAX_COMMANDS limits take one round trip.  RefusedError names the first change
-        that is not valid, and says how many were made; to make a change again does no harm.
+        Each change works like :meth:`set_limits` and is safe to repeat.  One round trip carries MAX_COMMANDS limits.
+        Raises RefusedError, which names the first invalid change and the number of changes made.
         """
         made = 0
         # All of them first, so that none is made if one has a wrong name or type.
@@ -425,11 +430,11 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
                 raise RefusedError(f"limits of account {account}: {reason}; {made} changes were made")
 
     async def grant(self, trader: str, accounts: Iterable[AccountRange]) -> None:
-        """Let a trader act for more accounts, given as (first, last); RefusedError for what is not valid."""
+        """Grant a trader more accounts, given as (first, last) ranges; raises RefusedError for an invalid value."""
         await self._set_grants(trader, accounts, revoke=False)
 
     async def revoke(self, trader: str, accounts: Iterable[AccountRange] = ((0, LAST_ACCOUNT),)) -> None:
-        """Take accounts from a trader, by default all of them; orders after this one are refused on every node."""
+        """Revoke a trader's accounts, by default all of them; every node refuses the trader's later orders for them."""
         await self._set_grants(trader, accounts, revoke=True)
 
     async def _set_grants(self, trader: str, accounts: Iterable[AccountRange], *, revoke: bool) -> None:
@@ -438,9 +443,9 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         await self._set("SetGrants", request, f"accounts of trader {trader}")
 
     async def change_gateway_sessions(self, changes: Sequence[pb.GatewaySessionChange]) -> list[pb.GatewaySession]:
-        """Change sessions between gateways and their clients; returns each of them as it was after its change.
+        """Change sessions between gateways and their clients, and return each session's state after its change.
 
-        RefusedError if the exchange cannot do that yet.
+        Raises RefusedError if the cluster's feature level is too low.
         """
         request = pb.ChangeGatewaySessionsRequest(changes=changes)
         response = await self._unary_call("ChangeGatewaySessions", request, "sessions of gateways may still change")
@@ -449,7 +454,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     # --- money -----------------------------------------------------------------------------
 
     async def add_asset(self, symbol: str, decimals: int) -> None:
-        """Create an asset with 0 to 18 decimals; to do so again does no harm.  RefusedError for what is not valid."""
+        """Create an asset with 0 to 18 decimals.  Safe to repeat; raises RefusedError for an invalid value."""
         request = pb.AddAssetRequest(symbol=symbol, decimals=whole_number("decimals", decimals))
         _require_done(await self._unary_call("AddAsset", request, f"the asset {symbol} may still be added"))
 
@@ -463,10 +468,11 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         fee_mode: Literal["quote", "received"] = "quote",
         max_fee: int = 0,
     ) -> None:
-        """Let orders in an instrument need funds, and its trades move ``base`` against ``quote``.
+        """Set an instrument's ``base`` and ``quote`` assets, so that its orders need funds and its trades move them.
 
-        Fees go to ``fee_account``.  They are paid in the quote asset, at rates of up to ``max_fee`` millionths, or out
-        of what is received.  RefusedError for what is not valid, and while orders are open.
+        Fees go to ``fee_account``.  ``fee_mode`` selects whether they are paid in the quote asset, at rates of up to
+        ``max_fee`` millionths, or in the asset received.  Raises RefusedError for an invalid value, or if the
+        instrument has open orders.
         """
         if fee_mode not in _FEE_MODES:
             raise ValueError(f"fee_mode: {fee_mode!r} is neither 'quote' nor 'received'")
@@ -483,39 +489,40 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     async def deposit(
         self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0
     ) -> pb.FundingOutcome:
-        """Credit an account; FundingError if the exchange refuses that.
+        """Credit an account and return the outcome; raises FundingError if the exchange refuses.
 
-        With a ``source`` and the ``number`` of this instruction among those of the source, from 1, it is executed once
-        however often any program sends it.  Without them, each call is executed once, also across a failover, but must
-        not be repeated after an UnknownOutcomeError.
+        Give a ``source`` and a ``number`` (counted from 1 for each source) to make the instruction idempotent: it
+        executes once, however often any program sends it.  Without them, each call executes once, even across a
+        failover, but must not be repeated after an UnknownOutcomeError.
         """
         return await self._fund_one(fundings.deposit(account, asset, amount, source=source, number=number))
 
     async def transfer(
         self, account: int, to_account: int, asset: str, amount: str, *, source: str = "", number: int = 0
     ) -> pb.FundingOutcome:
-        """Move free funds to another account.  Otherwise as :meth:`deposit`."""
+        """Move free funds to another account.  Returns and raises like :meth:`deposit`."""
         return await self._fund_one(fundings.transfer(account, to_account, asset, amount, source=source, number=number))
 
     async def withdraw(
         self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0
     ) -> pb.FundingOutcome:
-        """Lock free funds until the withdrawal is posted or voided.  Otherwise as :meth:`deposit`."""
+        """Lock free funds until the withdrawal is posted or voided.  Returns and raises like :meth:`deposit`."""
         return await self._fund_one(fundings.withdraw(account, asset, amount, source=source, number=number))
 
     async def post_withdrawal(self, source: str, number: int) -> pb.FundingOutcome:
-        """Take the funds of the withdrawal with this source and number out of the exchange."""
+        """Complete a withdrawal: its funds leave the exchange.  Returns and raises like :meth:`deposit`."""
         return await self._fund_one(fundings.post_withdrawal(source, number))
 
     async def void_withdrawal(self, source: str, number: int) -> pb.FundingOutcome:
-        """Free the funds of the withdrawal with this source and number again."""
+        """Cancel a withdrawal, which unlocks its funds.  Returns and raises like :meth:`deposit`."""
         return await self._fund_one(fundings.void_withdrawal(source, number))
 
     async def fund(self, instructions: Iterable[pb.Funding]) -> list[pb.FundingOutcome]:
-        """Execute any number of instructions that ``matchengine.fundings`` makes, in order, each once.
+        """Execute instructions built with ``matchengine.fundings``, in order and once each; return their outcomes.
 
-        A thousand take one round trip.  If the exchange refuses some, it still executes the others, and FundingError
-        has all outcomes.  RefusedError names one that is not valid; none of its thousand is executed then.
+        They are sent in batches of 1,000.  If the exchange refuses some, it still executes the others, and the call
+        raises FundingError with all outcomes.  A malformed instruction raises RefusedError; neither its batch nor later
+        batches are executed.
         """
         waiting = list(instructions)
         outcomes: list[pb.FundingOutcome] = []
@@ -538,11 +545,11 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         return (await self.fund([instruction]))[0]
 
     async def bust(self, trade_id: int, *, covering_account: int | None = None) -> None:
-        """Book the opposite of a trade, fees included.  The last price stays as it is.
+        """Reverse a trade, including its fees, without changing the last price.
 
-        Orders that hold what a party has to give back are cancelled, the newest first.  The ``covering_account`` takes
-        over the lots that a party cannot give back even then.  RefusedError if it is needed and missing or short, or if
-        the trade is busted already.
+        Orders that lock funds which a party must return are cancelled, newest first.  ``covering_account`` takes over
+        the lots that the party still cannot return.  Raises RefusedError if that account is needed but is missing or
+        lacks the funds, or if the trade is already busted.
         """
         request = pb.BustRequest(trade_id=whole_number("trade_id", trade_id, bits=64))
         if covering_account is not None:
@@ -554,15 +561,15 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         _require_done(response)
 
     async def freeze(self, account: int) -> None:
-        """Refuse the withdrawals and outgoing transfers of an account, until :meth:`unfreeze`.
+        """Block an account's withdrawals and outgoing transfers until :meth:`unfreeze` is called.
 
-        It can still trade, unless it is blocked as well (:meth:`set_limits`).  Its open withdrawals can still be posted
-        or voided.
+        The account can still trade unless :meth:`set_limits` blocks it, and its open withdrawals can still be posted or
+        voided.  Raises RefusedError if the exchange refuses.
         """
         await self._set_frozen(account, is_frozen=True)
 
     async def unfreeze(self, account: int) -> None:
-        """Allow the withdrawals and transfers of an account again; with certificates, only administrators may."""
+        """Allow an account's withdrawals and transfers again.  With certificates, this requires an administrator."""
         await self._set_frozen(account, is_frozen=False)
 
     async def _set_frozen(self, account: int, *, is_frozen: bool) -> None:
@@ -583,9 +590,9 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         half_days: Sequence[date | str] = (),
         half_day_phases: Sequence[str] = (),
     ) -> None:
-        """Add a calendar, or replace its definition; see docs/calendars.md.  An equal one changes nothing.
+        """Add a calendar or replace its definition (``docs/calendars.md``).  An identical definition has no effect.
 
-        ``phases`` are such as ``["09:30 continuous", "16:00 closed"]``.  RefusedError names what is not valid.
+        ``phases`` is a list like ``["09:30 continuous", "16:00 closed"]``.  Raises RefusedError for an invalid value.
         """
         definition = trading_time_pb2.CalendarDefinition(
             time_zone=time_zone,
@@ -600,12 +607,12 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         )
 
     async def assign_calendar(self, name: str, symbols: Sequence[str]) -> None:
-        """Let instruments follow a calendar, or none if ``name`` is empty; RefusedError for an unknown one."""
+        """Assign a calendar to instruments, or none if ``name`` is empty; raises RefusedError for an unknown name."""
         request = trading_time_pb2.AssignCalendarRequest(name=name, symbols=_texts("symbols", symbols))
         await self._change_calendar("AssignCalendar", request)
 
     async def remove_calendar(self, name: str) -> None:
-        """Remove a calendar, if there is one; RefusedError while instruments follow it."""
+        """Remove a calendar if it exists; raises RefusedError if it is still assigned to an instrument."""
         await self._change_calendar("RemoveCalendar", trading_time_pb2.RemoveCalendarRequest(name=name))
 
     async def _change_calendar(self, method: str, request: Any) -> None:
@@ -614,7 +621,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             raise RefusedError(f"calendar {request.name!r}: {response.refusal}")
 
     async def repair_time(self) -> int:
-        """Set an exchange time that is ahead back to the nodes' clocks; returns by how many nanoseconds, or 0."""
+        """Set the exchange's time back if it is ahead of the nodes' clocks; return the correction in nanoseconds."""
         request = trading_time_pb2.RepairTimeRequest()
         response = await self._unary_call("RepairTime", request, "time may still be set back", TradingTimeStub)
         return int(response.set_back)
@@ -636,7 +643,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
                 if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
                     raise
                 # Still an error of gRPC, by which the session judges whether it can use the sequence again.
-                text = f"{method}: the leader's version is too old for this, or it is no exchange; upgrade the nodes"
+                text = f"{method}: the leader is too old for this call, or is not an exchange; upgrade the nodes"
                 raise grpc.aio.AioRpcError(error.code(), grpc.aio.Metadata(), grpc.aio.Metadata(), text) from error
 
         try:
@@ -649,7 +656,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
 def _timeout_hint_for(request: pb.FundRequest) -> str:
     if all(each.source for each in request.fundings):
         return "the money may still move; send the same sources and numbers again to learn whether it has"
-    return "the money may still move; without a source and a number, to send this again may move it twice"
+    return "the money may still move; without a source and a number, a retry may move it twice"
 
 
 def _require_done(response: pb.AssetsChangeResponse | pb.BustResponse) -> None:
@@ -659,7 +666,7 @@ def _require_done(response: pb.AssetsChangeResponse | pb.BustResponse) -> None:
 
 def _texts(field: str, values: Sequence[object]) -> list[str]:
     if isinstance(values, str):
-        raise TypeError(f"{field}: {values!r:.60} is one text, and not a list of them")
+        raise TypeError(f"{field}: {values!r:.60} is a single string; pass a list")
     return [*map(str, values)]
 
 
@@ -719,7 +726,9 @@ def _check_batch(command: Batch) -> None:
         return
     commands, fewest = (command.commands, 0) if isinstance(command, KeyedBatch) else (command, 1)
     if not fewest <= len(commands) <= MAX_COMMANDS:
-        raise RefusedError(f"commands: {len(commands)} are not from {fewest} to {MAX_COMMANDS}; split the batch")
+        raise RefusedError(
+            f"commands: the count {len(commands)} is not from {fewest} to {MAX_COMMANDS}; split the batch"
+        )
     _check_commands(commands)
 
 

@@ -1,4 +1,4 @@
-"""Instructions for :meth:`matchengine.ExchangeClient.fund`, with the arguments of the methods of the same names."""
+"""Builders of instructions for :meth:`matchengine.ExchangeClient.fund`, with the arguments of the client's methods."""
 
 from __future__ import annotations
 
@@ -9,31 +9,31 @@ __all__ = ["deposit", "post_withdrawal", "transfer", "void_withdrawal", "withdra
 
 
 def deposit(account: int, asset: str, amount: str, *, source: str = "", number: int = 0) -> pb.Funding:
-    """Credit an account."""
+    """Return an instruction to credit an account."""
     return _moving(pb.FUNDING_KIND_DEPOSIT, account, asset, amount, source, number)
 
 
 def transfer(
     account: int, to_account: int, asset: str, amount: str, *, source: str = "", number: int = 0
 ) -> pb.Funding:
-    """Move free funds to another account."""
+    """Return an instruction to move free funds to another account."""
     funding = _moving(pb.FUNDING_KIND_TRANSFER, account, asset, amount, source, number)
     funding.to_account = whole_number("to_account", to_account)
     return funding
 
 
 def withdraw(account: int, asset: str, amount: str, *, source: str = "", number: int = 0) -> pb.Funding:
-    """Lock free funds until the withdrawal is posted or voided."""
+    """Return an instruction to lock free funds until the withdrawal is posted or voided."""
     return _moving(pb.FUNDING_KIND_WITHDRAW, account, asset, amount, source, number)
 
 
 def post_withdrawal(source: str, number: int) -> pb.Funding:
-    """Take the funds of a withdrawal out of the exchange."""
+    """Return an instruction to complete a withdrawal, whose funds then leave the exchange."""
     return _numbered(pb.FUNDING_KIND_POST_WITHDRAWAL, source, number)
 
 
 def void_withdrawal(source: str, number: int) -> pb.Funding:
-    """Free the funds of a withdrawal again."""
+    """Return an instruction to cancel a withdrawal and unlock its funds."""
     return _numbered(pb.FUNDING_KIND_VOID_WITHDRAWAL, source, number)
 
 

@@ -49,19 +49,19 @@ P = ParamSpec("P")
 
 
 class ExchangeReader:
-    """Linearizable reads and feeds, without a session.  An async context manager.
+    """A client for the exchange's linearizable reads, feeds and journal.  Use it with ``async with``.
 
-    It finds the cluster's non-voters and reads there, or at the leader while none of them is current.  With a single
-    address, or without ``prefer_nonvoters``, it reads at ``addresses``, and at other members only while those fail.
-    Concurrent reads share messages.
+    The reader needs no session.  It reads from the cluster's non-voters, or from the leader while no non-voter is up to
+    date.  With a single address or ``prefer_nonvoters=False``, it reads from ``addresses``, and from other members only
+    while those fail.  Concurrent reads share messages.
 
-    With ``max_unread_bytes``, nodes send about so much of each feed ahead of what the program has read, instead of
-    megabytes.  A program that hangs then costs them nothing, but a feed carries only so much in each round trip.
+    Reads raise RefusedError for an invalid request, NoLeaderError if no node responds within ``timeout_s``, and
+    WrongClusterError if the nodes belong to another cluster.  A gateway passes the ``trader`` for whom it reads;
+    account reads then raise ForbiddenError unless the account is granted to both the caller and that trader.
 
+    ``max_unread_bytes`` limits how far the nodes send each feed ahead of the program (by default, megabytes).  A
+    stalled program then costs the nodes nothing, but a feed carries only about that much per round trip.
     ``background`` has no effect.
-
-    A gateway names the ``trader`` for whom it reads.  Reads of the account raise ForbiddenError unless it is granted to
-    the caller and to that trader.
     """
 
     def __init__(
@@ -95,19 +95,19 @@ class ExchangeReader:
 
     @property
     def cluster(self) -> ClusterIdentity:
-        """The cluster to which this client keeps.  Store its ``id`` with a position in a feed or in the journal."""
+        """The identity of this reader's cluster.  Store its ``id`` with any feed or journal position that you save."""
         return self._channels.cluster
 
     @property
     def read_index(self) -> int:
-        """The newest log entry that a read on these connections has seen, also one of :meth:`for_account`."""
+        """The highest log index that a read has seen, including reads by the readers from :meth:`for_account`."""
         return self._read_nodes.indexes[self.cluster.id]
 
     def for_account(self, account: int, trader: str = "", *, first: str = "") -> Self:
-        """A reader of another account on the same connections.  It ends with this one, and is not to be closed.
+        """Return a reader for another account that shares this reader's connections.  Close only the original.
 
-        Its reads begin their turn with the node at the address ``first``.  The leader is the quickest to tell what a
-        command has just done: the other nodes learn up to 10 ms later that it is committed.
+        Its reads try the node at the address ``first`` before the others.  Pass the leader to see a command's effect
+        soonest: other nodes learn of a commit up to 10 ms later.
         """
         reader = copy.copy(self)
         reader.account, reader.trader = account, trader
@@ -115,7 +115,7 @@ class ExchangeReader:
         return reader
 
     async def close(self) -> None:
-        """End the connections."""
+        """Close the connections."""
         await self._read_nodes.close()
 
     async def __aenter__(self) -> Self:
@@ -127,16 +127,16 @@ class ExchangeReader:
         await self.close()
 
     async def depth(self, symbol: str, levels: int = 0) -> pb.DepthResponse:
-        """The book's best ``levels`` levels a side; 0 means all, up to 1,000."""
+        """Return the best ``levels`` price levels on each side of the book; 0 means all, up to 1,000."""
         request = pb.DepthRequest(symbol=symbol, levels=levels)
         return await self._reads.read(lambda stub: stub.Depth(request, timeout=self._timeout_s))
 
     async def order(self, *, order_id: int = 0, cl_ord_id: int | str = 0) -> pb.OrderResponse:
-        """An order, by the exchange's id or by the account's id: open, or with the status in which it ended.
+        """Return an open or finished order, by the exchange's ``order_id`` or the account's ``cl_ord_id``.
 
-        An id that was replaced finds the order as it is now, with its new ``cl_ord_id``.  ``last_report`` has its
-        quantity, average price and attributes.  Without a status, it has not existed since ``known_since``: no node
-        keeps what was before.
+        A replaced id finds the order in its current state, with its new ``cl_ord_id``.  ``last_report`` contains its
+        quantity, average price and attributes.  An empty status means that no such order has existed since
+        ``known_since``; no node keeps older history.
         """
         request = pb.OrderRequest(order_id=order_id, account=self.account, trader=self.trader)
         set_client_id(request, "", cl_ord_id)
@@ -152,11 +152,11 @@ class ExchangeReader:
         return await self.order(order_id=found.order_id) if found.ord_status == "5" and not order_id else found
 
     async def open_orders(self) -> list[pb.OrderResponse]:
-        """The account's open orders, oldest first."""
+        """Return the account's open orders, oldest first."""
         return [order async for page in self.order_pages() for order in page.orders]
 
     async def last_report(self) -> int:
-        """The account's sequence now: how many reports :meth:`reports` would have, if it began with the first."""
+        """Return the sequence number of the account's latest report, which is its number of reports so far."""
         request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=2**64 - 1)
         page: pb.OpenOrdersResponse = await self._reads.read(
             lambda stub: stub.OpenOrders(request, timeout=self._timeout_s)
@@ -164,9 +164,9 @@ class ExchangeReader:
         return page.sequence
 
     async def order_pages(self, *, after: int = 0, packed: bool = False) -> AsyncGenerator[pb.OpenOrdersResponse]:
-        """The open orders with ids above ``after``, in pages of at most 1,000; each is read when it is needed.
+        """Yield the open orders with ids above ``after``, in pages of up to 1,000 that are fetched on demand.
 
-        With ``packed``, a page may have records instead of messages; :func:`.packed_pages.open_rows` reads both forms.
+        With ``packed``, a page may contain records instead of messages; :func:`.packed_pages.open_rows` reads both.
         """
         request = pb.OpenOrdersRequest(account=self.account, trader=self.trader, after_order_id=after, packed=packed)
         while True:
@@ -179,10 +179,10 @@ class ExchangeReader:
             request.after_order_id = open_rows(page)[-1].order_id
 
     async def executions(self, *, first: int = 1, limit: int = 0, all_reports: bool = False) -> pb.ExecutionsResponse:
-        """What the account has traded, from its report ``first`` on: a page of at most ``limit`` trades.
+        """Return a page of up to ``limit`` of the account's fills, starting at report number ``first``.
 
-        With ``all_reports`` it has all reports about the account's orders.  The next page begins with ``next``.
-        ``known_from`` and ``complete_since`` are above 0 if some are missing because no node keeps them.
+        ``all_reports`` includes every report about the account's orders.  Pass the page's ``next`` as ``first`` to
+        continue.  ``known_from`` and ``complete_since`` are nonzero if older reports are no longer kept.
         """
         request = pb.ExecutionsRequest(
             account=self.account, trader=self.trader, first=first, limit=limit, all=all_reports
@@ -193,9 +193,10 @@ class ExchangeReader:
         )
 
     async def parties(self, trade_id: int) -> pb.PartiesResponse:
-        """Both reports of a trade, with the accounts that have traded; none if no node keeps it.
+        """Return both reports of a trade, including their accounts, or no reports if no node keeps the trade.
 
-        ``complete_since`` is set if there has been such a trade.  With certificates, only administrators may ask.
+        ``complete_since`` is set if the trade existed but is no longer kept.  With certificates, this requires an
+        administrator.
         """
         request = pb.PartiesRequest(trade_id=trade_id)
 
@@ -208,60 +209,60 @@ class ExchangeReader:
         )
 
     async def gateway_sessions(self) -> pb.GatewaySessionsResponse:
-        """All sessions between gateways and their clients."""
+        """Return all sessions between gateways and their clients."""
         return await self._reads.read(
             lambda stub: stub.GatewaySessions(pb.GatewaySessionsRequest(), timeout=self._timeout_s)
         )
 
     async def quote(self, symbol: str, side: pb.Side, quantity: str) -> pb.QuoteResponse:
-        """The price of buying or selling ``quantity`` now."""
+        """Return the price at which ``quantity`` could be bought or sold now."""
         request = pb.QuoteRequest(symbol=symbol, side=side, quantity=decimal_text("quantity", quantity))
         return await self._reads.read(lambda stub: stub.Quote(request, timeout=self._timeout_s))
 
     async def instruments(self, *, with_sequences: bool = False) -> pb.InstrumentsResponse:
-        """All instruments.  Their ``sequences`` show in one read which books have changed since an earlier one."""
+        """Return all instruments.  Compare the ``sequences`` of two calls ``with_sequences`` to find changed books."""
         request = pb.InstrumentsRequest(with_sequences=with_sequences)
         return await self._reads.read(lambda stub: stub.Instruments(request, timeout=self._timeout_s))
 
     async def instrument_status(self, symbol: str) -> pb.InstrumentStatusResponse:
-        """Phase and rules of an instrument and, while orders are collected, what an auction would do now."""
+        """Return an instrument's phase and rules and, while an auction collects orders, its indicative result."""
         request = pb.InstrumentStatusRequest(symbol=symbol)
         return await self._reads.read(lambda stub: stub.InstrumentStatus(request, timeout=self._timeout_s))
 
     async def account_status(self) -> pb.AccountResponse:
-        """The account's limits and positions."""
+        """Return the account's limits and positions."""
         request = pb.AccountRequest(account=self.account, trader=self.trader)
         return await self._reads.read(lambda stub: stub.Account(request, timeout=self._timeout_s))
 
     async def grants(self, trader: str = "") -> pb.GrantsResponse:
-        """Which accounts a trader may act for, or all traders."""
+        """Return the accounts that are granted to ``trader``, or by default to each trader."""
         request = pb.GrantsRequest(trader=trader)
         return await self._reads.read(lambda stub: stub.Grants(request, timeout=self._timeout_s))
 
     async def calendars(self, name: str = "") -> trading_time_pb2.CalendarsResponse:
-        """One calendar with its next instants, or all of them, each with the first."""
+        """Return the named calendar with its upcoming events, or all calendars with only the next event of each."""
         request = trading_time_pb2.CalendarsRequest(name=name)
         return await self._reads.read(lambda stub: stub.Calendars(request, timeout=self._timeout_s), TradingTimeStub)
 
     async def exchange_time(self) -> trading_time_pb2.ExchangeTimeResponse:
-        """The time of the exchange, and how far it is ``ahead`` of the nodes' clocks."""
+        """Return the exchange's time, and how far it is ``ahead`` of the nodes' clocks."""
         request = trading_time_pb2.ExchangeTimeRequest()
         return await self._reads.read(lambda stub: stub.ExchangeTime(request, timeout=self._timeout_s), TradingTimeStub)
 
     async def assets(self) -> list[pb.Asset]:
-        """All assets, with their decimals."""
+        """Return all assets with their decimals."""
         found = await self._reads.read(lambda stub: stub.Assets(pb.AssetsRequest(), timeout=self._timeout_s))
         return list(found.assets)
 
     async def balances(self) -> pb.BalancesResponse:
-        """What the account owns, free and locked; :meth:`reports` behind its ``sequence`` have every change."""
+        """Return the account's free and locked balances; :meth:`reports` after its ``sequence`` yields each change."""
         request = pb.AccountRequest(account=self.account, trader=self.trader)
         return await self._reads.read(lambda stub: stub.Balances(request, timeout=self._timeout_s))
 
     async def all_balances(self, asset: str = "", *, first_account: int = 0) -> AsyncGenerator[pb.Balance]:
-        """What all accounts own, of all assets or of one.  With certificates, only funders and administrators may ask.
+        """Yield the balances of all accounts from ``first_account`` on, in all assets or in one.
 
-        They are read from ``first_account`` on in pages, between which money may move.
+        Money may move between the pages that are read.  With certificates, this requires a funder or an administrator.
         """
         request = pb.AllBalancesRequest(asset=asset, first_account=first_account)
         while True:
@@ -275,41 +276,45 @@ class ExchangeReader:
             request.first_account = page.next_account
 
     async def funding_status(self, source: str = "") -> pb.FundingStatusResponse:
-        """The ``totals`` of assets, and the ``next_numbers`` and open ``withdrawals`` of all sources or of one."""
+        """Return the asset ``totals``, and the ``next_numbers`` and open ``withdrawals`` of one or all sources."""
         request = pb.FundingStatusRequest(source=source)
         return await self._reads.read(lambda stub: stub.FundingStatus(request, timeout=self._timeout_s))
 
     # --- the journal -----------------------------------------------------------------------
 
     async def past_reports(self, **query: Unpack[ReportArguments]) -> journal_pb2.ReportPage:
-        """A page of the reports about the account's orders; with ``executions=True``, of its fills.
+        """Return a page of the account's order reports, or only its fills with ``executions=True``.
 
-        :meth:`pages` has all pages.  A query that names a beginning or an id is answered in full, or raises GapError.
-        Any other returns what is kept, with ``complete_since`` if that is not all; GapError if nothing of it is kept.
+        Use :meth:`pages` to read all pages.  A query with a start or an id raises GapError unless its result is
+        complete.  Other queries return the rows that are kept and set ``complete_since`` if some are missing; they
+        raise GapError only if all are missing.
         """
         return await self._journal.reports(self.account, self.trader, **query)
 
     async def past_orders(self, **query: Unpack[ReportArguments]) -> journal_pb2.ReportPage:
-        """The last report about each order, open or not, by id; times are those of entry.  As :meth:`past_reports`."""
+        """Return a page with the latest report of each open or finished order, sorted by id.
+
+        ``since`` and ``until`` select by entry time.  See :meth:`past_reports` for paging and errors.
+        """
         return await self._journal.orders(self.account, self.trader, **query)
 
     async def past_movements(
         self, *, asset: str = "", all_accounts: bool = False, **page: Unpack[PageArguments]
     ) -> journal_pb2.MovementPage:
-        """A page of the changes of the account's balances, in all assets or in one.  As :meth:`past_reports`.
+        """Return a page of the account's balance changes, in all assets or in one; see :meth:`past_reports`.
 
-        With certificates, ``all_accounts`` is for funders and administrators.
+        With certificates, ``all_accounts`` requires a funder or an administrator.
         """
         return await self._journal.movements(self.account, self.trader, asset, all_accounts=all_accounts, **page)
 
     async def statement(
         self, *, since: Time | None = None, until: Time | None = None, asset: str = ""
     ) -> list[StatementLine]:
-        """The account's opening balance, the sums of its movements by kind, and its closing balance, for each asset.
+        """Return one line per asset with the account's opening balance, movements summed by kind, and closing balance.
 
-        The period is from ``since`` on, by default the beginning, and before ``until``.  An asset with neither a
-        balance nor a movement in it has no line.  GapError if a part of the period is no longer kept.  RefusedError if
-        a movement has the time of a clock that was ahead, and it is unknown whether it happened before ``until``.
+        The period includes ``since`` (by default the beginning) and excludes ``until``.  Assets with no balance and no
+        movement are omitted.  Raises GapError if part of the period is no longer kept, and RefusedError if a clock that
+        ran ahead makes it unclear whether a movement happened before ``until``.
         """
         since_ns, until_ns = time_ns("since", since or 0), None if until is None else time_ns("until", until)
         assets, present = await self.assets(), await self.balances()
@@ -319,33 +324,33 @@ class ExchangeReader:
     async def past_trades(
         self, symbol: str, *, first_trade_id: int = 0, **page: Unpack[PageArguments]
     ) -> journal_pb2.TradePage:
-        """A page of the trades of an instrument.  As :meth:`past_reports`."""
+        """Return a page of an instrument's trades.  See :meth:`past_reports` for paging and errors."""
         return await self._journal.trades(symbol, first_trade_id, **page)
 
     async def candles(
         self, symbol: str, interval: Duration, *, origin: Time | None = None, **page: Unpack[PageArguments]
     ) -> journal_pb2.CandlePage:
-        """A candle for each ``interval``, such as ``"5m"``, that has trades.  As :meth:`past_reports`.
+        """Return a page of candles, one for each ``interval`` (such as ``"5m"``) with trades.
 
-        Candles begin at ``origin`` and at every multiple of the interval from there.  By default that is the epoch, or
-        for whole weeks a Monday.  ``since`` and ``until`` are compared with their beginnings.
+        Candles are aligned to ``origin``, which defaults to the epoch, or to a Monday for whole weeks.  ``since`` and
+        ``until`` select by start time.  See :meth:`past_reports` for paging and errors.
         """
         return await self._journal.candles(symbol, interval, origin, **page)
 
     async def daily_statistics(
         self, symbol: str, *, origin: Time | None = None, **page: Unpack[PageArguments]
     ) -> journal_pb2.CandlePage:
-        """The :meth:`candles` of whole days, which begin at midnight (UTC) or at the time of day of ``origin``."""
+        """Return a page of daily :meth:`candles`.  Days start at midnight UTC, or at the time of day of ``origin``."""
         return await self.candles(symbol, "1d", origin=origin, **page)
 
     @staticmethod
     async def pages(
         query: Callable[P, Awaitable[AnyPage]], *args: P.args, **kwargs: P.kwargs
     ) -> AsyncGenerator[AnyPage]:
-        """All pages of a query: ``async for page in reader.pages(reader.past_trades, "ACME", since=noon)``.
+        """Yield all pages of a query: ``async for page in reader.pages(reader.past_trades, "ACME", since=noon)``.
 
-        Each is read when it is needed.  ``limit`` is the size of a page.  A query without a beginning continues after
-        a gap; the page that passes it has ``complete_since``.
+        Pages are fetched on demand, and ``limit`` is the page size.  A query without a start continues after a gap, and
+        sets ``complete_since`` on the page that skips the gap.
         """
         while True:
             page = await query(*args, **kwargs)
@@ -365,14 +370,15 @@ class ExchangeReader:
         gaps: bool = False,
         landmark: Landmark | None = None,
     ) -> AsyncGenerator[LogEntries]:
-        """Everything that happens in all accounts, once and in order, from the log entry behind the index ``after``.
+        """Yield every event of every account, once and in order, starting after the log index ``after``.
 
-        It ends with the index ``until``, or else goes on, with an element every few seconds if nothing happens.
-        GapError if no node keeps what comes next; with ``gaps``, an element with ``complete_since`` stands for those
-        entries instead.  With certificates, only administrators may ask.
+        The stream ends at the index ``until``; without it, the stream continues, and yields an element every few
+        seconds when idle.  Raises GapError if no node keeps the next entries; with ``gaps``, it yields an element with
+        ``complete_since`` instead.  With certificates, this requires an administrator.
 
-        HistoryChangedError if it reconnects to a cluster that has lost what it has delivered.  To extend that check to
-        an earlier drop copy of the same parts, pass the ``landmark`` of the element whose ``index`` is ``after``.
+        Raises HistoryChangedError if it reconnects to a cluster that has lost delivered entries.  To extend this check
+        to an earlier drop copy with the same options, pass the ``landmark`` of the element whose ``index`` is
+        ``after``.
         """
         request = journal_pb2.BatchesRequest(
             after=after, until=until, commands=commands, reports=reports, updates=updates
@@ -380,41 +386,41 @@ class ExchangeReader:
         return drop_copy(self._nodes, request, has_gaps=gaps, landmark=landmark)
 
     async def journal_status(self, *, required: bool = False) -> dict[str, journal_pb2.JournalStatus]:
-        """What each node keeps, by its address; without those that do not answer or have no journal.
+        """Return each node's journal status by address, omitting nodes that do not respond or have no journal.
 
-        With ``required``, one that has none is a RefusedError: its feeds have no full reports.
+        With ``required``, raises RefusedError if a node has no journal, because its feeds lack full reports.
         """
         return await self._journal.statuses(required=required)
 
     # --- feeds -----------------------------------------------------------------------------
 
     def follow(self, symbol: str) -> LiveBook:
-        """A book that follows the exchange; see :class:`matchengine.venue.client.live_books.LiveBook`."""
+        """Return a live book by price level; ``async for book in reader.follow("ACME")`` yields it on each change."""
         return LiveBook(self._nodes, symbol)
 
     def follow_by_order(self, symbol: str) -> LiveQueues:
-        """The same with each order of the book; see :class:`matchengine.venue.client.live_books.LiveQueues`."""
+        """Return a live book like :meth:`follow` that also lists the individual orders at each price."""
         return LiveQueues(self._nodes, symbol)
 
     def trades(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.Trade]:
-        """The trades of an instrument, each once: ``async for trade in reader.trades("ACME")``.
+        """Yield each trade of an instrument once: ``async for trade in reader.trades("ACME")``.
 
-        They begin after the sequence in ``after``, or now.  GapError if no node keeps what came next, and
-        HistoryChangedError if the cluster has lost what was delivered.
+        The feed starts after the sequence ``after``, or by default now.  Raises GapError if no node keeps the next
+        trades, and HistoryChangedError if the cluster has lost trades that were already delivered.
         """
         return trades(self._nodes, symbol, after)
 
     def reports(self, *, after: int | None = None) -> AsyncGenerator[pb.Report]:
-        """All reports of the account's orders, also those that others' orders caused; otherwise as :meth:`trades`."""
+        """Yield every report about the account's orders, whoever caused it.  Starts and raises like :meth:`trades`."""
         return reports(self._nodes, self.account, after, self.trader)
 
     async def movements(
         self, *, asset: str = "", after: int | None = None, all_accounts: bool = False
     ) -> AsyncGenerator[journal_pb2.Movement]:
-        """Each change of the account's balances, in all assets or in one; otherwise as :meth:`reports`.
+        """Yield each change of the account's balances, in all assets or in one.  Starts and raises like :meth:`trades`.
 
-        Those of one report have its sequence.  With ``all_accounts`` they come from :meth:`drop_copy`, and ``after`` is
-        a log index.
+        Movements carry the sequence of their report.  With ``all_accounts``, they come from :meth:`drop_copy`, and
+        ``after`` is a log index.
         """
         # It refuses an unknown asset, and nodes that have none.
         now = (await self.past_movements(asset=asset, since=NEVER, all_accounts=all_accounts)).index
@@ -432,37 +438,37 @@ class ExchangeReader:
                         yield row
 
     def trade_batches(self, symbol: str, *, after: int | None = 0) -> AsyncGenerator[TradeBatch]:
-        """The trades after the sequence in ``after`` as the nodes send them; each batch has its last sequence.
+        """Yield trades in batches as the nodes send them, starting after the sequence ``after``, or now if it is None.
 
-        With None they begin now.  What no node keeps is left out; the batch after it has ``gap``.  A batch
-        is translated when its ``trades`` are read.
+        Each batch carries its last sequence.  Trades that no node keeps are skipped, and the next batch has ``gap``
+        set.  A batch is decoded only when its ``trades`` are read.
         """
         return trade_batches(self._nodes, symbol, after)
 
     def report_batches(self, *, after: int = 0) -> AsyncGenerator[ReportBatch]:
-        """The reports of the account's orders, as :meth:`trade_batches`."""
+        """Yield the reports about the account's orders in batches, like :meth:`trade_batches`."""
         return report_batches(self._nodes, self.account, after, self.trader)
 
     def shared_reports(self, leader: Callable[[], str]) -> SharedReports:
-        """Reports of many accounts through one stream, which costs far less than :meth:`report_batches` for each.
+        """Return one stream for many accounts' reports, which is far cheaper than :meth:`report_batches` for each.
 
-        ``leader()`` is the address of the leader, which sends them soonest, or ``""``.
+        ``leader()`` must return the address of the leader, which sends reports soonest, or ``""``.
         """
         return SharedReports(self._nodes, leader)
 
     def follow_status(self, symbol: str, *, after: int | None = None) -> AsyncGenerator[pb.InstrumentStatusResponse]:
-        """As :meth:`instrument_status`, again after each change, and every few seconds.
+        """Yield the :meth:`instrument_status` now, after each change, and every few seconds.
 
-        ``phase_changes`` has each phase once that has begun after the ``sequence`` that is given as ``after``, by
-        default from now on.  ``gap`` is set if no node knows all of them.
+        ``phase_changes`` lists each phase once, starting after the sequence ``after``, or by default now.  ``gap`` is
+        set if no node keeps all of those changes.
         """
         return statuses(self._nodes, symbol, after)
 
     async def follow_orders(self) -> AsyncGenerator[pb.OrderResponse]:
-        """Each open order of the account, then each order again after every change.
+        """Yield each of the account's open orders, and then each order again whenever it changes.
 
-        ``found`` is false when an order has ended.  The ``last_report`` of a change has the order's quantity, average
-        price and attributes.
+        ``found`` is false once an order has ended.  After a change, ``last_report`` contains the order's quantity,
+        average price and attributes.
         """
         after: int | None = None
         tracker = OrderTracker()
@@ -478,9 +484,9 @@ class ExchangeReader:
                     yield tracker.order_after(report)
 
     async def follow_positions(self) -> AsyncGenerator[dict[str, str]]:
-        """What the account has bought less sold, by symbol, again after each change.
+        """Yield the account's net positions (bought minus sold) by symbol, now and after each change.
 
-        Only instruments with the rule ``positions`` are published.
+        Only instruments with the rule ``positions`` are included.
         """
         positions: dict[str, str] | None = None
         async with aclosing(report_batches(self._nodes, self.account, None, self.trader)) as batches:

@@ -31,9 +31,9 @@ _add_exchange_machine: Final = machine_group(check_layout)
 
 
 def exchange_services(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
-    """Sessions, Machine, OrderEntry, MarketData, TradingTime, Feeds and Journal, for an exchange in sessions.
+    """Add the exchange's gRPC services, and return their names.
 
-    An exchange that keeps no journal, which is any but a RecordedExchange, has neither of the last two.
+    They are Sessions, Machine, OrderEntry, MarketData and TradingTime, plus Feeds and Journal for a RecordedExchange.
     """
     checked = strict(server)
     if node.config.metrics:
