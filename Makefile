@@ -188,6 +188,7 @@ screenshot: $(COMPILED)
 	PYTHONPATH=tests/gateways/web $(BIN)/python tests/gateways/web/take_screenshot.py
 
 bench: $(COMPILED) $(if $(shell command -v go),engine) ## Measure the figures of docs/performance.md and docs/scaling.md
+	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile matplotlib
 	$(BIN)/python -m benchmarks $(PARTS) $(if $(BESIDE),--beside $(BESIDE))
 
 # The compiled wheel has the kernel that is compiled already, for the Python of .venv. Every other Python in PYTHONS

@@ -1,151 +1,163 @@
 """Run the benchmarks, and write their figures into docs/performance.md, docs/scaling.md and the README.
 
-With names of parts, or with --quick, the figures are only printed, unless --write is given.
-Example: python -m benchmarks batches fix
+Without names of parts, the group "main" is measured and written.  Named parts and groups are only printed, unless
+--write is given.  Writing needs an idle machine and at least five rounds.  Example: python -m benchmarks batches fix
 """
 
 from __future__ import annotations
 
 import argparse
-import asyncio
 import os
 import platform
 import sys
-import time
 from datetime import UTC, datetime
+from importlib.util import find_spec
 from pathlib import Path
 
-from benchmarks import (
-    batches,
-    bots,
-    distance,
-    engines,
-    etcd,
-    fix,
-    go_nodes,
-    journal,
-    readers,
-    recovery,
-    single_orders,
-    stores,
-)
+from benchmarks import batches, bots, engines, etcd, fix, journal, latency, readers, recovery, single_orders, stores
 from benchmarks.cluster import Plan
 from benchmarks.flow import ROOT, full_flow, generated_flow
-from benchmarks.pages import Samples, filled, headlines, rewrite, table
+from benchmarks.pages import filled, headlines, rewrite, table
 from benchmarks.releases import earlier_release
+from benchmarks.rounds import MAX_BUSY_CORES, Record, busy_cores, measure
 from matchengine.cli.loop import run
+from matchengine.replication.host.run_node import calm_the_collector
 
+#: A part is an asynchronous generator of (row, {column: figure} or a reason), and has a block of its name in a page.
+GROUPS = {
+    "main": {
+        "bots": bots.requests,
+        "fix": fix.orders,
+        "single": single_orders.clients,
+        "latency": latency.curves,
+        "batches": batches.cluster,
+        "failover": recovery.failover,
+        "engine": engines.speed,
+        "book": recovery.large_book,
+    },
+    "extra": {
+        "journal": journal.large_journal,
+        "exchange_core": engines.exchange_core,
+        "etcd": etcd.single_writes,
+        "store": stores.writes_and_reads,
+        "nonvoters": readers.nonvoters,
+        "growth": journal.growth,
+    },
+}
+PARTS = GROUPS["main"] | GROUPS["extra"]
 #: The parts of docs/scaling.md.
-SCALING = {
-    "nonvoters": readers.nonvoters,
-    "crowd": readers.crowd,
-    "growth": journal.growth,
-    "distance": distance.round_trips,
-}
-#: Each is an asynchronous generator of (row, {column: figure} or a reason), and has a table of its name in a page.
-PARTS = {
-    "bots": bots.crowds,
-    "web": bots.requests,
-    "fix": fix.orders,
-    "batches": batches.cluster,
-    "subscribers": batches.subscribers,
-    "drop_copy": batches.drop_copy,
-    "journal": journal.large_journal,
-    "engine": engines.speed,
-    "exchange_core": engines.exchange_core,
-    "single": single_orders.clients,
-    "etcd": etcd.single_writes,
-    "failover": recovery.failover,
-    "book": recovery.large_book,
-    "go": go_nodes.word_trackers,
-    "store": stores.writes_and_reads,
-    **SCALING,
-}
-#: These take too long for every round.
-_ONCE = ("subscribers", "drop_copy", "journal", "exchange_core", "book", *SCALING)
-LIMIT_S = 900
-#: A round begins only if it would end within the limit even if it took so many times as long as the last one.
-_MARGIN = 1.25
+SCALING = ("nonvoters", "growth")
+MIN_ROUNDS = 5
+_CHART = (
+    "![Median and 99th percentile of latency against offered load, for REST, FIX and binary order entry](latency.svg)"
+)
 
 
-async def measure(plan: Plan, parts: list[str], rounds: int) -> tuple[dict[str, Samples], int]:
-    """The samples of each part, and the number of rounds.  Parts take turns, because a machine's speed drifts."""
-    samples: dict[str, Samples] = {part: {} for part in parts}
-    began = time.monotonic()
-
-    async def take(some: list[str], number: int) -> None:
-        for part in some:
-            async for row, figures in PARTS[part](plan):
-                samples[part].setdefault(row, []).append(figures)
-                print(f"{time.monotonic() - began:4.0f} s  round {number}  {part}: {row}", file=sys.stderr)
-
-    await take([part for part in parts if part in _ONCE], 1)
-    for number in range(1, rounds + 1):
-        round_began = time.monotonic()
-        await take([part for part in parts if part not in _ONCE], number)
-        now = time.monotonic()
-        if now + _MARGIN * (now - round_began) > began + LIMIT_S:
-            break
-    return samples, number
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog="python -m benchmarks", description=__doc__)
+    groups = "; ".join(f"{group}: {', '.join(parts)}" for group, parts in GROUPS.items())
+    parser.add_argument("parts", nargs="*", metavar="PART", help=f"a part or a group of parts ({groups})")
+    parser.add_argument("--rounds", type=int, choices=range(1, 10), help=f"default: {MIN_ROUNDS}, or 1 with --quick")
+    output = parser.add_mutually_exclusive_group()
+    output.add_argument("--quick", action="store_true", help="tiny runs, which only show that the parts work")
+    output.add_argument("--write", action="store_true", help="write the figures of the named parts into their pages")
+    parser.add_argument("--beside", metavar="RELEASE", help="a commit, or a directory with a .venv, to compare with")
+    parser.add_argument("--resume", metavar="FILE", type=Path, help="continue the run that saved this file")
+    return parser
 
 
-def conditions(plan: Plan, rounds: int) -> str:
-    """The date, the machine and the flow of this run."""
+def _options(parser: argparse.ArgumentParser, arguments: list[str]) -> argparse.Namespace:
+    """The checked options, with their defaults, and with the parts in place of their groups."""
+    options = parser.parse_args(arguments)
+    options.write |= not (options.parts or options.quick)
+    options.rounds = options.rounds or (1 if options.quick else MIN_ROUNDS)
+    options.parts = [*dict.fromkeys(part for name in options.parts or ["main"] for part in GROUPS.get(name, [name]))]
+    if unknown := [part for part in options.parts if part not in PARTS]:
+        parser.error(f"PART: {unknown[0]!r} is not one of {', '.join([*GROUPS, *PARTS])}")
+    if options.write and options.rounds < MIN_ROUNDS:
+        parser.error(f"--rounds: the pages need at least {MIN_ROUNDS} rounds; name some parts to only print them")
+    if "latency" in options.parts and not find_spec("matplotlib"):
+        parser.error("latency: the chart needs matplotlib, which make bench installs")
+    try:
+        options.beside = earlier_release(options.beside) if options.beside else None
+    except ValueError as error:
+        parser.error(f"--beside: {error}")
+    return options
+
+
+def _machine() -> str:
     lines = Path("/proc/cpuinfo").read_text().splitlines()
     models = [line.partition(":")[2].strip() for line in lines if line.startswith("model name")]
     return (
-        f"Measured on {datetime.now(UTC):%Y-%m-%d} with {len(os.sched_getaffinity(0))} cores "
-        f"({models[0] if models else platform.machine()}), {platform.freedesktop_os_release()['PRETTY_NAME']} and "
-        f"Python {platform.python_version()}.\nRounds: {rounds}. Flow: {plan.flow.name}."
+        f"{len(os.sched_getaffinity(0))} cores ({models[0] if models else platform.machine()}), "
+        f"{platform.freedesktop_os_release()['PRETTY_NAME']} and Python {platform.python_version()}"
     )
 
 
-def main(arguments: list[str]) -> None:
-    parser = argparse.ArgumentParser(prog="python -m benchmarks", description=__doc__)
-    parser.add_argument("parts", nargs="*", metavar="PART", help=", ".join(PARTS))
-    parser.add_argument("--rounds", type=int, default=3, choices=range(1, 10), help="fewer if time runs out")
-    output = parser.add_mutually_exclusive_group()
-    output.add_argument("--quick", action="store_true", help="tiny runs, which only show that the parts work")
-    output.add_argument("--write", action="store_true", help="write the tables of the named parts into their pages")
-    parser.add_argument(
-        "--beside", metavar="RELEASE", help="a commit, or a directory with a built .venv, to compare with"
-    )
-    options = parser.parse_args(arguments)
-    if unknown := [part for part in options.parts if part not in PARTS]:
-        parser.error(f"PART: {unknown[0]!r} is not one of {', '.join(PARTS)}")
-    try:
-        beside = earlier_release(options.beside) if options.beside else None
-    except ValueError as error:
-        parser.error(f"--beside: {error}")
-    if options.quick:
-        plan = Plan(
-            generated_flow(10_000),
-            beside,
-            seconds=0.2,
-            kills=1,
-            resting_orders=10_000,
-            kept_reports=200_000,
-            crowds=(10,),
-            bots=(30,),
-        )
-    else:
-        data = ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")
-        plan = Plan(full_flow(data), beside)
-    measuring = measure(plan, options.parts or [*PARTS], 1 if options.quick else options.rounds)
-    # Only a part that hangs takes so long; a slow machine does not lose its first round.
-    samples, rounds = run(asyncio.wait_for(measuring, 2 * LIMIT_S))
-    blocks = {"conditions": conditions(plan, rounds)} | {part: table(rows) for part, rows in samples.items()}
-    print("\n\n".join(f"{name}\n{text}" for name, text in blocks.items()))
-    if options.quick or (options.parts and not options.write):
-        return
-    if options.parts:
-        # The conditions at the top of the page remain those of the other parts.
-        blocks = {part: f"{blocks[part]}\n\n{blocks['conditions']}" for part in options.parts}
+def _conditions(record: Record, part: str) -> str:
+    day = datetime.fromtimestamp(record.path.stat().st_mtime, UTC)
+    setup = record.setup
+    return f"Measured in {record.count(part)} rounds on {day:%Y-%m-%d}, with {setup['machine']}. Flow: {setup['flow']}."
+
+
+def _draw(record: Record, path: Path) -> None:
+    from benchmarks.chart import draw
+
+    draw(record.samples("latency"), path)
+    print(f"drew {path}", file=sys.stderr)
+
+
+def _write(record: Record, parts: list[str]) -> None:
+    """Write the parts into their pages, and renew the README's table."""
+    blocks = {part: _CHART if part == "latency" else table(record.samples(part)) for part in parts}
+    # The conditions at the top of the page are those of the main group.  Other parts state their own.
+    is_main = GROUPS["main"].keys() <= blocks.keys()
+    for part in parts:
+        if not (is_main and part in GROUPS["main"]):
+            blocks[part] += f"\n\n{_conditions(record, part)}"
+    if is_main:
+        blocks["conditions"] = _conditions(record, min(GROUPS["main"], key=record.count))
     scaling = {part: blocks.pop(part) for part in SCALING if part in blocks}
     readme = {"headlines": headlines(filled((ROOT / "docs/performance.md").read_text(), blocks))}
     pages = {"docs/performance.md": blocks, "docs/scaling.md": scaling, "README.md": readme}
     rewrite({ROOT / name: own for name, own in pages.items()})
     print(f"wrote {', '.join(name for name, own in pages.items() if own)}", file=sys.stderr)
+
+
+def main(arguments: list[str]) -> None:
+    parser = _parser()
+    options = _options(parser, arguments)
+    if options.write and (busy := busy_cores()) > MAX_BUSY_CORES:
+        sys.exit(
+            f"the machine is not idle: other programs use {busy:.2f} cores, and the limit is {MAX_BUSY_CORES}; "
+            "stop them, or name some parts without --write to only print their figures"
+        )
+    if options.quick:
+        sizes = {"seconds": 0.2, "kills": 1, "resting_orders": 10_000, "kept_reports": 200_000}
+        plan = Plan(generated_flow(10_000), options.beside, **sizes)
+    else:
+        plan = Plan(full_flow(ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")), options.beside)
+    setup = {"machine": _machine(), "flow": plan.flow.name, "--beside": plan.beside and plan.beside.name}
+    path = options.resume or ROOT / "build" / "bench" / f"{datetime.now(UTC):%Y%m%d-%H%M%S}.json"
+    record = Record(path, setup | {"--quick": options.quick, "--write": options.write})
+    if options.resume:
+        try:
+            record.load()
+        except (OSError, ValueError) as error:
+            parser.error(f"--resume: {error}")
+    print(f"saving the samples in {path}", file=sys.stderr)
+    calm_the_collector()  # a full collection would count as latency
+    failures = run(measure(plan, {part: PARTS[part] for part in options.parts}, options.rounds, record))
+    finished = [part for part in options.parts if record.count(part) >= options.rounds]
+    print("\n\n".join(f"{part}\n{table(record.samples(part))}" for part in finished))
+    if options.write and finished:
+        _write(record, finished)
+    if "latency" in finished:
+        _draw(record, ROOT / "docs" / "latency.svg" if options.write else path.with_suffix(".svg"))
+    for part, number in failures.items():
+        print(f"{part}: {number} of its rounds failed; see the errors above", file=sys.stderr)
+    if missing := [part for part in options.parts if part not in finished]:
+        sys.exit(f"not finished: {', '.join(missing)}; repeat the command with --resume {path}")
 
 
 if __name__ == "__main__":

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-import json
+import os
 import sys
+import time
 from collections import deque
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from subprocess import PIPE, Popen
+from typing import TypeVar
 
 from benchmarks.deep_flow import deep_flow
 from benchmarks.flow import DEEP, ROOT, SYMBOL, Flow, settings
-from benchmarks.pages import RATIO, Figures, Result
+from benchmarks.loops import elapsed_ms
+from benchmarks.pages import Figures, Result
 from benchmarks.releases import THIS, Release
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine, LocalCluster, engine_of
@@ -22,8 +26,6 @@ from matchengine.cluster.processes import ChildProcess, NodeProcess, free_addres
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, answer_header, unpack_report
 from matchengine.exchange.layout import KIND_ORDERS, MONEY_KINDS
 from matchengine.exchange.money_codec import unpack_outcomes
-from matchengine.replication.auth.authority import found_authority
-from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.client import Client
 from matchengine.venue.client.exchange import ExchangeClient
 
@@ -31,10 +33,7 @@ GO_PROGRAMS = ROOT / "build" / "engine"
 NEEDS_GO = "needs Go"
 BACKENDS = {"native backend": ClusterEngine.MATCHENGINE, "HashiCorp backend": ClusterEngine.HASHICORP}
 Rows = AsyncIterator[tuple[str, Result]]
-
-
-class UnsupportedError(RuntimeError):
-    """A release cannot take a load.  That is an error for this version, and an empty cell for an earlier one."""
+T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -47,8 +46,8 @@ class Plan:
     kills: int = 2
     resting_orders: int = 1_000_000
     kept_reports: int = 20_000_000
-    crowds: tuple[int, ...] = (100, 1_000)
-    bots: tuple[int, ...] = (1, 30, 300)
+    #: The current round, from 1.
+    round: int = 1
 
     @property
     def warm_up_s(self) -> float:
@@ -62,20 +61,29 @@ class Plan:
     def load(self, name: str) -> tuple[list[bytes], list[bytes]]:
         """The batches that prepare the flow of this name, and those that are measured."""
         book, batches = deep_flow(self.resting_orders) if name == DEEP else ([], self.flow.batches[name])
-        return settings(name) + book, batches
+        return settings() + book, batches
+
+    def in_turn(self, rivals: Iterable[T]) -> list[T]:
+        """The rivals in the order of this round.  It is reversed in even rounds, so that none always runs first."""
+        return [*rivals][:: 1 if self.round % 2 else -1]
 
 
 async def compared(plan: Plan, measure: Callable[[Release], Awaitable[Figures]]) -> Figures:
-    """The figures of this version, and directly afterwards the rate of the release beside it."""
-    figures = await measure(THIS)
+    """The figures of this version, and the rate of the earlier release if there is one.  The rate comes first."""
     if plan.beside is None:
-        return figures
-    try:
-        its_figures = await measure(plan.beside)
-    except UnsupportedError:
-        return figures
-    rate = next(iter(figures))
-    return figures | {plan.beside.name: its_figures[rate], RATIO: 100 * figures[rate] / its_figures[rate]}
+        return await measure(THIS)
+    figures = {release: await measure(release) for release in plan.in_turn((THIS, plan.beside))}
+    unit, rate = next(iter(figures[THIS].items()))
+    name, earlier_rate = plan.beside.name, figures[plan.beside][unit]
+    return figures[THIS] | {f"{name}, {unit}": earlier_rate, f"% of {name}": 100 * rate / earlier_rate}
+
+
+@contextmanager
+def quiet_directory() -> Iterator[Path]:
+    """A temporary directory, once the disk has finished the writes and deletions of earlier measurements."""
+    os.sync()
+    with work_directory(None) as directory:
+        yield directory
 
 
 def has_go_programs() -> bool:
@@ -91,7 +99,6 @@ def can_run(backend: ClusterEngine) -> bool:
 async def running_cluster(
     backend: ClusterEngine = ClusterEngine.MATCHENGINE,
     *,
-    tls: bool = False,
     order_entry: bool = False,
     nonvoters: int = 0,
     release: Release = THIS,
@@ -100,9 +107,8 @@ async def running_cluster(
 
     The nodes of another ``release`` take none of the other options, and ``nonvoters`` only the backend.
     """
-    with work_directory(None) as directory:
-        certificates = _certify(directory / "certificates") if tls else None
-        cluster = LocalCluster(3, directory, backend, order_entry=order_entry, certificates=certificates)
+    with quiet_directory() as directory:
+        cluster = LocalCluster(3, directory, backend, order_entry=order_entry)
         if release is not THIS:
             cluster.nodes = [_ReleasedNode(release, node, directory) for node in cluster.nodes]
         try:
@@ -112,7 +118,7 @@ async def running_cluster(
                 await cluster.add_nonvoter(
                     NodeProcess(f"node{number}", address, directory, bootstrap=False, engine=engine)
                 )
-            async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
+            async with ExchangeClient(cluster.addresses) as client:
                 await client.add_instrument(SYMBOL, "1", "1")
                 yield cluster, client
         finally:
@@ -127,14 +133,6 @@ class _ReleasedNode(ChildProcess):
         _, *arguments = node_command(node.id, node.address, directory / node.id, bootstrap=is_founder, profile="fast")
         super().__init__(node.id, release.python(*arguments), node.log)
         self.address = node.address
-
-
-def _certify(directory: Path) -> Path:
-    authority = found_authority(directory, 365)
-    for number in (1, 2, 3):
-        authority.issue(Identity(AccessRole.NODE, f"node{number}"), (), 365)
-    authority.issue(Identity(AccessRole.ADMIN, "operator"), (), 365)
-    return directory
 
 
 @asynccontextmanager
@@ -152,38 +150,31 @@ async def program(module: str, *arguments: str) -> AsyncIterator[Popen]:
 
 
 @asynccontextmanager
-async def subscriber(*arguments: str) -> AsyncIterator[Callable[[], Awaitable[Figures]]]:
-    """benchmarks/subscriber.py, once its streams have begun, as a function that returns its counts."""
-    async with program("subscriber", *arguments) as process:
-
-        async def received() -> Figures:
-            process.stdin.write(b"\n")
-            return json.loads(await asyncio.to_thread(process.stdout.readline))
-
-        await received()
-        yield received
-
-
-@asynccontextmanager
 async def batch_client(cluster: LocalCluster, preparation: list[bytes]) -> AsyncIterator[Client]:
     """A client that has sent the preparation, but for the first instrument, which every cluster has.
 
     It puts batches of any kind into the log, also at earlier releases.  An ExchangeClient packs no text ids.
     """
-    async with Client(cluster.addresses, tls=cluster.tls) as client:
+    async with Client(cluster.addresses) as client:
         await submit_all(client, preparation[1:])
         yield client
 
 
-async def submit_all(client: Client, batches: Iterable[bytes]) -> None:
-    """Keep the client's window full, and wait for the last answer."""
-    answers = deque()
+async def submit_all(client: Client, batches: Iterable[bytes]) -> list[float]:
+    """Keep the client's window full; returns the milliseconds from sending each batch to its response."""
+    answers, took_ms = deque(), []
+
+    def note(sent: float, _answer: asyncio.Future[bytes]) -> None:
+        took_ms.append(elapsed_ms(sent))
+
     for batch in batches:
         answers.append(await client.submit(batch))
+        answers[-1].add_done_callback(partial(note, time.perf_counter()))
         while answers and answers[0].done():
             _check(answers.popleft().result())
     for answer in answers:
         _check(await answer)
+    return took_ms
 
 
 def _check(answer: bytes) -> None:

@@ -7,16 +7,10 @@ the others have cost, as JSON.  Earlier releases run this file too, so it uses o
 from __future__ import annotations
 
 import json
-import resource
 import sys
 import time
-from pathlib import Path
 
 from matchengine.exchange.matching_engine import MatchingEngine
-
-
-def resident_bytes() -> int:
-    return int(Path("/proc/self/statm").read_text().split()[1]) * resource.getpagesize()
 
 
 def main(settings: int, *, is_recorded: bool) -> None:
@@ -33,14 +27,10 @@ def main(settings: int, *, is_recorded: bool) -> None:
                 engine.take_full_reports()
 
     execute(batches[:settings])
-    bytes_before, cpu_before, began = resident_bytes(), time.process_time(), time.perf_counter()
-    # The last batch of a flow may empty the books.
-    execute(batches[settings:-1])
-    open_orders, _, _ = engine.totals()
-    execute(batches[-1:])
+    cpu_before, began = time.process_time(), time.perf_counter()
+    execute(batches[settings:])
     cost = {"wall_s": time.perf_counter() - began, "cpu_s": time.process_time() - cpu_before}
-    open_orders, trades = max(open_orders, engine.totals()[0]), engine.totals()[2]
-    print(json.dumps(cost | {"bytes": resident_bytes() - bytes_before, "open_orders": open_orders, "trades": trades}))
+    print(json.dumps(cost | {"trades": engine.totals()[2]}))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The matching engine alone, each time in a new process: its speed, also beside exchange-core, and its memory."""
+"""The matching engine alone, each time in a new process, also beside exchange-core."""
 
 from __future__ import annotations
 
@@ -22,23 +22,18 @@ _JAVA = ("java", "-XX:+UseParallelGC", "-Xms1g", *(f"--add-opens=java.base/{each
 
 async def speed(plan: Plan) -> Rows:
     """One pass of each flow through a recorded engine, in CPU time."""
-    for name in (flow.VENUE, flow.DEEP, flow.LONE):
+    for name in (flow.VENUE, flow.DEEP):
         yield name, await compared(plan, partial(_recorded_pass, plan, name, {}))
 
 
 async def _recorded_pass(plan: Plan, name: str, trades: dict[str, float], release: Release) -> Figures:
     """``trades`` collects those of each release, because only equal work can be compared."""
     preparation, batches = plan.load(name)
-    messages = len(batches) * (1 if name == flow.LONE else flow.BATCH)
     cost = await _engine_pass(release, preparation, batches, "--recorded")
     trades[release.name] = cost["trades"]
     if len(set(trades.values())) > 1:
         raise RuntimeError(f"{name}: the releases differ in their trades: {trades}")
-    return {
-        "messages/s": messages / cost["cpu_s"],
-        "resting orders": cost["open_orders"],
-        "messages for a trade": messages / cost["trades"],
-    }
+    return {"messages/s": len(batches) * flow.BATCH / cost["cpu_s"]}
 
 
 async def exchange_core(plan: Plan) -> Rows:
@@ -47,19 +42,21 @@ async def exchange_core(plan: Plan) -> Rows:
         yield "exchange-core", "needs `tests/install.sh exchange-core`"
         return
     batches = plan.flow.batches[flow.VENUE]
-    ours = await _engine_pass(THIS, flow.settings(flow.VENUE), batches)
-    theirs = await _fed([*_JAVA, "-cp", f"{_JARS}/*", _DRIVER], batches)
-    costs = {THIS.name: ours | {"messages": len(batches) * flow.BATCH}}
-    costs |= {f"exchange-core, {way}": cost for way, cost in theirs.items()}
-    for name, cost in costs.items():
-        rates = {"messages/s": cost["messages"] / cost["wall_s"], "per CPU second": cost["messages"] / cost["cpu_s"]}
-        yield name, rates | {"trades": cost["trades"]}
 
+    async def ours() -> dict[str, Figures]:
+        return {THIS.name: await _engine_pass(THIS, flow.settings(), batches) | {"messages": len(batches) * flow.BATCH}}
 
-async def bytes_of_an_order(batches: list[bytes]) -> float:
-    """By how much the resident size of a process grows for each order of a large book."""
-    cost = await _engine_pass(THIS, flow.listings(flow.BOOK_INSTRUMENTS), batches)
-    return cost["bytes"] / cost["open_orders"]
+    async def theirs() -> dict[str, Figures]:
+        costs = await _fed([*_JAVA, "-cp", f"{_JARS}/*", _DRIVER], batches)
+        return {f"exchange-core, {way}": cost for way, cost in costs.items()}
+
+    for engine in plan.in_turn((ours, theirs)):
+        for name, cost in (await engine()).items():
+            rates = {
+                "messages/s": cost["messages"] / cost["wall_s"],
+                "per CPU second": cost["messages"] / cost["cpu_s"],
+            }
+            yield name, rates | {"trades": cost["trades"]}
 
 
 async def _engine_pass(release: Release, settings: list[bytes], batches: list[bytes], *flags: str) -> Figures:

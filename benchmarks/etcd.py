@@ -9,16 +9,15 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing, suppress
 from http.client import HTTPConnection
 
-from benchmarks.cluster import Plan, Rows, running_cluster
+from benchmarks.cluster import Plan, Rows, quiet_directory, running_cluster
 from benchmarks.flow import ROOT
-from benchmarks.pages import Figures
-from benchmarks.single_orders import CLIENTS, counted
-from matchengine.cluster.directories import work_directory
+from benchmarks.pages import MEDIAN, Figures
 from matchengine.cluster.processes import ChildProcess, free_addresses
 
 NEEDS_ETCD = "needs `tests/install.sh etcd`"
 _ETCD = ROOT / "build" / "etcd" / "usr" / "bin" / "etcd"
 _WRITERS = ROOT / "build" / "etcd" / "writers"
+_CLIENTS = {"1 client": 1, "64 clients": 64, "256 clients": 256}
 _TIMEOUT_S = 30
 _POLL_S = 0.05
 
@@ -32,14 +31,20 @@ async def single_writes(plan: Plan) -> Rows:
     if not has_etcd():
         yield "single writes", NEEDS_ETCD
         return
+    rates = {}
+    for protocol, leader in plan.in_turn((("order-entry", _our_leader), ("etcd", etcd_leader))):
+        async with leader() as address:
+            rates[protocol] = {row: await _write(plan, protocol, address, each) for row, each in _CLIENTS.items()}
+    for row in _CLIENTS:
+        orders, puts = rates["order-entry"][row], rates["etcd"][row]
+        figures = {"orders/s": orders["per_second"], MEDIAN: orders["p50_ms"]}
+        yield row, figures | {"etcd, puts/s": puts["per_second"], f"etcd, {MEDIAN}": puts["p50_ms"]}
+
+
+@asynccontextmanager
+async def _our_leader() -> AsyncIterator[str]:
     async with running_cluster(order_entry=True) as (cluster, _):
-        address = (await cluster.leader()).order_entry
-        ours = [await _write(plan, "order-entry", address, clients) for clients in CLIENTS]
-    async with etcd_leader() as address:
-        theirs = [await _write(plan, "etcd", address, clients) for clients in CLIENTS]
-    for clients, orders, puts in zip(CLIENTS, ours, theirs, strict=True):
-        figures = {"orders/s": orders["per_second"], "ms, median": orders["p50_ms"]}
-        yield counted(clients), figures | {"etcd, puts/s": puts["per_second"], "etcd, ms, median": puts["p50_ms"]}
+        yield (await cluster.leader()).order_entry
 
 
 async def _write(plan: Plan, protocol: str, address: str, clients: int) -> Figures:
@@ -55,7 +60,7 @@ async def etcd_leader() -> AsyncIterator[str]:
     addresses = free_addresses(3)
     peers = {f"node{number}": f"http://{address}" for number, address in enumerate(free_addresses(3), 1)}
     members = ",".join(f"{name}={peer}" for name, peer in peers.items())
-    with work_directory(None) as directory:
+    with quiet_directory() as directory:
         nodes = []
         for (name, peer), address in zip(peers.items(), addresses, strict=True):
             flags = [f"--name={name}", f"--data-dir={directory / name}", f"--initial-cluster={members}"]

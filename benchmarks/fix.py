@@ -8,25 +8,20 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from functools import partial
 
-from benchmarks.cluster import NEEDS_GO, Plan, Rows, compared, has_go_programs
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs
 from benchmarks.flow import SYMBOL
 from benchmarks.gateways import running_gateway
-from benchmarks.pages import Figures
-from benchmarks.releases import THIS, Release
+from benchmarks.loops import Caller, closed_loop
 from matchengine.cluster.local import ClusterEngine
 from matchengine.gateways.fix.codec import frame, pack
 from matchengine.gateways.fix.times import format_time
 
 #: ExecType New, which every accepted order gets once.
 _NEW = b"\x01150=0\x01"
-#: The number of sessions, and the orders that each has in flight.
-LOADS = {
-    "1 session, 1 order in flight": (1, 1),
-    "100 sessions, 1 order in flight each": (100, 1),
-    "100 sessions, 32 orders in flight each": (100, 32),
-}
 
 
 class _Session(asyncio.Protocol):
@@ -63,21 +58,25 @@ class _Session(asyncio.Protocol):
             self._in_flight.popleft().set_result(None)
 
 
-async def measure(
-    plan: Plan, count: int, in_flight: int, release: Release = THIS, backend: ClusterEngine = ClusterEngine.MATCHENGINE
-) -> Figures:
-    """The load of so many sessions on a new gateway."""
+@asynccontextmanager
+async def sessions(count: int, backend: ClusterEngine = ClusterEngine.MATCHENGINE) -> AsyncIterator[list[Caller]]:
+    """A caller for each session of a new gateway.  A caller can have several orders in flight."""
     accounts = range(1, count + 1)
     options = (f"--session=S{account}={account}" for account in accounts)
-    async with running_gateway("fix", *options, release=release, backend=backend) as gateway:
-        sessions = [await gateway.connect(partial(_Session, f"S{account}")) for account in accounts]
-        await asyncio.gather(*(session.logged_on.wait() for session in sessions))
-        return await gateway.measure(plan, [session.order for session in sessions] * in_flight, "orders")
+    async with running_gateway("fix", *options, backend=backend) as gateway:
+        connected = [await gateway.connect(partial(_Session, f"S{account}")) for account in accounts]
+        await asyncio.gather(*(session.logged_on.wait() for session in connected))
+        yield [session.order for session in connected]
 
 
 async def orders(plan: Plan) -> Rows:
     """From a NewOrderSingle to its first ExecutionReport."""
-    for row, load in LOADS.items():
-        yield row, await compared(plan, partial(measure, plan, *load))
-    result = await measure(plan, 100, 32, backend=ClusterEngine.HASHICORP) if has_go_programs() else NEEDS_GO
-    yield "the same, HashiCorp backend", result
+    async with sessions(100) as callers:
+        yield "1 session, 1 order in flight", await closed_loop(plan, callers[:1])
+        yield "100 sessions, 1 order in flight each", await closed_loop(plan, callers)
+        yield "100 sessions, 32 orders in flight each", await closed_loop(plan, callers * 32)
+    result = NEEDS_GO
+    if has_go_programs():
+        async with sessions(100, ClusterEngine.HASHICORP) as callers:
+            result = await closed_loop(plan, callers)
+    yield "100 sessions, 1 order in flight each, HashiCorp backend", result

@@ -8,7 +8,7 @@ import random
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import cache, partial
-from itertools import chain, islice
+from itertools import islice
 from pathlib import Path
 from typing import TypeVar
 
@@ -18,14 +18,13 @@ from matchengine.exchange import codec
 from matchengine.exchange.client_ids import number_of, pack_text
 from matchengine.exchange.codec import Attributes, CommandRecord, CommandType, OrderFlag, OrdType, Side, TimeInForce
 from matchengine.exchange.layout import KIND_RULES, KIND_TEXT_ORDERS
-from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.money_codec import AssetNaming, FundingRequest, pack_asset, pack_funding, pack_naming
 from matchengine.exchange.types import Limit, MovementKind, Rule, SelfTrade
 from matchengine.tools.replay.flash import load_flash
 
 ROOT = Path(__file__).resolve().parents[1]
 SYMBOL = "BENCH"
-VENUE, DEEP, LONE, ONE_ACCOUNT = "a venue", "a venue with deep books", "lone orders", "one account"
+VENUE, DEEP, LONE = "a venue", "a venue with deep books", "lone orders"
 #: Messages in a batch; the attributes of an order do not count.
 BATCH = 1_000
 ACCOUNTS = range(1, 1_001)
@@ -53,10 +52,10 @@ _order = partial(
 
 @dataclass(frozen=True)
 class Flow:
-    """The same messages in three forms.  The full batches leave empty books, so they can repeat."""
+    """The same messages in two forms.  The full batches leave empty books, so they can repeat."""
 
     name: str
-    #: Of VENUE and of ONE_ACCOUNT; LONE has the first messages of the venue, each in a batch of its own.
+    #: For VENUE and LONE, which has the first messages of the venue, each in a batch of its own.
     batches: dict[str, list[bytes]]
 
 
@@ -109,7 +108,7 @@ def _flow(name: str, commands: bytes) -> Flow:
     last = codec.pack_batch(b"".join(cancels))
     venue = [*(text_batch(map(_at_a_venue, codec.unpack_commands(part))) for part in parts), last]
     lone = [text_batch([_at_a_venue(command)]) for command in islice(codec.unpack_commands(commands), _LONE_MESSAGES)]
-    return Flow(name, {VENUE: venue, LONE: lone, ONE_ACCOUNT: [*map(codec.pack_batch, parts), last]})
+    return Flow(name, {VENUE: venue, LONE: lone})
 
 
 def instruments_of(account: int) -> range:
@@ -168,10 +167,8 @@ def listings(instruments: Iterable[int]) -> list[bytes]:
     return [codec.pack_definition(codec.Definition(symbol.encode(), 0, 0, 1, 1)) for symbol in symbols]
 
 
-def settings(name: str) -> list[bytes]:
-    """The instruments, rules, limits and funds that come before the batches of this name."""
-    if name == ONE_ACCOUNT:
-        return listings([1])
+def settings() -> list[bytes]:
+    """The instruments, rules, limits and funds of a venue, which come before its orders."""
     rules = {Rule.POSITIONS: 1, Rule.MAKER_FEE: _MAKER_FEE, Rule.TAKER_FEE: _TAKER_FEE}
     records = [
         codec.pack_setting(CommandType.SET_RULE, rule, value, instrument)
@@ -209,28 +206,12 @@ def large_book(orders: int) -> list[bytes]:
     return [codec.pack_batch(b"".join(part)) for part in parts]
 
 
-@cache
-def large_book_with_texts(orders: int) -> list[bytes]:
-    """The same with texts as client ids, in smaller batches that have room for them."""
-    texts = ((name, text_id(name)) for name in range(1, orders + 1))
-    commands = ((replace(_resting_order(name), cl_ord_id=number_of(text)), text) for name, text in texts)
-    return [*map(text_batch, parts_of(commands, BATCH // 2))]
-
-
 def _resting_order(name: int) -> CommandRecord:
     turn, place = divmod(name, len(BOOK_INSTRUMENTS))
     side, price = (Side.BUY, 1 + turn % 100) if turn % 2 else (Side.SELL, 1_000 + turn % 100)
     # A prime, so that each account has orders in all instruments.
     account = 1 + name % 997
     return _order(side, instrument=BOOK_INSTRUMENTS[place], account=account, cl_ord_id=name, price=price, quantity=10)
-
-
-def engine_after(*batches: Iterable[bytes]) -> MatchingEngine:
-    """A new engine that has executed these batches."""
-    engine = MatchingEngine()
-    for batch in chain(*batches):
-        engine.execute(batch, 0)
-    return engine
 
 
 def parts_of(things: Iterable, size: int = BATCH) -> Iterator[list]:

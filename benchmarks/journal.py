@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import atexit
+import os
 import random
 import time
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import ExitStack
+from dataclasses import dataclass
 from itertools import chain, cycle
 from pathlib import Path
 from statistics import median
@@ -14,7 +18,7 @@ from benchmarks.flow import ACCOUNTS, BATCH, VENUE, VENUE_INSTRUMENTS, settings,
 from benchmarks.pages import Figures
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import LocalCluster
-from matchengine.cluster.processes import NodeProcess
+from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.replication.backends.backup_restore import restore_backup
@@ -44,7 +48,7 @@ async def growth(plan: Plan) -> Rows:
         ("single orders that all trade", singles, len(singles)),
     ):
         size = (_disk_bytes(entries) - _disk_bytes([])) / messages
-        yield name, {"bytes a message": size, "GB a day at 1,000 messages/s": size * 1_000 * 86_400 / 1e9}
+        yield name, {"bytes per message": size, "GB per day at 1,000 messages/s": size * 1_000 * 86_400 / 1e9}
 
 
 def _disk_bytes(batches: list[bytes]) -> int:
@@ -63,7 +67,7 @@ def _record(
     exchange = RecordedExchange(retention=Retention())
     keeper = exchange.keeper
     keeper.open(str(directory), node_id, str)
-    first = settings(VENUE)
+    first = settings()
     for index, batch in enumerate(chain(first, batches), 1):
         exchange.apply([Entry(index, 1, data=batch, appended_at=time.time_ns(), level=NEWEST_LEVEL)])
         if write := keeper.passed(index):
@@ -74,28 +78,51 @@ def _record(
     return exchange, index
 
 
+@dataclass(frozen=True)
+class _Journal:
+    """The data of a node that is not running."""
+
+    directory: Path
+    address: str
+    orders: int
+    #: The older half of the times at which it was written, in nanoseconds.
+    times: range
+
+
+#: By their number of reports.  A journal takes long to write, so all rounds use the same one.
+_journals: dict[int, _Journal] = {}
+
+
+def _journal(plan: Plan) -> _Journal:
+    if plan.kept_reports not in _journals:
+        until_exit = ExitStack()
+        atexit.register(until_exit.close)
+        directory = until_exit.enter_context(work_directory(None))
+        (address,) = free_addresses(1)
+        node, began_ns = NodeProcess("node1", address, directory, bootstrap=True), time.time_ns()
+        orders = _prepare(node, directory, plan.flow.batches[VENUE], plan.kept_reports)
+        times = range(began_ns, (began_ns + time.time_ns()) // 2)
+        _journals[plan.kept_reports] = _Journal(directory, address, orders, times)
+    return _journals[plan.kept_reports]
+
+
 async def large_journal(plan: Plan) -> Rows:
-    """One node, with a tenth of the reports and with all."""
-    for reports in (plan.kept_reports // 10, plan.kept_reports):
-        with work_directory(None) as directory:
-            cluster = LocalCluster(1, directory, profile="fast")
-            (node,) = cluster.nodes
-            began_ns = time.time_ns()
-            orders = _prepare(node, directory, plan.flow.batches[VENUE], reports)
-            times = range(began_ns, (began_ns + time.time_ns()) // 2)
-            try:
-                began = time.perf_counter()
-                await cluster.start()
-                await cluster.caught_up(node)
-                start_s = time.perf_counter() - began
-                async with ExchangeReader(node.address) as reader:
-                    (kept,) = (await reader.journal_status()).values()
-                    queries = await _queries(reader, orders, times)
-                memory = (await cluster.admin.status(node.address)).resident_bytes
-            finally:
-                await cluster.stop()
-        figures = {"MiB on disk": kept.bytes / 2**20, "start, s": start_s, "MiB of memory": memory / 2**20}
-        yield f"{reports:,} reports", figures | queries
+    """One node, which starts anew in each round, and gets other queries."""
+    journal = _journal(plan)
+    os.sync()
+    cluster = LocalCluster(1, journal.directory, addresses=[journal.address])
+    (node,) = cluster.nodes
+    try:
+        began = time.perf_counter()
+        await cluster.start()
+        await cluster.caught_up(node)
+        start_s = time.perf_counter() - began
+        async with ExchangeReader(node.address) as reader:
+            queries = await _queries(reader, journal, random.Random(plan.round))
+        memory = (await cluster.admin.status(node.address)).resident_bytes
+    finally:
+        await cluster.stop()
+    yield f"{plan.kept_reports:,} reports", {"start, s": start_s, "memory, MiB": memory / 2**20} | queries
 
 
 def _prepare(node: NodeProcess, directory: Path, batches: list[bytes], reports: int) -> int:
@@ -111,9 +138,8 @@ def _prepare(node: NodeProcess, directory: Path, batches: list[bytes], reports: 
     return exchange.engine.totals()[1]
 
 
-async def _queries(reader: ExchangeReader, orders: int, times: range) -> Figures:
-    """The median of each kind of query; executions begin at one of ``times``."""
-    chance = random.Random(1)
+async def _queries(reader: ExchangeReader, journal: _Journal, chance: random.Random) -> Figures:
+    """The median of each kind of query."""
     samples: dict[str, list[float]] = {}
 
     async def timed(name: str, min_rows: int, query: Awaitable[ReportPage]) -> None:
@@ -124,10 +150,10 @@ async def _queries(reader: ExchangeReader, orders: int, times: range) -> Figures
             raise RuntimeError(f"{name}: the answer has {len(page.reports)} rows")
 
     for _ in range(_QUERIES):
-        (order,) = (await reader.past_orders(all_accounts=True, order_id=chance.randint(1, orders))).reports
+        (order,) = (await reader.past_orders(all_accounts=True, order_id=chance.randint(1, journal.orders))).reports
         reader.account = order.account
         await timed("order by id", 1, reader.past_orders(order_id=order.order_id))
         await timed("by client id", 1, reader.past_orders(cl_ord_id=order.text_id))
-        await timed("unknown client id", 0, reader.past_orders(cl_ord_id=2**40 + order.order_id))
-        await timed("executions", 0, reader.past_reports(executions=True, since=chance.choice(times), limit=_PAGE_ROWS))
+        since = chance.choice(journal.times)
+        await timed("page of executions", 0, reader.past_reports(executions=True, since=since, limit=_PAGE_ROWS))
     return {name: median(each) for name, each in samples.items()}

@@ -8,65 +8,63 @@ import re
 from pathlib import Path
 from statistics import median
 
+from matchengine.replication.client.session import WINDOW
+
 #: The figures of one measurement by column.
 Figures = dict[str, float]
 #: Or why it was not run.
 Result = Figures | str
 Samples = dict[str, list[Result]]
-#: The column with our rate as a percentage of an earlier release's, in the same round.
-RATIO = "% of that"
+OFFERED, MEDIAN, P99 = "offered, orders/s", "median, ms", "p99, ms"
 
-#: What the README states: its words, the part and the column of the figures, and their rows for the two backends.
+#: The rows of the README: their words, the part with the figures, and its rows for the two backends.
 HEADLINES = {
-    "30 REST bots that quote, replace, trade and poll, with their streams": (
+    "30 REST bots that quote, replace, trade and poll, 1 request in flight each": (
         "bots",
-        "requests/s",
         ("30 bots", "30 bots, HashiCorp backend"),
     ),
-    "a venue's orders in batches: 1,000 accounts, balances, limits, fees": (
+    "100 FIX sessions, 1 order in flight each": (
+        "fix",
+        ("100 sessions, 1 order in flight each", "100 sessions, 1 order in flight each, HashiCorp backend"),
+    ),
+    "1 Python client, 1 order in flight": ("single", ("1 client, gRPC", "1 client, gRPC, HashiCorp backend")),
+    f"{WINDOW} batches of 1,000 messages in flight, with balances, limits and fees": (
         "batches",
-        "messages/s",
         ("a venue", "a venue, HashiCorp backend"),
     ),
-    "a single order": ("single", "ms, median", ("1 caller", "1 caller, HashiCorp backend")),
-    "100 FIX sessions through one gateway": (
-        "fix",
-        "orders/s",
-        ("100 sessions, 32 orders in flight each", "the same, HashiCorp backend"),
-    ),
-    "from the kill of the leader to the next acknowledged order": (
+    "failover: from killing the leader to the next acknowledged order": (
         "failover",
-        "ms",
         ("native backend", "HashiCorp backend"),
     ),
 }
 
 
 def rounded(figure: float) -> str:
-    """With three digits, or two below 10: runs differ by more than that."""
-    decimals = (2 if figure >= 10 else 1) - math.floor(math.log10(figure)) if figure else 0
-    return f"{round(figure, decimals):,.{max(decimals, 0)}f}"
+    """The figure with two significant digits: runs differ by more than that."""
+    figure = float(f"{figure:.2g}")
+    decimals = 1 - math.floor(math.log10(figure)) if figure else 0
+    return f"{figure:,.{max(decimals, 0)}f}"
 
 
 def table(samples: Samples) -> str:
-    """The median of each figure.  The first column and the ratio also have the lowest and the highest sample."""
+    """The median of each figure, with the lowest and the highest sample unless they are equal."""
     measured = [row[0] for row in samples.values() if not isinstance(row[0], str)]
     columns = list(dict.fromkeys(column for figures in measured for column in figures)) or ["result"]
     lines = [["", *columns], ["---"] * (1 + len(columns))]
     for name, row in samples.items():
         if not isinstance(row[0], str):
-            cells = [_cell(row, each, has_range=each in (columns[0], RATIO)) for each in columns]
+            cells = [_cell([figures[each] for figures in row if each in figures]) for each in columns]
         else:
             cells = [f"not run: {row[0]}", *[""] * (len(columns) - 1)]
         lines.append([name, *cells])
     return _markdown(lines)
 
 
-def _cell(row: list[Figures], column: str, *, has_range: bool) -> str:
-    samples = [figures[column] for figures in row if column in figures]
-    if has_range and len(samples) > 1:
-        return f"{rounded(median(samples))} ({rounded(min(samples))} to {rounded(max(samples))})"
-    return rounded(median(samples)) if samples else ""
+def _cell(samples: list[float]) -> str:
+    if not samples:
+        return ""
+    lowest, middle, highest = (rounded(pick(samples)) for pick in (min, median, max))
+    return middle if lowest == highest else f"{middle} ({lowest}–{highest})"  # noqa: RUF001 - a range
 
 
 def _markdown(lines: list[list[str]]) -> str:
@@ -77,17 +75,20 @@ def headlines(page: str) -> str:
     """The table of the README, from the tables of docs/performance.md."""
     cores = len(os.sched_getaffinity(0))
     lines = [[f"three nodes and their clients on {cores} cores, medians", "native Raft", "HashiCorp Raft"], ["---"] * 3]
-    for words, (part, column, rows) in HEADLINES.items():
-        lines.append([words, *(_headline(_place(page, part)[1], row, column) for row in rows)])
+    for words, (part, rows) in HEADLINES.items():
+        lines.append([words, *(_headline(_place(page, part)[1], row) for row in rows)])
     return _markdown(lines)
 
 
-def _headline(block: str, row: str, column: str) -> str:
+def _headline(block: str, row: str) -> str:
+    """The first figure of a row with its unit, and the median latency if the row has one."""
     lines = [[cell.strip() for cell in line.split("|")[1:]] for line in block.splitlines() if line.startswith("|")]
-    cells = next(line for line in lines if line[0] == row)
+    cells = next((line for line in lines if line[0] == row), [row, "not run"])
     if cells[1].startswith("not run"):
         return cells[1]
-    return f"{cells[lines[0].index(column)].split()[0]} {column.removesuffix(', median')}"
+    figures = {column: cell.partition(" ")[0] for column, cell in zip(lines[0], cells, strict=True)}
+    unit = lines[0][1]
+    return f"{figures[unit]} {unit}" + (f", {figures[MEDIAN]} ms" if MEDIAN in figures else "")
 
 
 def _place(page: str, name: str) -> re.Match[str]:

@@ -6,7 +6,6 @@ import time
 
 from benchmarks import flow
 from benchmarks.cluster import BACKENDS, NEEDS_GO, Plan, Rows, batch_client, can_run, running_cluster, submit_all
-from benchmarks.engines import bytes_of_an_order
 from benchmarks.single_orders import order
 from matchengine.cluster.local import LocalCluster
 from matchengine.venue.client.exchange import ExchangeClient
@@ -14,16 +13,16 @@ from matchengine.venue.client.exchange import ExchangeClient
 
 async def failover(plan: Plan) -> Rows:
     """Each kill is a sample."""
-    for name, backend in BACKENDS.items():
+    for name, backend in plan.in_turn(BACKENDS.items()):
         if not can_run(backend):
             yield name, NEEDS_GO
             continue
         async with running_cluster(backend) as (cluster, client):
-            for ms in await failovers_ms(cluster, client, plan.kills):
+            for ms in await _failovers_ms(cluster, client, plan.kills):
                 yield name, {"ms": ms}
 
 
-async def failovers_ms(cluster: LocalCluster, client: ExchangeClient, kills: int) -> list[float]:
+async def _failovers_ms(cluster: LocalCluster, client: ExchangeClient, kills: int) -> list[float]:
     """The times from SIGKILL of the leader to the next acknowledged order."""
     took_ms = []
     for kill in range(kills):
@@ -63,6 +62,4 @@ async def large_book(plan: Plan) -> Rows:
             "snapshot, s": snapshot_s,
             "restart, s": time.perf_counter() - began,
         }
-    figures["bytes of an order"] = await bytes_of_an_order(batches)
-    figures["with a text id"] = await bytes_of_an_order(flow.large_book_with_texts(plan.resting_orders))
     yield f"{plan.resting_orders:,} orders in {len(flow.BOOK_INSTRUMENTS):,} instruments", figures

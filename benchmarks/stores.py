@@ -11,11 +11,10 @@ from subprocess import Popen
 
 import aetcd
 
-from benchmarks.cluster import Plan, Rows, program
+from benchmarks.cluster import Plan, Rows, program, quiet_directory
 from benchmarks.etcd import NEEDS_ETCD, etcd_leader, has_etcd
-from benchmarks.pages import Figures, Result
-from benchmarks.single_orders import closed_loop
-from matchengine.cluster.directories import work_directory
+from benchmarks.loops import closed_loop
+from benchmarks.pages import MEDIAN, Figures, Result
 from matchengine.cluster.processes import free_addresses
 from matchengine.store import StoreClient
 
@@ -24,26 +23,18 @@ SYNCOBJ = {
     "no batches": {"appendEntriesUseBatch": False},
     "batches": {"appendEntriesPeriod": 0.0005, "autoTickPeriod": 0.0005},
 }
-_LOADS = {
-    "writes, 1 caller": ("writes", 1),
-    "writes, 64 callers": ("writes", 64),
-    "reads, 1 caller": ("reads", 1),
-    "reads, 64 callers": ("reads", 64),
-}
+_LOADS = {"1 caller": 1, "64 callers": 64}
 _KEYS = [f"key-{number}" for number in range(500)]
 _VALUE = "v" * 48
 
 
 async def writes_and_reads(plan: Plan) -> Rows:
     """One cluster runs at a time."""
-    stores: dict[str, dict[str, Result]] = {"matchengine": await _ours(plan)}
-    stores["etcd"] = await _etcd(plan) if has_etcd() else dict.fromkeys(_LOADS, NEEDS_ETCD)
-    for setting in SYNCOBJ:
-        async with _nodes("syncobj_node", setting, str(plan.seconds)) as (_, leader):
-            stores[f"PySyncObj, {setting}"] = json.loads(await asyncio.to_thread(leader.stdout.readline))
+    stores = {"matchengine": _ours, "etcd": _etcd} | {f"PySyncObj, {each}": partial(_syncobj, each) for each in SYNCOBJ}
+    results = {name: await stores[name](plan.brief) for name in plan.in_turn(stores)}
     for load in _LOADS:
-        for store, results in stores.items():
-            yield f"{load}: {store}", results[load]
+        for name in stores:
+            yield f"{load}: {name}", results[name][load]
 
 
 async def measure(
@@ -59,8 +50,12 @@ async def measure(
             raise RuntimeError(f"a read has returned {value!r}")
 
     await asyncio.gather(*map(write, range(len(_KEYS))))
-    calls = {"writes": write, "reads": read}
-    return {load: await closed_loop(plan, [calls[kind]] * callers, "calls") for load, (kind, callers) in _LOADS.items()}
+    figures = {load: {} for load in _LOADS}
+    for unit, call in (("writes", write), ("reads", read)):
+        for load, callers in _LOADS.items():
+            measured = await closed_loop(plan, [call] * callers, unit)
+            figures[load] |= {f"{unit}/s": measured[f"{unit}/s"], f"{unit}, {MEDIAN}": measured[MEDIAN]}
+    return figures
 
 
 async def _ours(plan: Plan) -> dict[str, Figures]:
@@ -72,7 +67,14 @@ async def _ours(plan: Plan) -> dict[str, Figures]:
         return await measure(plan, client.put, get)
 
 
-async def _etcd(plan: Plan) -> dict[str, Figures]:
+async def _syncobj(setting: str, plan: Plan) -> dict[str, Figures]:
+    async with _nodes("syncobj_node", setting, str(plan.seconds)) as (_, leader):
+        return json.loads(await asyncio.to_thread(leader.stdout.readline))
+
+
+async def _etcd(plan: Plan) -> dict[str, Result]:
+    if not has_etcd():
+        return dict.fromkeys(_LOADS, NEEDS_ETCD)
     async with etcd_leader() as address, aetcd.Client(*address.split(":")) as client:
 
         async def get(key: str) -> str:
@@ -86,6 +88,6 @@ async def _nodes(module: str, *arguments: str) -> AsyncIterator[tuple[list[str],
     """The addresses of three new processes of a module, and the first process."""
     addresses = free_addresses(3)
     async with AsyncExitStack() as stack:
-        start = partial(program, module, str(stack.enter_context(work_directory(None))), ",".join(addresses))
+        start = partial(program, module, str(stack.enter_context(quiet_directory())), ",".join(addresses))
         nodes = [await stack.enter_async_context(start(str(number), *arguments)) for number in range(3)]
         yield addresses, nodes[0]

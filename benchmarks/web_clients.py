@@ -12,8 +12,6 @@ import re
 import struct
 import time
 
-from benchmarks.cluster import UnsupportedError
-
 _LENGTH = re.compile(rb"(?i)\r\ncontent-length: (\d+)")
 _END_OF_HEAD = b"\r\n\r\n"
 
@@ -29,7 +27,7 @@ class Requests(asyncio.Protocol):
     def connection_made(self, transport: asyncio.Transport) -> None:
         self._transport = transport
         self._received = b""
-        self._response: asyncio.Future[bytes] = asyncio.get_running_loop().create_future()
+        self._response: asyncio.Future[bytes] | None = None
 
     def send(self, method: str, target: str, key: str) -> asyncio.Future[bytes]:
         """The body of the response, which must have status 200."""
@@ -46,10 +44,11 @@ class Requests(asyncio.Protocol):
             if head.startswith(b"HTTP/1.1 200"):
                 self._response.set_result(body)
             else:
-                self._response.set_exception(UnsupportedError(f"a request was refused: {body.decode()}"))
+                self._response.set_exception(RuntimeError(f"a request was refused: {body.decode()}"))
 
     def connection_lost(self, _error: Exception | None) -> None:
-        self._response.cancel()
+        if self._response and not self._response.done():
+            self._response.set_exception(ConnectionError("the gateway has closed a connection"))
 
 
 class Stream(asyncio.Protocol):
@@ -83,7 +82,7 @@ class Stream(asyncio.Protocol):
         await self._waiting.wait()
         while text not in self._unread:
             if self._mark not in self._unread:
-                raise UnsupportedError(f"{self._path} was refused: {self._unread!r}")
+                raise RuntimeError(f"{self._path} was refused: {self._unread!r}")
             self._waiting.clear()  # an event has overtaken the response
             await self._waiting.wait()
 

@@ -5,10 +5,11 @@ import re
 import shutil
 import subprocess
 import sys
+from dataclasses import replace
 
 import pytest
 from benchmarks import __main__ as bench
-from benchmarks import deep_flow, flow, pages, releases
+from benchmarks import cluster, deep_flow, flow, loops, pages, releases
 from tests.docs.page_blocks import ROOT
 
 from matchengine.exchange.codec import CommandType, unpack_batch
@@ -16,13 +17,15 @@ from matchengine.exchange.layout import MAX_BATCH_BYTES
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
 
+PAGES = ("docs/performance.md", "docs/scaling.md", "README.md")
+
 
 def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule():
     *batches, last = flow.generated_flow(5_000).batches[flow.VENUE]
     assert max(map(len, batches)) <= MAX_BATCH_BYTES
     assert {len(unpack_batch(batch)) for batch in [*batches, last]} == {flow.BATCH}
     venue = MatchingEngine()
-    for batch in [*flow.settings(flow.VENUE), *batches]:
+    for batch in [*flow.settings(), *batches]:
         venue.execute(batch, 0)
     assert set(venue.reasons()) == {Reason.UNKNOWN_ORDER, Reason.IOC_REMAINDER, Reason.SELF_TRADE_PREVENTED}
     news = [command for batch in batches for command in unpack_batch(batch) if command.type == CommandType.NEW]
@@ -41,7 +44,9 @@ def test_the_deep_flow_keeps_its_books_and_its_trades_when_it_repeats():
     book, batches = deep_flow.deep_flow(10_000)
     assert max(map(len, book + batches)) <= MAX_BATCH_BYTES
     assert [len(unpack_batch(batch)) for batch in batches] == [flow.BATCH] * 20
-    venue = flow.engine_after(flow.settings(flow.DEEP), book)
+    venue = MatchingEngine()
+    for batch in flow.settings() + book:
+        venue.execute(batch, 0)
     assert venue.totals() == (10_000, 10_000, 0)
     for batch in batches * 3:
         before = venue.totals()[2]
@@ -52,17 +57,42 @@ def test_the_deep_flow_keeps_its_books_and_its_trades_when_it_repeats():
     assert not venue.reasons()
 
 
-def test_a_ratio_has_its_range():
-    rounds = [{"orders/s": 30, "old": old, pages.RATIO: 3000 / old} for old in (10, 20, 30)]
-    assert pages.table({"ours": rounds}).endswith("| ours | 30.0 (30.0 to 30.0) | 20.0 | 150 (100 to 300) |")
+async def test_releases_swap_their_order_from_round_to_round():
+    order = []
+
+    async def measure(release):
+        order.append(release.name)
+        return {"orders/s": 30 if release is releases.THIS else 20}
+
+    plan = cluster.Plan(flow.generated_flow(0), replace(releases.THIS, name="old"))
+    for number in (1, 2):
+        figures = await cluster.compared(replace(plan, round=number), measure)
+        assert figures == {"orders/s": 30, "old, orders/s": 20, "% of old": 150}
+    assert order == ["matchengine", "old", "old", "matchengine"]
 
 
-def test_a_table_has_medians_and_says_what_was_not_run():
-    rounds = [{"orders/s": 1_234_567, "ms": 2.04}, {"orders/s": 999, "ms": 0.5}, {"orders/s": 45_678, "ms": 31.0}]
-    assert pages.table({"ours": rounds, "some": [{"orders/s": 5}], "theirs": ["needs Go"]}).splitlines() == [
+async def test_an_open_loop_counts_the_wait_for_a_slow_server():
+    """Ten requests are due within 10 ms, and the server takes at least 9 ms for each in turn."""
+    numbers = []
+
+    async def slow(number):
+        numbers.append(number)
+        loop, done = asyncio.get_running_loop(), asyncio.Event()
+        loop.call_later(0.01, done.set)
+        await done.wait()
+
+    figures = await loops.open_loop(cluster.Plan(flow.generated_flow(0), seconds=0.01), [slow], 1000)
+    assert len(set(numbers)) == 12  # two are the warm-up
+    assert figures[pages.P99] > 90 and figures[pages.MEDIAN] > 60
+
+
+def test_a_table_has_two_digits_and_ranges_and_says_what_was_not_run():
+    rounds = [{"orders/s": 1_234_567, "ms": 2.04}, {"orders/s": 999, "ms": 0.5}, {"orders/s": 45_678, "ms": 9.97}]
+    table = pages.table({"ours": rounds, "some": [{"orders/s": 5}, {"orders/s": 5.01}], "theirs": ["needs Go"]})
+    assert table.replace("\N{EN DASH}", "-").splitlines() == [
         "|  | orders/s | ms |",
         "| --- | --- | --- |",
-        "| ours | 45,700 (999 to 1,230,000) | 2.0 |",
+        "| ours | 46,000 (1,000-1,200,000) | 2.0 (0.50-10) |",
         "| some | 5.0 |  |",
         "| theirs | not run: needs Go |  |",
     ]
@@ -80,24 +110,76 @@ def test_pages_are_written_together_or_not_at_all(tmp_path):
     assert page.read_text() == old.replace("old", "\nnew\n")
 
 
-def test_one_part_is_written_with_its_own_conditions_and_its_headline(tmp_path, monkeypatch):
-    async def part(_plan):
+@pytest.fixture
+def changed(tmp_path, monkeypatch):
+    """Lets the benchmarks write copies of the pages on an idle machine; returns the blocks that have changed."""
+
+    async def failover(_plan):
         yield "native backend", {"ms": 7}
         yield "HashiCorp backend", "needs Go"
 
-    names = ("docs/performance.md", "docs/scaling.md", "README.md")
+    def blocks(root):
+        return {name: block for page in PAGES for name, block in blocks_of(root / page).items()}
+
     (tmp_path / "docs").mkdir()
-    for name in names:
-        shutil.copy(ROOT / name, tmp_path / name)
+    for page in PAGES:
+        shutil.copy(ROOT / page, tmp_path / page)
     monkeypatch.setattr(bench, "ROOT", tmp_path)
     monkeypatch.setattr(bench, "full_flow", lambda _data: flow.generated_flow(0))
     monkeypatch.setattr(bench, "run", asyncio.run)
-    monkeypatch.setitem(bench.PARTS, "failover", part)
-    bench.main(["failover", "--rounds", "2", "--write"])
-    before, after = ({n: b for name in names for n, b in blocks_of(root / name).items()} for root in (ROOT, tmp_path))
-    assert [name for name in before if before[name] != after[name]] == ["failover", "headlines"]
-    assert "| native backend | 7.0 (7.0 to 7.0) |" in after["failover"] and "Rounds: 2." in after["failover"]
+    monkeypatch.setattr(bench, "busy_cores", lambda: 0)
+    monkeypatch.setattr(bench, "calm_the_collector", lambda: None)
+    monkeypatch.setitem(bench.PARTS, "failover", failover)
+    before = blocks(tmp_path)
+    return lambda: {name: block for name, block in blocks(tmp_path).items() if block != before[name]}
+
+
+def test_one_part_is_written_with_its_own_conditions_and_its_headline(changed):
+    bench.main(["failover", "--write"])
+    after = changed()
+    assert [*after] == ["failover", "headlines"]
+    assert "| native backend | 7.0 |" in after["failover"] and "in 5 rounds" in after["failover"]
     assert "acknowledged order | 7.0 ms | not run: needs Go |" in after["headlines"]
+
+
+def test_nothing_is_written_from_few_rounds_or_on_a_busy_machine(changed, monkeypatch, capsys):
+    for arguments in (["--rounds", "4"], ["failover", "--write", "--rounds", "4"]):
+        with pytest.raises(SystemExit, match="2"):
+            bench.main(arguments)
+        assert "at least 5 rounds" in capsys.readouterr().err
+    monkeypatch.setattr(bench, "busy_cores", lambda: 0.5)
+    with pytest.raises(SystemExit, match="not idle"):
+        bench.main(["failover", "--write"])
+    bench.main(["failover"])
+    assert changed() == {}
+
+
+def test_samples_that_were_only_printed_cannot_be_written_later(changed, tmp_path, capsys):
+    bench.main(["failover"])
+    (saved,) = tmp_path.glob("build/bench/*")
+    with pytest.raises(SystemExit, match="2"):
+        bench.main(["failover", "--write", "--resume", str(saved)])
+    assert "--write = False" in capsys.readouterr().err
+    assert changed() == {}
+
+
+def test_a_failing_part_loses_neither_the_other_parts_nor_its_finished_rounds(changed, tmp_path, monkeypatch):
+    rounds = []
+
+    async def part(plan):
+        rounds.append(plan.round)
+        yield "a row", {"ms": plan.round}
+        if len(rounds) in (3, 4):
+            raise RuntimeError("a node has ended")
+
+    monkeypatch.setitem(bench.PARTS, "book", part)
+    with pytest.raises(SystemExit, match="not finished: book"):
+        bench.main(["book", "failover", "--write"])
+    assert [*changed()] == ["failover", "headlines"]
+    (saved,) = tmp_path.glob("build/bench/*")
+    bench.main(["book", "failover", "--write", "--resume", str(saved)])
+    assert rounds == [1, 2, 3, 3, 3, 4, 5]
+    assert "| a row | 3.0 (1.0\N{EN DASH}5.0) |" in changed()["book"]
 
 
 def blocks_of(page):
@@ -138,13 +220,13 @@ def test_a_release_runs_its_own_source(tmp_path):
 @pytest.mark.ci
 @pytest.mark.timeout(400)
 def test_the_parts_run():
-    """But for those that take long to set up.  This version stands in for an earlier one."""
-    parts = [
-        part for part in bench.PARTS if part not in ("book", "go", "distance", "drop_copy", "etcd", "exchange_core")
-    ]
+    """Except those that need other programs.  This version stands in for an earlier one."""
+    parts = [part for part in bench.PARTS if part not in ("etcd", "exchange_core")]
     command = [sys.executable, "-m", "benchmarks", "--quick", "--beside", ROOT, *parts]
-    printed = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
-    assert re.findall(r"^(\w+)\n\| ", printed, re.MULTILINE) == parts
-    assert printed.count(f"| {ROOT.name} | % of that |") == 5
-    for _, _, (row, _) in pages.HEADLINES.values():
-        assert re.search(rf"^\| {row} \| [1-9]", printed, re.MULTILINE)
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == 0 and "FAILED" not in done.stderr, done.stderr
+    assert re.findall(r"^(\w+)\n\| ", done.stdout, re.MULTILINE) == parts
+    assert done.stdout.count(f"| % of {ROOT.name} |") == 2
+    for _, (row, _) in pages.HEADLINES.values():
+        assert re.search(rf"^\| {row} \| [1-9]", done.stdout, re.MULTILINE)
+    assert "<svg" in (ROOT / re.search(r"^drew (.*)", done.stderr, re.MULTILINE)[1]).read_text()
