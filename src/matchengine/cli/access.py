@@ -92,7 +92,7 @@ def revoke(
     if revoked := [(first, last) for first, last in shared if first <= last]:
         _name_keys_without_trader(keys, revoked)
     else:
-        complain(f"trader {trader} had none of these accounts; `matchengine access list` shows who has them")
+        complain(f"trader {trader} had none of these accounts; `matchengine access list` shows the grants")
     return Exit.OK
 
 
@@ -230,11 +230,11 @@ def _change(addresses: str, tls: str, change: Callable[[ExchangeClient], Awaitab
 
     if run(send()) < EVERY_ROUTE_LEVEL:
         complain(
-            f"below machine level {EVERY_ROUTE_LEVEL}, clients of gateways are not held to grants, and answers have "
-            "the reports of other accounts; `matchengine cluster upgrade` raises the level"
+            f"below machine level {EVERY_ROUTE_LEVEL}, grants are not enforced for clients of gateways, and responses "
+            "include other accounts' reports; `matchengine cluster upgrade` raises the level"
         )
     elif not tls:
-        complain("this cluster has no certificates, so grants hold only for web keys that were made for a trader")
+        complain("this cluster has no certificates, so grants are enforced only for web keys tied to a trader")
 
 
 def _name_keys_without_trader(path: Path, revoked: Sequence[AccountRange]) -> None:
@@ -242,13 +242,13 @@ def _name_keys_without_trader(path: Path, revoked: Sequence[AccountRange]) -> No
     try:
         found = read_keys(path)
     except (OSError, RefusedError) as error:
-        complain(f"the accounts are revoked, but keys without a trader could not be looked for: {error}")
+        complain(f"the accounts are revoked, but the check for keys without a trader failed: {error}")
         return
     for each in found:
         if not (each.trader or each.operator) and any(first <= each.account <= last for first, last in revoked):
             complain(
                 f"a key of account {each.account} has no trader, and still works; "
-                f"`matchengine access revoke-key {each.key}` ends it"
+                f"`matchengine access revoke-key {each.key}` revokes it"
             )
 
 

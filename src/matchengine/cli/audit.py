@@ -81,7 +81,7 @@ def audit(
 
     """
     if path and node:
-        raise ValueError(f"--node {printable(node)} is for a running cluster, and {path} is given; leave one out")
+        raise ValueError(f"--node {printable(node)} is for a running cluster, and cannot be combined with {path}")
     backup = _backup_file(backup, from_, until)
     since, before = time_ns("--from", from_) if from_ else 0, time_ns("--until", until) if until else MAX_INT64
 
@@ -110,7 +110,7 @@ def audit(
         return Exit.FAILED
     if backup and not saved:
         why = "its state is not known" if done.exchange is None else "nothing was executed before it"
-        raise RefusedError(f"--until {until}: no backup is written, because {why}; give a time in confirmed entries")
+        raise RefusedError(f"--until {until}: no backup is written, because {why}; choose a time that was confirmed")
     return Exit.OK if findings.is_whole else Exit.DEGRADED
 
 

@@ -132,7 +132,7 @@ def backup(
 
 def _write_to_stdout(fill: Callable[[BinaryIO], None]) -> None:
     if sys.stdout.isatty():
-        raise ValueError("file: '-' would write the backup to a terminal; redirect the output, and use no `exec -t`")
+        raise ValueError("file: '-' would write the backup to a terminal; redirect the output, and omit -t from `exec`")
     # With PYTHONUNBUFFERED, sys.stdout.buffer may take only a part of what it is given.
     with open(sys.stdout.fileno(), "wb", closefd=False) as output:
         fill(output)

@@ -123,7 +123,7 @@ def assign(
 
     """
     if not name:
-        raise ValueError("NAME is empty; `matchengine calendar release` takes instruments off their calendars")
+        raise ValueError("NAME is empty; `matchengine calendar release` removes instruments from their calendars")
     _change(addresses, tls, lambda client: client.assign_calendar(name, (symbol, *symbols)))
     return show(name, count=_FEW, addresses=addresses, tls=tls, json=json)
 

@@ -144,7 +144,7 @@ def run_and_print(options: Options, *, json: bool) -> int:
 
 def _require_kafka(libraries: Path) -> None:
     if not any(libraries.glob("kafka_*.jar")):
-        raise ValueError(f"--kafka {libraries} has no kafka_*.jar; give the directory libs of Apache Kafka")
+        raise ValueError(f"--kafka {libraries} has no kafka_*.jar; give Apache Kafka's libs directory")
     if shutil.which("java") is None:
         raise ClusterError("--kafka needs Java 17 or newer (Debian: default-jre-headless)")
     try:

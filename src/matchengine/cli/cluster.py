@@ -447,12 +447,12 @@ def _troubles(node: MemberStatus) -> list[str]:
     if is_new(node):
         texts.append(
             "belongs to no cluster, because its data directory is new; check --data-dir, "
-            "or found a cluster with --bootstrap, or add the node to one with `matchengine member add`"
+            "or create a cluster with --bootstrap, or add the node to one with `matchengine member add`"
         )
     elif node.role in _STANDING:
         texts.append("asks for votes and gets no majority; check the network between it and the others")
     elif not node.hears_leader:
-        texts.append("hears no leader; check the network between the two")
+        texts.append("hears no leader; check the network between this node and the leader")
     if has_wrong_clock(node):
         offset = offset_text((node.clock_offset_ms or 0) * 1e6)
         texts.append(f"its clock is {offset}, so it does not lead; check the time service of all nodes")

@@ -81,7 +81,7 @@ def _call(venue: VenueFile, name: str, arguments: Mapping[str, object]) -> dict[
     if not venue.up.test:
         raise RefusedError(f"{venue.path}: {NO_CONTROLS}")
     if (addresses := running_addresses(venue.up.directory)) is None:
-        raise MatchEngineError(f"{venue.path}: the venue does not run; `matchengine up {venue.path}` starts it")
+        raise MatchEngineError(f"{venue.path}: the venue is not running; `matchengine up {venue.path}` starts it")
     key = next((each for each in keys_of(venue, venue.up.keys) if each.operator and each.secret), None)
     if key is None:
         raise ValueError(f"{venue.path}: has no operator with a secret; add [operators.admin], and apply the file")

@@ -139,7 +139,7 @@ def _export(target: ExportTarget, options: _Options) -> int:
     if timeout is None:
         timeout = _ONCE_TIMEOUT_S if options.once else math.inf
     if not timeout >= 0:
-        raise ValueError(f"--timeout {timeout:g} is not a number of seconds, from 0 on")
+        raise ValueError(f"--timeout {timeout:g} is not a number of seconds, 0 or more")
     if not re.fullmatch(f"|{NO_IDENTITY}|[0-9a-f]{{16}}", accept_cluster):
         raise ValueError(f"--accept-cluster {accept_cluster[:40]!r} is not an identity, 16 hexadecimal digits")
     lines = _ProgressLines(json=options.json)

@@ -181,7 +181,7 @@ def trades(
     if csv and not is_past:
         raise ValueError("--csv is for past trades; add --past or --from")
     if origin and not candles:
-        raise ValueError("--origin is the beginning of a candle; add --candles")
+        raise ValueError("--origin only applies to candles; add --candles")
     interval = duration_ns("--candles", candles) if candles else None
     bounds = paging(from_, to, last)
     columns = (CANDLE_TABLE, CANDLE_CSV) if candles else (TRADE_TABLE, TRADE_CSV)
@@ -248,9 +248,9 @@ def orders(
     """
     is_past = any((past, from_, to, symbol, id_, order_id, last, all_accounts))
     if is_past and once:
-        raise ValueError("--once prints all open orders of an account; leave it out to select among past orders")
+        raise ValueError("--once prints all open orders of an account; omit it to filter past orders")
     if csv and not (is_past or once):
-        raise ValueError("--csv is for a list that ends; add --once or --past")
+        raise ValueError("--csv cannot be used while following orders; add --once or --past")
     bounds = paging(from_, to, last)
     print_rows = row_printer(ORDER_TABLE, REPORT_CSV, json=json, csv=csv)
 

@@ -168,7 +168,7 @@ def _define(
         return Exit.FAILED
     for each in before.instruments:
         if done == "created" and not each.delisted and each.symbol.casefold() == symbol.casefold():
-            complain(f"{each.symbol} is listed as well, and is another instrument: letter case counts in symbols")
+            complain(f"{each.symbol} is listed as well, and is a different instrument: symbols are case-sensitive")
     return Exit.OK
 
 

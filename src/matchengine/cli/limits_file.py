@@ -49,7 +49,7 @@ def read_limits(path: Path, ignore: Collection[str] = ()) -> dict[int, LimitsCha
         if given:
             changes[table.line] = cast("LimitsChange", {"account": account, "symbol": symbol, **given})
     if not changes:
-        raise InputError(f"{path}: no row has a limit; the columns for them are {', '.join(limits)}")
+        raise InputError(f"{path}: no row has a limit; the limit columns are {', '.join(limits)}")
     return changes
 
 

@@ -315,7 +315,7 @@ def void(
 def _checked_number(source: str, number: int | None) -> int:
     """0 without a source."""
     if bool(source) != bool(number):
-        raise ValueError("give --source and --number together; `matchengine asset status` has the next numbers")
+        raise ValueError("give --source and --number together; `matchengine asset status` shows the next numbers")
     return number or 0
 
 

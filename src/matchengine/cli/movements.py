@@ -60,7 +60,7 @@ def movements(
 
     """
     if follow and any((from_, to, last)):
-        raise ValueError("--follow begins now; it goes without --from, --to and --last")
+        raise ValueError("--follow begins now, so it cannot be combined with --from, --to or --last")
     bounds, print_rows = paging(from_, to, last), row_printer(_MOVEMENTS, _MOVEMENTS, json=json, csv=csv)
 
     async def read() -> Exit:

@@ -246,7 +246,7 @@ def node(
     settings = {name: value for name, value in locals().items() if name not in ("config", "print_config")}
     node_config = _node_config(settings)
     if nonvoter and not join:
-        raise ValueError("nonvoter: it needs join; without that, use `matchengine member add --nonvoter`")
+        raise ValueError("nonvoter: it needs join; otherwise use `matchengine member add --nonvoter`")
     joining = Join(node_config, join, is_voter=not nonvoter) if join else None
     if print_config:
         print(as_toml(settings))

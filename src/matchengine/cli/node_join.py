@@ -49,7 +49,7 @@ class Join:
         except ValueError as error:
             raise ValueError(str(error).replace("addresses", "join", 1)) from None
         if config.founders:
-            raise ValueError("join: given together with bootstrap or members; `matchengine cluster init` founds for it")
+            raise ValueError("join: given together with bootstrap or members; use `matchengine cluster init` instead")
         if node_name(config.id) != config.id:
             raise ValueError(f"id: {config.id!r} has a `+`; with join, the node adds a suffix by itself")
         if not is_voter and config.address in self._addresses:
@@ -113,7 +113,7 @@ class Join:
                 there = await admin.try_status(address)
                 if node_name(member.id) != name or (there is not None and there.id == member.id):
                     raise RefusedError(
-                        f"address: {address} belongs to {member.id}; remove that member, or take another"
+                        f"address: {address} belongs to {member.id}; remove that member, or use another address"
                     )
                 await admin.remove_server(leader, member.id)
                 logger.warning("%(old)s has lost its data; %(node)s replaces it", {"old": member.id, "node": node_id})

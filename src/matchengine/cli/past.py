@@ -114,7 +114,7 @@ def executions(
     first, since = (1, from_) if isinstance(from_, datetime) else (from_, None)
     is_selected = any((since, to, symbol, id_, order_id, last, all_accounts))
     if is_selected and first > 1:
-        raise ValueError(f"--from {first} is a sequence, which goes without other conditions; give a time instead")
+        raise ValueError(f"--from {first} is a sequence, which cannot be combined with filters; give a time instead")
     bounds = paging(since, to, last)
     require_one_format(json=json, csv=csv)
     print_reports = CsvRows(REPORT_CSV) if csv else lambda reports: _print_lines(reports, has_accounts=all_accounts)
@@ -207,7 +207,7 @@ async def _doubt(reader: ExchangeReader) -> str:
     try:
         await reader.journal_status()
     except NoJournalError:
-        return ", or the nodes, which have no journal, have dropped it"
+        return ", or the nodes have dropped it because they have no journal"
     return ""
 
 
@@ -226,7 +226,7 @@ def identity(cluster: str) -> ClusterIdentity:
 def paging(since: datetime | None, until: datetime | None, last: int | None) -> PageArguments:
     """The options ``--from``, ``--to`` and ``--last`` as arguments of a query."""
     if since and until and until <= since:
-        raise ValueError(f"--to {until} is not after --from {since}; it is the first time that is left out")
+        raise ValueError(f"--to {until} is not after --from {since}; --to is exclusive")
     return PageArguments(since=since, until=until, limit=last or 0, newest=bool(last))
 
 

@@ -55,7 +55,9 @@ def up(file: Path | None = None, /, *, engine: ClusterEngine | None = None, json
     venue = read_venue(file or write_default_file())
     if engine is not None:
         if venue.up.test and engine is not ClusterEngine.MATCHENGINE:
-            raise ValueError(f"--engine {engine.value} does not go with test = true in {venue.path}: {ONE_NATIVE_NODE}")
+            raise ValueError(
+                f"--engine {engine.value} cannot be combined with test = true in {venue.path}: {ONE_NATIVE_NODE}"
+            )
         venue = replace(venue, up=replace(venue.up, engine=engine))
     run_venue(venue, _ready if json else _welcome, as_json=json)
     return Exit.OK

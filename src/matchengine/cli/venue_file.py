@@ -47,7 +47,7 @@ def init(
         with open(expand_home(file), "xb") as new:
             new.write(EXAMPLES[example].read_bytes())
     except FileExistsError:
-        raise RefusedError(f"{file} exists, and stays; name another file: `matchengine init {example} FILE`") from None
+        raise RefusedError(f"{file} exists already; name another file: `matchengine init {example} FILE`") from None
     except OSError as error:
         raise ValueError(f"{file}: cannot be written: {error.strerror}") from None
     print(json_line({"file": str(file)}) if json else printable(f"wrote {file}; `matchengine up {file}` starts it"))
@@ -129,7 +129,7 @@ def _addresses_of(venue: VenueFile) -> str:
     if not (running := running_addresses(venue.up.directory)):
         remedy = f"`matchengine up {venue.path}` starts it, and --addresses names another cluster"
         if running_addresses(DEFAULT_VENUE.parent):
-            remedy += f"; the file of the venue that does run is {DEFAULT_VENUE}"
+            remedy += f"; the venue that is running uses {DEFAULT_VENUE}"
         raise ValueError(f"{venue.path}: no venue runs in {venue.up.directory}; {remedy}")
     return ",".join(running.nodes)
 

@@ -189,7 +189,7 @@ async def test_prices_that_the_rules_forbid_are_reported_once(tmp_path):
     async with market.open(rules='reference_price = "100"\nstatic_band = "3"') as venue:
         await venue.advance_to(START + 2 * MINUTE - 1)
     (said,) = market.said
-    assert "the flow leaves out prices of the file: price: 104.00 is beyond the static band" in said
+    assert "the flow skips some prices in the file: price: 104.00 is beyond the static band" in said
 
 
 @pytest.mark.parametrize(

@@ -73,8 +73,8 @@ async def test_a_fast_clock_waits_for_its_timers_and_never_passes_the_stored_tim
 @pytest.mark.parametrize(
     ("settings", "text"),
     [
-        ("test = true, nodes = 3", "nodes: 3 does not go with test = true"),
-        ('test = true, engine = "hashicorp"', "does not go with test = true"),
+        ("test = true, nodes = 3", "nodes: 3 cannot be combined with test = true"),
+        ('test = true, engine = "hashicorp"', "cannot be combined with test = true"),
         ("clock_speed = 2", "only a test venue has a clock of its own"),
         ("test = true, clock_speed = -1", "is not a number from 0 to 1000000"),
         ('test = true, clock_start = "noon"', "'noon' is not a time such as"),

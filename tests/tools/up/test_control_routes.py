@@ -79,7 +79,7 @@ def test_commands_have_the_exit_codes_of_their_outcomes(venue):
         result = run_here("test", *arguments)
         assert (result.code, text in result.err) == (code, True), result.err
     refused = run_here("up", "other.toml", "--engine", "hashicorp")
-    assert (refused.code, "does not go with test = true" in refused.err) == (2, True)
+    assert (refused.code, "cannot be combined with test = true" in refused.err) == (2, True)
 
 
 async def test_an_ordinary_gateway_says_why_it_has_no_controls(tmp_path):

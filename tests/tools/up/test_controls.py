@@ -263,7 +263,7 @@ def test_a_bad_argument_is_named_with_its_value_and_rule_and_changes_nothing(ven
         (lambda: venue.fill(77), RefusedError, "order_id: order 77 does not exist"),
         (lambda: venue.fill("x-1"), ValueError, "order_id: 'x-1' is not the number"),
         (lambda: venue.resume("ACME", "open"), ValueError, "phase: 'open' is not one of continuous"),
-        (lambda: venue.advance(hours=-1), ValueError, "hours: -1 is not a number from 0 on"),
+        (lambda: venue.advance(hours=-1), ValueError, "hours: -1 is not a finite number of 0 or more"),
         (lambda: venue.advance(seconds=1e12), ValueError, "is more than 3660 days"),
         (lambda: venue.advance(to="noon"), ValueError, "to: 'noon' is not a time"),
         (lambda: venue.advance(to=venue.now() - timedelta(1)), ValueError, "the clock never goes back"),

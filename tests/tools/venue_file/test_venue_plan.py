@@ -160,7 +160,7 @@ async def test_with_an_obstacle_nothing_is_changed(exchange, monkeypatch):
             (swapped, "instrument ACME: trades ACME for USD, and its assets never change"),
             (ACME + 'tick = "0.05"\n', "instrument ACME: tick 0.01 -> 0.05: not while orders are open"),
             (ACME + "taker_fee = 5\n", "instrument ACME: max_fee 5: not while orders are open"),
-            (ACME + account("carol", 3), "which makes 6; files stop at 4"),
+            (ACME + account("carol", 3), "6 in total; a file may use 4"),
         ):
             with pytest.raises(RefusedError, match=words):
                 await apply(await at.plan(text + account("bob", 2)))
@@ -254,7 +254,7 @@ async def test_files_leave_sources_to_banks_and_fund_nothing_again_after_an_upgr
         at.node.machine.levels = Levels(4, 7)
         await at.apply(first)
         (obstacle,) = (await at.plan(both)).obstacles
-        assert "which makes 4; files stop at 2" in obstacle and "cluster upgrade" in obstacle
+        assert "4 in total; a file may use 2" in obstacle and "cluster upgrade" in obstacle
         await at.client.deposit(1, "USD", "1")
         await at.client.deposit(1, "USD", "1", source="bank", number=1)
         assert await at.apply(first) == [], "a file that needs no new source is not refused"

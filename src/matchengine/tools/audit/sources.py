@@ -73,7 +73,9 @@ async def of_cluster(addresses: Sequence[str], channels: Channels, node: str = "
     statuses = {address: status for address in answering if (status := await admin.try_status(address))}
     named = [address for address, status in statuses.items() if node in ("", status.id)]
     if node and not named:
-        raise MatchEngineError(f"--node: {node!r} does not answer; {', '.join(s.id for s in statuses.values())} do")
+        raise MatchEngineError(
+            f"--node: {node!r} does not answer; these nodes do: {', '.join(s.id for s in statuses.values())}"
+        )
     for address in named:
         try:
             kept[address] = await JournalStub(channels.get(address)).Status(
@@ -118,7 +120,7 @@ def _reading(node: str) -> Iterator[None]:
     except grpc.aio.AioRpcError as error:
         raise MatchEngineError(f"{failure_text(f'node {node}', error)}; begin again") from error
     except TimeoutError:
-        raise MatchEngineError(f"node {node} sends nothing any more; begin again") from None
+        raise MatchEngineError(f"node {node} has stopped sending; run the audit again") from None
 
 
 async def _batches_of(stub: JournalStub, node: str, after: int, until: int) -> AsyncGenerator[Batches]:
@@ -156,7 +158,9 @@ def of_path(path: Path, on_damage: Callable[[str], None]) -> Iterator[Source]:
         if not path.is_dir():
             header = read_header(path)
             if header.state_bytes is msgspec.UNSET:
-                raise ValueError(f"{path}: the backup has no journal; `matchengine backup --journal` makes one with it")
+                raise ValueError(
+                    f"{path}: the backup has no journal; `matchengine backup --journal` makes a backup that includes it"
+                )
             unpack_files(path, copy, lambda _done, _total: None)
         elif (path / DIRECTORY).is_dir():
             # A journal that is opened renames and removes what it cannot use: here only the links.

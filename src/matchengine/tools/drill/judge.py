@@ -64,7 +64,7 @@ def _orders_left(record: DrillRecord, placements: Sequence[Placement], intent: B
         yield BotMistake(
             MistakeKind.ORDERS_LEFT,
             f"orders still open: {len(left)}, such as order {example.order_id}, {order_text(example)}",
-            f"at the end, cancel all that the exchange lists as open; or declare them: --leave-orders {len(left)}",
+            f"at the end, cancel all orders the exchange lists as open; or declare them: --leave-orders {len(left)}",
             [*left],
             requests,
             record.fault_before(requests[0].lost_s) if requests else None,

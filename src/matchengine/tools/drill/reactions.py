@@ -100,7 +100,7 @@ def _stall(outcome: FaultOutcome, record: DrillRecord) -> BotSuspicion | None:
     if _trades_steadily(outcome, traffic):
         what = "placed no order, although it had traded steadily before"
     elif requests:
-        what = "had no success with any request about its account"
+        what = "made no successful request about its account"
     return BotSuspicion(
         MistakeKind.STALLED,
         f"in the {stopped_s - outcome.ended_s:.0f} s from {time_of_day(outcome.ended_s)} to its end, the bot {what}",
@@ -119,7 +119,7 @@ def _bad_ending(record: DrillRecord) -> Iterator[BotMistake]:
         yield BotMistake(MistakeKind.HUNG, text, remedy, requests=last)
     elif code and not was_asked:
         text = f"the bot has ended at {time_of_day(stopped_s)} with exit code {code}"
-        remedy = "catch the error that its output shows, and go on"
+        remedy = "catch the error that its output shows, and continue"
         yield BotMistake(MistakeKind.CRASHED, text, remedy, requests=last, fault=fault)
     elif code not in _ORDERLY_EXITS:
         text = f"the bot has ended with exit code {code} after SIGINT, so its cleanup may have failed"
@@ -167,7 +167,7 @@ def _ignored_limit(traffic: BotTraffic) -> Iterator[BotMistake]:
             MistakeKind.LIMIT_IGNORED,
             f"told at {time_of_day(first.arrived_s)} to wait {first.retry_after_s} s, the bot went on with requests: "
             f"{len(early)}",
-            "after status 429, send nothing until Retry-After has passed; Binance bans an address that goes on",
+            "after status 429, send nothing until Retry-After has passed; Binance bans an address that keeps sending",
             requests=[first, *early],
             fault=DrillFaultKind.RATE_LIMIT,
         )
@@ -212,7 +212,7 @@ def _repeated_cancel(outcome: FaultOutcome, traffic: BotTraffic) -> Iterator[Bot
     if len(refused) > _MAX_RETRIES:
         yield BotMistake(
             MistakeKind.CANCEL_REPEATED,
-            f"the bot went on cancelling an order that was gone, and was refused {len(refused)} times",
+            f"the bot kept cancelling an order that was gone, and was refused {len(refused)} times",
             "the error -2011 means that the order is no longer open; query it to see whether it was filled",
             [*lost.order_ids],
             [lost, *refused],

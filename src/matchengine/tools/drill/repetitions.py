@@ -185,13 +185,13 @@ class _Pair:
         )
         doubts = {
             "the two have different terms": self._likeness is not _terms,
-            "the bot also sends such orders when it has its answers": self._is_on_time()
+            "the bot also sends such orders when no response is lost": self._is_on_time()
             or any(is_direct for _, is_direct in self._habit),
             "the bot has seen its balances in between": has_balances,
             "both reduce its position": self._reduces(),
-            "the second may have been sent before the answer was missed": self._interval_s < UNDER_WAY_S
+            "the second order may have been sent before the bot missed the response": self._interval_s < UNDER_WAY_S
             or not 0 < request.lost_s <= self.second.request.arrived_s,
-            "the record does not show what the bot does when it has its answers": not has_contrast,
+            "the record does not show what the bot does when no response is lost": not has_contrast,
         }
         return next((text for text, holds in doubts.items() if holds), "")
 

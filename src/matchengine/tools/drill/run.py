@@ -159,7 +159,7 @@ async def _absence(interference: Interference, duration_s: float, on_progress: C
     """Wait until a bot that has come has had no connection, and has made no request, for that time."""
     requests = interference.traffic.requests
     if requests:
-        on_progress(f"stop the bot; the report comes {duration_s:g} s after it has gone, or at Ctrl-C")
+        on_progress(f"stop the bot; the report comes {duration_s:g} s after it disconnects, or at Ctrl-C")
     seen_s = time.time()
     while requests and time.time() < max(seen_s, requests[-1].arrived_s) + duration_s:
         await asyncio.sleep(_POLL_S)

@@ -61,7 +61,7 @@ def translate(files: LobsterFiles) -> LobsterDay:
     if line != count:
         raise InputError(
             f"{files.messages}: has {count} rows, but {files.books.name} has {line}; "
-            "one of them is truncated, or of another day"
+            "one of them is truncated, or from another day"
         )
     return translator.result()
 

@@ -126,7 +126,7 @@ def contradiction(row: Mapping[str, Any]) -> str:
         if row.get("price") is None and time_in_force == "gtc" and not _is_stop(row):
             return "without a price this is a market order, which cannot be gtc; give a price, ioc or day"
     elif action == "reduce" and row.get("quantity") is None:
-        return "a reduce needs the quantity to take off"
+        return "a reduce needs the quantity to subtract"
     elif action == "replace" and time_in_force and time_in_force != "gtc":
         return f"a replace cannot make an order {time_in_force}; cancel it, and send a new one"
     elif action == "replace" and (fixed := [name for name in _attributes(row) if name != "stop_price"]):

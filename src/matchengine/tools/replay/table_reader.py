@@ -234,7 +234,7 @@ def leave_out(name: str, value: object, table: object) -> None:
     if _ATTRIBUTE.search(column_key(name)):
         raise ValueError(
             f"the column {name} is not supported, and its value {str(value)[:40]!r} might change the order; "
-            "remove the column, or name it as one to ignore"
+            "remove the column, or list it among the columns to ignore"
         )
     if not is_remark(name):
         warnings.warn(f"{table}: the column {name} is not known, and has no effect on the orders", stacklevel=1)

@@ -141,7 +141,7 @@ def _lots(table: TableReader, lot: str, text: str) -> int:
 def _interval(path: Path, times: list[tuple[int, int]]) -> str:
     """The name of the smallest distance between ordered times, each of which comes with its line."""
     if len(times) < 2:
-        raise InputError(f"{path}: has {len(times)} candles; it takes at least 2 to tell their interval")
+        raise InputError(f"{path}: has {len(times)} candles; at least 2 are needed to determine their interval")
     distances = [(later - earlier, line, other) for (earlier, other), (later, line) in pairwise(times)]
     length_ms = min(distances)[0]
     for distance_ms, line, other in distances:

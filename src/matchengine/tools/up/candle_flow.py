@@ -145,7 +145,7 @@ class FollowedCandles(InstrumentFlow):
                 await PriceMover(client, reader, self.symbol).move([], within=self._range_of(candle))
                 self._has_book = True
         except (RefusedError, ValueError) as error:
-            self._say_once(f"the flow leaves out prices of the file: {error}", kind="left out")
+            self._say_once(f"the flow skips some prices in the file: {error}", kind="left out")
         if self._past and self._clock.now_ns() >= self._clock.goal_ns:
             rejected |= await self._past.flush()
         if file_ms >= self._end_ms and not self._past:

@@ -198,7 +198,7 @@ class Controls:
             if not isinstance(number, int | float):
                 raise TypeError(f"{unit}: {number!r:.40} is {type(number).__name__}, not a number")
             if not 0 <= number < math.inf:
-                raise ValueError(f"{unit}: {number} is not a number from 0 on; the clock never goes back")
+                raise ValueError(f"{unit}: {number} is not a finite number of 0 or more; the clock never goes back")
         if to is not None and any(parts.values()):
             raise ValueError(f"to: {to} is given together with a duration; give only one of the two")
         duration_s = sum(number * _UNITS_S[unit] for unit, number in parts.items())

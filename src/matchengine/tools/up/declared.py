@@ -103,7 +103,9 @@ class DeclaredVenue:
         for note in planned.notes:
             self._on_event(VenueEvent("starting", note))
         if planned.obstacles:  # their remedies are commands, which need the nodes
-            planned.obstacles.append("to start the venue, undo that in the file; `matchengine apply` changes it then")
+            planned.obstacles.append(
+                "to start the venue, undo that in the file; once it runs, `matchengine apply` can make the change"
+            )
         await apply(planned)
 
     async def _end_tasks(self) -> None:

@@ -45,7 +45,7 @@ class PastWriter:
         in_flight, self._in_flight, self._bytes, reasons = self._in_flight, [], 0, set[str]()
         for outcome in await asyncio.gather(*in_flight):
             if (answer := decode_answer(outcome.result)).status is not SESSION_OK:
-                raise ClusterError(f"the node has refused orders of the past: {answer.status.name}")
+                raise ClusterError(f"the node rejected orders of the generated history: {answer.status.name}")
             reports = unpack_answer(whole(answer.payload))
             reasons.update(Reason(each.reason).name for each in reports if each.exec_type == ExecType.REJECTED)
         if in_flight:

@@ -102,7 +102,9 @@ class PriceMover:
             if not leg or (trades and rules.ticks(trades[-1].last_px) == leg[-1][0]):
                 done, attempts = done + len(leg), 0
             elif (attempts := attempts + 1) == _ATTEMPTS:
-                raise RefusedError(f"price: other orders keep {self._symbol} from {rules.price_text(leg[-1][0])}")
+                raise RefusedError(
+                    f"price: other orders prevent {self._symbol} from reaching {rules.price_text(leg[-1][0])}"
+                )
             if done == len(steps):
                 return
             batch = await self._new_batch()

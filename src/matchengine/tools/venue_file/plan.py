@@ -134,7 +134,7 @@ class _Planner:
         if forgotten:
             which = forgotten[0] + (f" and {len(forgotten) - 1} more" if forgotten[1:] else "")
             self._plan.notes.append(
-                f"{which}: funded before, and the journal lacks the amount, so a changed one moves nothing; "
+                f"{which}: funded before, but the journal lacks the amount, so changing the amount has no effect; "
                 "`matchengine deposit` adds funds"
             )
         self._check_sources(next_numbers, level)
@@ -146,15 +146,15 @@ class _Planner:
             limit, remedy = MAX_EARLIER_SOURCES - _SPARE_SOURCES, f"{remedy}, or run `matchengine cluster upgrade`"
         if (count := len(sources.union(used))) > max(limit, len(used)):
             self._plan.obstacles.append(
-                f"funds: each asset of each account takes a source, which makes {count}; files stop at {limit}, so "
-                f"that banks can still get one; {remedy}"
+                f"funds: each asset of each account uses a source, {count} in total; a file may use {limit}, so "
+                f"that some are left for banks; {remedy}"
             )
 
     def _asset(self, symbol: str, wanted: int, present: int | None) -> None:
         if present is None:
             self._add(f"asset {symbol}", f"add, with {wanted} decimals", lambda to: to.add_asset(symbol, wanted))
         elif present != wanted:
-            rule = f"they never change; write {present}, or take another symbol"
+            rule = f"they never change; write {present}, or use another symbol"
             self._plan.obstacles.append(f"asset {symbol}: has {present} decimals, not {wanted}, and {rule}")
 
     def _calendar(self, name: str, fields: dict[str, Any], present: object) -> None:
@@ -203,7 +203,7 @@ class _Planner:
         if present and (present["base"], present["quote"]) != (wanted["base"], wanted["quote"]):
             self._plan.obstacles.append(
                 f"{subject}: trades {present['base']} for {present['quote']}, and its assets never change; "
-                f"take another symbol, or run `matchengine instrument delist {symbol}`"
+                f"use another symbol, or run `matchengine instrument delist {symbol}`"
             )
             return
         rates = {fee: entry.rules.get(fee, rules[fee]) for fee in _FEES}
@@ -243,7 +243,7 @@ class _Planner:
         for trader, ranges in grants.items():
             for each in ranges:
                 if each.first == each.last and (trader == name or each.first == number):
-                    remedy = f"`matchengine access revoke {trader} {each.first}` ends that"
+                    remedy = f"`matchengine access revoke {trader} {each.first}` revokes it"
                     self._plan.notes.append(f"{_subject(account)}: {trader} keeps account {each.first}; {remedy}")
 
     async def _limits(self, account: AccountEntry) -> None:

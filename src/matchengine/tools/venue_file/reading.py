@@ -158,7 +158,7 @@ class _Reader:
         table.allow("tick", "lot", *ASSET_OPTIONS, "calendar", *_RULES, "flow", "strict")
         # In TOML, the header of a flow alone makes its instrument, in which orders would need no funds.
         if self._assets and [*table] == ["flow"]:
-            remedy = "correct the symbol, or add base and quote, or a tick if orders are to need no funds"
+            remedy = "correct the symbol, or add base and quote, or add a tick if orders should need no funds"
             raise table.mistake("", f"has nothing but a flow; {remedy}")
         symbol, steps = table.name, {"tick": table.decimal("tick", "0.01"), "lot": table.decimal("lot", "1")}
         with table.checking():
@@ -293,7 +293,9 @@ class _Reader:
             with table.checking("api_key"):
                 check_key(key)
             if other := next((each for each in self._keys if each.key == key.key), None):
-                raise table.mistake("api_key", f"this is the key of {other.owner} already; `key = true` makes one each")
+                raise table.mistake(
+                    "api_key", f"this is the key of {other.owner} already; `key = true` creates a separate key for each"
+                )
         self._keys.append(key)
 
     def _session(self, account: TomlTable, name: str, number: int) -> None:
@@ -350,7 +352,7 @@ def _check_together(table: TomlTable, rules: dict[str, Any]) -> None:
         raise table.wrong("price_digits", "takes the place of price_steps; keep one of the two")
     for key, value in rules.items():
         if key.endswith("_at") and value and table.values.get("calendar"):
-            raise table.wrong(key, "is a daily time, and the calendar takes their place; keep one of the two")
+            raise table.wrong(key, "is a daily time, which cannot be combined with a calendar; keep one of the two")
         if key in _FEES and value and "base" not in table and not rules.get("positions"):
             raise table.wrong(key, "is charged only with base and quote, or with positions = true")
 
@@ -360,7 +362,7 @@ def _test_settings(table: TomlTable, nodes: int, engine: ClusterEngine) -> tuple
     is_test = table.flag("test", False)
     for key, fits in ("nodes", nodes == 1), ("engine", engine is ClusterEngine.MATCHENGINE):
         if is_test and not fits:
-            raise table.wrong(key, f"does not go with test = true: {ONE_NATIVE_NODE}; remove one of the two")
+            raise table.wrong(key, f"cannot be combined with test = true: {ONE_NATIVE_NODE}; remove one of the two")
     for key in ("clock_start", "clock_speed"):
         if key in table and not is_test:
             raise table.mistake(key, "only a test venue has a clock of its own; add test = true")
@@ -373,7 +375,7 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str], strict: 
     table.allow(*UpSettings.__struct_fields__)
     is_test = table.flag("test", False)
     if (nodes := table.whole("nodes", 1, 3, 1 if is_test else 3)) == 2:
-        raise table.wrong("nodes", "nodes survive no failure; take 1 or 3")
+        raise table.wrong("nodes", "nodes survive no failure; use 1 or 3")
     ranking, asset = table.text("ranking", ""), table.text("ranking_asset", "")
     if ranking:
         with table.checking():

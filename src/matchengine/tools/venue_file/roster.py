@@ -46,7 +46,7 @@ def read_roster(path: Path, accounts: range) -> Roster:
     for *parts, account in table.rows(parsers, judge=lambda *_: None):
         name = " ".join(filter(None, parts))
         if column_key(name) in _NO_NAMES:
-            raise table.error("this row has no name of a person; add one, or delete the row")
+            raise table.error("this row has no name; add one, or delete the row")
         if (line := lines.setdefault(name.casefold(), table.line)) != table.line:
             raise table.error(f"{name} is also in line {line}; if they are two people, add an initial to one name")
         if account is not None and (line := lines.setdefault(account, table.line)) != table.line:

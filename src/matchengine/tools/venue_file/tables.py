@@ -32,7 +32,9 @@ def read_table(path: Path, text: str | None = None) -> TomlTable:
     except ValueError as error:
         raise InputError(str(error)) from None
     if len(text) > MAX_CHARACTERS:
-        raise InputError(f"{path}: has more than {MAX_CHARACTERS:,} characters; `count` makes many accounts of a table")
+        raise InputError(
+            f"{path}: has more than {MAX_CHARACTERS:,} characters; use `count` to declare many accounts in one table"
+        )
     try:
         return TomlTable(path, text, (), tomllib.loads(text))
     except (ValueError, RecursionError) as error:
