@@ -18,3 +18,4 @@ autodoc_member_order = "bysource"
 autodoc_typehints = "description"
 autodoc_typehints_description_target = "documented"
 autodoc_default_options = {"inherited-members": "BaseException,Enum,OldNodeMembers,Protocol,Struct,int,str,tuple"}
+mermaid_height = "auto"
