@@ -104,9 +104,10 @@ def apply(
     if is_applied := may_apply and code == Exit.OK:
         before = set(planning.keys_of(venue, keys))
         run(planning.apply(plan))
-        if keys == venue.up.keys:
-            write_key_tables(venue)
         made = [key for key in planning.keys_of(venue, keys) if key not in before and key not in venue.keys]
+    # Even without changes, because an operator may have replaced a key on the page.
+    if code == Exit.OK and not dry_run and keys == venue.up.keys:
+        write_key_tables(venue)
     if json:
         changes = [{"subject": each.subject, "change": each.text} for each in plan.changes]
         result = {"changes": changes, "notes": plan.notes, "obstacles": plan.obstacles, "applied": is_applied}

@@ -103,3 +103,14 @@ def test_it_shows_asks_and_then_has_nothing_to_do(node, monkeypatch):
     Path("venue.toml").write_text(text.replace("decimals = 2", "decimals = 3"))
     done = apply("--yes")
     assert (done.code, "asset EUR: has 2 decimals" in done.err) == (1, True)
+
+
+def test_the_table_of_keys_follows_the_key_file_even_if_the_cluster_needs_no_change(node):
+    Path("venue.toml").write_text(FILE.text)
+    Path("venue-data").mkdir()
+    assert run_here("apply", "--yes", "--addresses", node.address).code == 0
+    key_file = Path("venue-data/web-keys.json")
+    (old,) = read_keys(key_file)
+    key_file.write_text(key_file.read_text().replace(old.key, old.key[::-1]))
+    assert run_here("apply", "--addresses", node.address).out == "nothing to do\n"
+    assert f"alice,{old.account},{old.key[::-1]}," in Path("venue-data/keys.csv").read_text()
