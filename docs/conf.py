@@ -18,5 +18,5 @@ autodoc_member_order = "bysource"
 autodoc_typehints = "description"
 autodoc_typehints_description_target = "documented"
 autodoc_default_options = {"inherited-members": "BaseException,Enum,OldNodeMembers,Protocol,Struct,int,str,tuple"}
-mermaid_width = mermaid_height = "auto"
+mermaid_height = "auto"
 mermaid_fullscreen = False
