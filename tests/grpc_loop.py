@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import asyncio
 
+from matchengine.util.grpc_poller import is_poller_error
+
 
 class GrpcLoop(asyncio.SelectorEventLoop):
-    """Ignores the errors of gRPC's poller, which all loops of a process share.
-
-    The poller raises them in any loop: when a call of an earlier test ends after its loop was closed, and when the loop
-    of another thread has taken an event first.
-    """
+    """Ignores the errors of gRPC's poller, whichever exception handler is set."""
 
     def call_exception_handler(self, context):
-        if "PollerCompletionQueue._handle_events" not in context["message"]:
+        if not is_poller_error(context):
             super().call_exception_handler(context)

@@ -12,6 +12,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
 
 from matchengine.cli.exits import complain
+from matchengine.util.grpc_poller import ignore_poller_errors
 
 T = TypeVar("T")
 
@@ -27,6 +28,7 @@ def run(main: Coroutine[Any, Any, T]) -> T:
     handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
     try:
         with asyncio.Runner(loop_factory=_loop_factory()) as runner:
+            ignore_poller_errors(runner.get_loop())
             return runner.run(_until_sigterm(main))
     except asyncio.CancelledError:
         raise KeyboardInterrupt from None

@@ -31,6 +31,7 @@ from matchengine.tools.up.embedded import EmbeddedVenue, embed_venue
 from matchengine.tools.up.events import VenueEvent
 from matchengine.tools.venue_file.model import MAX_CLOCK_SPEED, clock_time_ns
 from matchengine.tools.venue_file.reading import read_venue
+from matchengine.util.grpc_poller import ignore_poller_errors
 from matchengine.util.user_files import expand_home
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
@@ -385,6 +386,7 @@ class Venue:
         task = asyncio.current_task()
         assert task is not None
         self._loop = task.get_loop()
+        ignore_poller_errors(self._loop)
         asyncio.wrap_future(self._lease).add_done_callback(lambda _: task.cancel())
         async with embed_venue(self._file, directory, _log) as venue:
             self._opened.set_result(venue)
