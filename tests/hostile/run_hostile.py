@@ -70,7 +70,9 @@ async def withstand(name: str, seconds: float, target: Target, tls: str) -> str:
         async for _ in fill_book(client, target.orders if name in ON_LARGE_BOOK else 0):
             pass
         seen = await observe(client, target, attack())
-    async with ExchangeClient(target.address, account=2, tls=tls) as newcomer:
+    # The system may have queued thousands of dead connections, and gRPC pauses for a second whenever it runs out of
+    # descriptors while it accepts them.
+    async with ExchangeClient(target.address, account=2, timeout_s=60, tls=tls) as newcomer:
         (placed,) = await newcomer.new_order("ACME", BUY, "1", price="98", cl_ord_id=1)
     assert placed.exec_type == "0", f"{name}: a newcomer got {placed}"
     allowance_mib = target.orders * FILL_BYTES // 2**20 if name == SWEEPS else OVERSHOOT_MIB
