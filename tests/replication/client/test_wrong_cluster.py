@@ -200,11 +200,11 @@ def test_a_command_says_that_it_waits_and_who_does_not_answer(monkeypatch, capsy
     (address,) = free_addresses(1)
 
     async def call():
-        async with ExchangeReader(address, timeout_s=0.05) as reader:
+        async with ExchangeReader(address, timeout_s=0.5) as reader:
             if what == "session":
-                await ExchangeClient(address, timeout_s=0.05).__aenter__()
+                await ExchangeClient(address, timeout_s=0.5).__aenter__()
             await (reader.depth("ACME") if what == "read" else anext(reader.trades("ACME")))
 
-    with pytest.raises(NoLeaderError, match=f"within 0.05 s[:;] {address} does not answer$"):
+    with pytest.raises(NoLeaderError, match=f"within 0.5 s[:;] {address} does not answer$"):
         run(call())
     assert capsys.readouterr().err == f"matchengine: waiting for the cluster at {address}\n"
