@@ -187,7 +187,7 @@ screenshot: $(COMPILED)
 	tests/install.sh clients
 	PYTHONPATH=tests/gateways/web $(BIN)/python tests/gateways/web/take_screenshot.py
 
-bench: $(COMPILED) $(if $(shell command -v go),engine) ## Measure the figures of docs/performance.md and docs/scaling.md
+bench: $(COMPILED) $(if $(shell command -v go),engine) ## Measure the main figures of docs/performance.md
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile matplotlib
 	$(BIN)/python -m benchmarks $(PARTS) $(if $(BESIDE),--beside $(BESIDE))
 

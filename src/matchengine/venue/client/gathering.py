@@ -30,7 +30,7 @@ _MAX_COMMAND_BYTES: Final = 2 * COMMAND_BYTES + len(pack_text(0, MAX_TEXT_ID * "
 MAX_GATHERED: Final = MAX_BATCH_BYTES // _MAX_COMMAND_BYTES - 1
 #: The client can read one answer while the cluster executes another batch.
 MAX_IN_FLIGHT: Final = 2
-#: Also with full batches.
+#: The maximum while enough commands are waiting to fill another batch.
 _MAX_FULL_IN_FLIGHT: Final = 8
 
 
