@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+from unittest.mock import AsyncMock
 
 import grpc
 import pytest
@@ -16,7 +17,7 @@ from matchengine.errors import (
     StoppedError,
     UnknownOutcomeError,
 )
-from matchengine.replication.client import failover
+from matchengine.replication.client import failover, reads_in_turn
 from matchengine.replication.client import grpc_calls as calls
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.known_nodes import KnownNodes
@@ -422,7 +423,9 @@ async def test_a_read_in_vain_reports_what_the_nodes_that_run_said():
     await nodes.close()
 
 
-async def test_a_read_whose_time_ends_during_a_retry_still_reports_why_the_connection_failed(monkeypatch):
+@pytest.mark.parametrize(("patience_s", "slow"), [(60, ""), (0, r"\S+ has not answered in time: [^;]+; ")])
+async def test_a_read_whose_time_ends_during_a_retry_reports_why_the_connection_failed(monkeypatch, patience_s, slow):
+    """The node is said to hang only if the retry itself was slow."""
     refusals = [grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), grpc.aio.Metadata(), "refused")]
 
     async def fails_and_then_connects(channel):
@@ -435,8 +438,9 @@ async def test_a_read_whose_time_ends_during_a_retry_still_reports_why_the_conne
 
     monkeypatch.setattr(Channels, "explain_silence", explain)
     nodes = KnownNodes(free_addresses(1), Channels())
-    with pytest.raises(NoLeaderError, match="the certificate is not accepted"):
-        await ReadsInTurn(nodes, 0.3).ask(nodes.given, fails_and_then_connects, lambda channel: channel)
+    monkeypatch.setattr(reads_in_turn, "pause", AsyncMock())
+    with pytest.raises(NoLeaderError, match=f"within 0.3 s: {slow}the certificate is not accepted$"):
+        await ReadsInTurn(nodes, 0.3).ask(nodes.given, fails_and_then_connects, lambda channel: channel, patience_s)
     await nodes.close()
 
 

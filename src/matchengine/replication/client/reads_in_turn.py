@@ -97,6 +97,8 @@ class _Read(Generic[T]):
         self._untried = [*order]
         #: The nodes that have the read and have not answered.
         self._asked: list[str] = []
+        #: The nodes whose last attempt has failed.  The timeout may fall into their retry, which is no sign of hanging.
+        self._failing = set[str]()
         self._others: list[asyncio.Task[tuple[str, T]]] = []
         #: The last failure that a running node has reported, which says more than that another node is down.
         self._reason = ""
@@ -136,6 +138,7 @@ class _Read(Generic[T]):
     async def _take_failure(self, address: str, error: grpc.aio.AioRpcError) -> None:
         nodes = self._nodes
         self._asked.remove(address)
+        self._failing.add(address)
         self._reason = self._reason if is_silence(error) else str(error.details())
         # A stranger at an address that was not given counts as a node that is down.
         if address in nodes.given or not may_retry(error):
@@ -151,6 +154,7 @@ class _Read(Generic[T]):
         return self._untried.pop(0)
 
     def _ask_another(self, slow: str) -> None:
+        self._failing.discard(slow)
         task = self._loop.create_task(self._try_others(slow))
         task.add_done_callback(self._end_wait)
         self._others.append(task)
@@ -172,7 +176,9 @@ class _Read(Generic[T]):
         for address in silent:
             nodes.failed(address)
         reasons = [
-            f"{address} has not answered in time: it hangs, or the read needs a longer timeout_s" for address in silent
+            f"{address} has not answered in time: it hangs, or the read needs a longer timeout_s"
+            for address in silent
+            if address not in self._failing
         ]
         if self._error or not reasons:
             reasons.append(self._reason or await no_answer(nodes.given, nodes.channels))
