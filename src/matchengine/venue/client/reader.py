@@ -406,7 +406,8 @@ class ExchangeReader:
         """Yield each trade of an instrument once: ``async for trade in reader.trades("ACME")``.
 
         The feed starts after the sequence ``after``, or by default now.  Raises GapError if no node keeps the next
-        trades, and HistoryChangedError if the cluster has lost trades that were already delivered.
+        trades, and HistoryChangedError if the cluster has lost trades that were already delivered.  A trade does not
+        carry its sequence, so a program that resumes after a restart uses :meth:`trade_batches`.
         """
         return trades(self._nodes, symbol, after)
 
