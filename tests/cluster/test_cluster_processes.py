@@ -5,6 +5,7 @@ import os
 import shutil
 import socket
 import subprocess
+import sys
 
 import pytest
 
@@ -58,6 +59,17 @@ def test_the_innermost_mount_decides(monkeypatch, tmp_path):
 def test_no_address_is_given_out_twice():
     one_by_one = [free_addresses(1)[0] for _ in range(300)]
     assert len(set(one_by_one)) == 300
+
+
+def test_processes_that_start_at_the_same_port_get_different_addresses():
+    program = f"""
+from matchengine.cluster import processes
+processes._position = processes.count({next(processes._position)})
+print(*processes.free_addresses(5))
+"""
+    environment = processes._environment()
+    outputs = [subprocess.check_output([sys.executable, "-c", program], env=environment) for _ in range(2)]
+    assert len({address for output in outputs for address in output.split()}) == 10
 
 
 def test_an_address_in_use_is_passed_over():

@@ -21,7 +21,8 @@ PROGRAM: Final = (sys.executable, "-m", "matchengine.cli.main")
 _TAIL_BYTES: Final = 2000
 
 #: Below the ephemeral ports, so that no outgoing connection takes a port before its node does.
-_PORTS: Final = range(10_000, 32_000)
+#: As many ports above them hold their reservations.
+_PORTS: Final = range(10_000, 21_000)
 #: Concurrent processes start at different ports.
 _position = count(os.getpid() * 997)
 
@@ -163,13 +164,28 @@ def _environment() -> dict[str, str]:
 
 
 def free_addresses(number: int) -> list[str]:
-    """Loopback addresses with free ports; this process returns each address once."""
+    """Loopback addresses with free ports; this process returns each address once, and other processes skip it."""
     found: list[str] = []
     for _ in _PORTS:
         if len(found) == number:
             return found
         port = _PORTS[next(_position) % len(_PORTS)]
         with contextlib.suppress(OSError), socket.socket() as probe:
+            _reserve(port)  # first, so that the probe never holds a port while another process's server binds it
             probe.bind(("127.0.0.1", port))
             found.append(f"127.0.0.1:{port}")
     raise ClusterError(f"fewer than {number} of the ports from {_PORTS[0]} to {_PORTS[-1]} are free")
+
+
+def _reserve(port: int) -> None:
+    """Keep other processes from choosing a port while its server starts; OSError if one has reserved it already.
+
+    The reservation is a closed connection on a companion port.  The system keeps it in TIME_WAIT for about a minute,
+    and refuses to bind that port again, so this process has nothing to hold or to release.
+    """
+    companion = ("127.0.0.1", port + len(_PORTS))
+    with socket.socket() as listener, socket.socket() as client:
+        listener.bind(companion)
+        listener.listen()
+        client.connect(companion)
+        listener.accept()[0].close()  # the end that closes first enters TIME_WAIT
