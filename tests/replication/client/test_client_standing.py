@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import itertools
+
 import grpc
 import msgspec
 import pytest
@@ -82,6 +84,27 @@ async def test_hashes_are_compared_at_a_common_index_only():
     assert (found.common_index, found.differing_index, found.is_settled) == (9, 0, True)
     assert [node.address for node in found.nodes] == ["a:1", "b:1"], "the members are asked, too"
     assert cluster._verdict(found) == 0
+
+
+@pytest.mark.parametrize(("silent_rounds", "timeout_s", "exit_code"), [({2}, 60, 0), (range(2, 1000), 1, 1)])
+async def test_a_leader_that_falls_silent_is_asked_until_the_timeout(silent_rounds, timeout_s, exit_code):
+    """Under traffic the nodes are seldom at one index.  Here the followers meet just when the leader is silent."""
+    admin = ScriptedAdmin(
+        {
+            "a:1": [ours(7, b"x", "leader"), ours(9, b"y", "leader")],
+            "b:1": [ours(5, b"v"), ours(9, b"y")],
+            "c:1": [ours(6, b"w"), ours(9, b"y")],
+        }
+    )
+    scripted, rounds = admin.status, itertools.count(1)
+
+    async def status(address, *, state_hash=False, timeout_s=1.0):
+        if address == "a:1" and not state_hash and next(rounds) in silent_rounds:
+            raise Failed(grpc.StatusCode.DEADLINE_EXCEEDED)
+        return await scripted(address, state_hash=state_hash)
+
+    admin.status = status
+    assert cluster._verdict(await probe_cluster(admin, ["a:1"], timeout_s)) == exit_code
 
 
 async def test_a_node_that_is_reached_at_another_address_counts_once():

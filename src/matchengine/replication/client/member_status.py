@@ -196,19 +196,23 @@ async def probe_cluster(
 ) -> ClusterStatus:
     """Ask the named nodes and all other members for their status.
 
-    Repeats this for about ``timeout_s``, until all hashes are known for a common index.  Without ``with_hashes`` it
-    does not ask for hashes, which take the nodes some time.
+    Repeats this for about ``timeout_s``, until all hashes are known for a common index, and no node that has answered
+    is silent.  Without ``with_hashes`` it does not ask for hashes, which take the nodes some time.
     """
     ids = await known_members(admin, addresses)
     everyone = [*dict.fromkeys((*addresses, *ids))]
     found = ClusterStatus()
+    have_answered: set[str] = set()
     clock = asyncio.get_running_loop().time
     deadline = clock() + timeout_s
     while True:
         asked = (_standing(admin, each, ids.get(each, ""), with_hash=with_hashes) for each in everyone)
         found.note(_of_one_cluster(_each_once(await asyncio.gather(*asked)), ids))
         members = await _place(admin, found)
-        if found.is_settled or clock() >= deadline:
+        answering = {node.id or node.address for node in found.nodes if node.answers}
+        have_answered |= answering
+        # Fewer nodes meet at one index sooner, so the hashes tend to settle in the very round in which a node is late.
+        if (found.is_settled and answering == have_answered) or clock() >= deadline:
             if members.keys() <= set(everyone):
                 return found
             # The node that named the others does not know the latest ones, because it was removed, for example.
