@@ -25,6 +25,8 @@ VOTERS = [f"venue-voter-{number}" for number in range(3)]
 NODES = [*VOTERS, "venue-nonvoter-0"]
 ADDRESSES = ",".join(f"{name}.venue-nodes.default.svc.cluster.local:50051" for name in VOTERS)
 TLS = "certs/venue-export"
+#: The chart asks for a processor for each node.  Here all pods share a part of one, and short timeouts would expire.
+PATIENT = "args: [--profile=hashicorp]"
 #: A real kubelet would serve `kubectl exec`.  The wait of `kubectl delete` can take the new pod of a StatefulSet for
 #: the old one, and then never ends (kubernetes/kubectl#1803).
 KUBECTL = """kubectl() {
@@ -93,11 +95,24 @@ class Scenario:
     def pod(self, name):
         return next((pod for pod in [*self.pods.values()] if pod.name.startswith(name)), None)
 
+    def await_probe(self, name, kind, status):
+        until(lambda: (pod := self.pod(name)) and pod.probe(kind) == status, f"{kind} of {name} answers {status}")
+
+    def status(self):
+        """A line for each member, or none while a voter is late or an election runs, as happens on a busy machine."""
+        printed = self.shell("kubectl exec venue-voter-1 -- matchengine cluster status --json 2>&1 || echo unwell")
+        assert "state hashes differ" not in printed, printed
+        lines = [line for line in printed.splitlines() if line.startswith("{")]
+        if printed.endswith("unwell\n") or any(json.loads(line)["suffrage"] == "unknown" for line in lines):
+            print(printed, file=sys.stderr, flush=True)
+            return []
+        return lines
+
     def members(self):
         """By the names of their pods, once all are ready and agree."""
         names = [*NODES, "venue-web", "venue-fix"]
         until(lambda: all((pod := self.pod(name)) and pod.is_ready for name in names), "all pods are ready")
-        lines = self.shell("kubectl exec venue-voter-1 -- matchengine cluster status --json").splitlines()
+        lines = until(self.status, "the cluster is healthy")
         found = {each["id"].partition("+")[0]: each for each in map(json.loads, lines)}
         assert len(lines) == len(NODES) and [name for name in NODES if found[name]["suffrage"] == "voter"] == VOTERS, (
             lines
@@ -108,12 +123,13 @@ class Scenario:
         Path("ops").symlink_to(ROOT / "ops")
         changes = {
             "engine: matchengine": f"engine: {self.engine}",
+            "nonvoters: {replicas: 1}": f"voters: {{{PATIENT}}}\nnonvoters: {{replicas: 1, {PATIENT}}}",
             "postgresql://exporter@database/venue": self.database,
             "kafka:": "#kafka:",  # without a broker, its pod is never ready
         }
         Path("venue.yaml").write_text(VALUES.changed(changes).text)
         self.shell(SECRETS.text + INSTALL.text)
-        assert get(self.pod("venue-web").ip, 8080, "/api/v3/depth?symbol=ACME") == 200
+        until(lambda: get(self.pod("venue-web").ip, 8080, "/api/v3/depth?symbol=ACME") == 200, "the gateway's book")
         self.trader.start()
         self.trader.go_on("the installation")
 
@@ -132,9 +148,9 @@ class Scenario:
         assert all(self.pods[name].container["image"].endswith(":2") for name in NODES)
 
     def shrink_and_grow(self, _):
-        change_values("nonvoters: {replicas: 1}", "nonvoters: {replicas: 0}")
+        change_values("nonvoters: {replicas: 1", "nonvoters: {replicas: 0")
         self.shell(SHRINK.text)
-        change_values("nonvoters: {replicas: 0}", "nonvoters: {replicas: 1}")
+        change_values("nonvoters: {replicas: 0", "nonvoters: {replicas: 1")
         self.shell("helm upgrade venue ops/helm --values venue.yaml --wait")
 
     def lose_machine(self, members):
@@ -153,10 +169,8 @@ class Scenario:
         self.shell(f"kubectl delete {' '.join(f'{kind}{name}' for kind in ('pvc/data-', 'pod/') for name in names)}")
         self.kubelet.pending.clear()
         for name in (*NODES, "venue-web", "venue-fix"):
-            until(
-                lambda name=name: (pod := self.pod(name)) and pod.probe("readinessProbe") == 503, f"{name} is not ready"
-            )
-            assert self.pod(name).probe("livenessProbe") == 200
+            self.await_probe(name, "readinessProbe", 503)
+            self.await_probe(name, "livenessProbe", 200)
         for name in names:
             assert self.shell(f"kubectl exec {name} -- ls /data") == "lost+found\n"
 
@@ -191,8 +205,8 @@ class Scenario:
 
         change_values("#kafka:", "kafka:")
         self.shell("helm upgrade venue ops/helm --values venue.yaml")
-        until(lambda: (pod := self.pod("venue-export-kafka")) and pod.probe("livenessProbe") == 200, "Kafka's exporter")
-        assert self.pod("venue-export-kafka").probe("readinessProbe") == 503
+        self.await_probe("venue-export-kafka", "livenessProbe", 200)
+        self.await_probe("venue-export-kafka", "readinessProbe", 503)
 
 
 def end_with(failure):
