@@ -5,6 +5,7 @@ import subprocess
 import sys
 
 import pytest
+from running_nodes import until
 
 from matchengine.cluster.processes import free_addresses
 
@@ -41,6 +42,7 @@ def test_a_node_keeps_its_orders_without_the_calls_of_linux(tmp_path, matchengin
     command = [sys.executable, "-c", WITHOUT_LINUX, "node", *options, "--bootstrap", "--until-eof"]
     for steps in (["instrument add ACME", "submit ACME buy 5 10 --id 7"], ["order 7"]):
         with subprocess.Popen(command, stdin=subprocess.PIPE) as node:
+            until(lambda: matchengine("cluster", "status", "--addresses", address).code == 0, "the node leads")
             for step in steps:
                 assert matchengine(*step.split(), "--addresses", address).code == 0
         assert node.returncode == 0
