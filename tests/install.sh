@@ -18,6 +18,8 @@ usage: tests/install.sh NAME...        for example: tests/install.sh clients fre
                  a trading program in an environment of its own; the last two need Python 3.12 (set PYTHON312)
   node-binance, xchange
                  Binance clients for JavaScript and for Java
+  wine, qemu     a Python for Windows that Wine runs, and one for Linux on ARM that qemu runs, each with a compiler and
+                 the package's dependencies; they need root and micromamba
   exchange-core  the Java engine for make bench
 
 All but the first two go into build/. Several names are installed side by side, so install system first.
@@ -29,7 +31,7 @@ pip=(.venv/bin/python -m pip --quiet --disable-pip-version-check)
 # The package lists of a fresh machine are empty, and those of an old one are out of date.
 apt_get() {
     export DEBIAN_FRONTEND=noninteractive
-    local command=(apt-get -y -qq --no-install-recommends -o APT::Sandbox::User=root "$@")
+    local command=(apt-get -y -qq --no-install-recommends -o APT::Sandbox::User=root -o DPkg::Lock::Timeout=600 "$@")
     "${command[@]}" >/dev/null || { apt-get update -qq && "${command[@]}" >/dev/null; }
 }
 
@@ -74,6 +76,40 @@ from_conda_forge() {
     [[ -d build/$1/bin ]] || flock build micromamba create -y -q -p "$PWD/build/$1" -c conda-forge "${@:2}"
 }
 
+# Takes the directory in build/, the platform as conda and as uv name it, and the place of packages in that Python.
+# pip would choose the dependencies for this system, even if it is told another platform.
+install_foreign_python() {
+    local directory=$PWD/build/$1/python
+    mkdir -p "build/$1"
+    [[ -d $directory ]] || CONDA_OVERRIDE_GLIBC=2.36 flock build \
+        micromamba create -y -q -p "$directory" --platform "$2" -c conda-forge python=3.13
+    "${pip[@]}" install --upgrade --target "build/$1/uv" uv
+    "build/$1/uv/bin/uv" pip install --quiet --python .venv/bin/python --python-platform "$3" --python-version 3.13 \
+        --target "$directory/$4" -c constraints.txt -r pyproject.toml pytest "${@:5}"
+}
+
+install_wine() {
+    local directory=$PWD/build/wine
+    { command -v wine && command -v x86_64-w64-mingw32-gcc; } >/dev/null \
+        || apt_get install wine wine64 gcc-mingw-w64-x86-64-win32
+    install_foreign_python wine win-64 x86_64-pc-windows-msvc Lib/site-packages \
+        ccxt --extra web --extra data --extra kafka --extra postgres
+    tests/platforms/wine.sh winecfg -v win10 &>/dev/null
+
+    # Python asks WMI for the version of Windows if it has this module, and Wine 8 crashes at the question.
+    rm -f "$directory/python/DLLs/_wmi.pyd"
+    # Wine 8 also crashes in CopyFile2. Without that function, shutil copies a file itself.
+    echo "import _winapi; vars(_winapi).pop('CopyFile2', None)" >"$directory/python/Lib/site-packages/wine.pth"
+    x86_64-w64-mingw32-gcc -shared tests/platforms/process_prng.c -lbcrypt \
+        -o "$directory/prefix/drive_c/windows/system32/bcryptprimitives.dll"
+}
+
+install_qemu() {
+    { command -v qemu-aarch64 && command -v aarch64-linux-gnu-gcc; } >/dev/null \
+        || apt_get install qemu-user gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+    install_foreign_python qemu linux-aarch64 aarch64-manylinux_2_28 lib/python3.13/site-packages
+}
+
 # The requirements of the trading programs conflict. Where hummingbot has no wheel it is compiled, which is several
 # times faster without optimization. pyenv runs only the versions that are selected.
 install_bot() {
@@ -108,6 +144,8 @@ install() {
                 binance@3.6.5
             ;;
         xchange) .venv/bin/python tests/java_libraries.py tests/bots/xchange ;;
+        wine) install_wine ;;
+        qemu) install_qemu ;;
         exchange-core)
             mvn -q -B -f benchmarks/exchange_core org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies \
                 -DoutputDirectory="$PWD/build/exchange-core"
