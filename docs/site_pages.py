@@ -63,7 +63,7 @@ def page_text(page: Path, places: dict[Path, str], directory: Path) -> str:
             shutil.copy(target, directory / place)
         return f"]({os.path.relpath(place, here)}{link[2] or ''})"
 
-    return LINK.sub(moved, page.read_text())
+    return LINK.sub(moved, page.read_text(encoding="utf-8"))
 
 
 def contents(readme: str) -> str:
@@ -82,7 +82,7 @@ def command_line() -> str:
     import_commands()
     text = app.generate_docs().replace("# matchengine\n", "# Command line\n", 1)
     # The site has its own table of contents beside the page.
-    return re.sub(r"^## Table of Contents\n.*?(?=^\*\*Commands)", "", text, flags=re.DOTALL | re.MULTILINE)
+    return re.sub(r"^## Table of Contents\n.*?(?=^\*\*)", "", text, flags=re.DOTALL | re.MULTILINE)
 
 
 def configuration() -> str:
@@ -148,7 +148,7 @@ def main(directory: Path) -> None:
         texts[place] = make()
     for place, text in texts.items():
         (directory / place).parent.mkdir(parents=True, exist_ok=True)
-        (directory / place).write_text(text)
+        (directory / place).write_text(text, encoding="utf-8")
 
 
 if __name__ == "__main__":

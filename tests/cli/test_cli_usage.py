@@ -1,11 +1,12 @@
 """What the commands refuse before they talk to anybody: the field, its value and the rule are named."""
 
+import re
 import socket
 import sys
 
 import pytest
 
-from matchengine.cli.main import main
+from matchengine.cli.main import COMMANDS, app, main
 
 
 @pytest.fixture
@@ -132,3 +133,22 @@ def test_a_missing_package_is_named(tmp_path, monkeypatch, capsys, command):
 def test_the_help_asks_for_a_daily_time_as_it_is_written(capsys):
     assert main(["instrument", "set", "--help"]) == 0
     assert "--closed-at HH:MM" in capsys.readouterr().out
+
+
+def help_by_group(capsys):
+    """The commands of ``--help`` under the titles of their boxes."""
+    assert main(["--help"]) == 0
+    boxes = re.findall(r"^╭─ (.*?) ─+╮\n(.*?)^╰", capsys.readouterr().out, re.MULTILINE | re.DOTALL)
+    return {title: re.findall(r"^│ (\w\S*)", rows, re.MULTILINE) for title, rows in boxes}
+
+
+def test_the_help_begins_with_what_a_newcomer_needs(capsys):
+    first, *_ = help_by_group(capsys).values()
+    assert first == ["up", "demo", "init"]
+
+
+def test_the_help_has_every_command_in_its_group(capsys):
+    shown = help_by_group(capsys)
+    assert list(shown.items()) == [(title, list(commands)) for title, commands in COMMANDS.items()]
+    grouped = [name for names in shown.values() for name in names]
+    assert sorted(grouped) == sorted(name for name in app if not name.startswith("-"))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from matchengine.cli.main import app
+from matchengine.cli.main import COMMANDS, app
 
 PAGES = runpy.run_path(str(Path(__file__).resolve().parents[2] / "docs" / "site_pages.py"))
 
@@ -23,6 +23,7 @@ def test_the_configuration_has_the_settings_that_a_file_may_have(capsys):
 def test_every_command_is_described():
     text = PAGES["command_line"]()
     assert [name for name in app if not name.startswith("-") and f"\n## matchengine {name}\n" not in text] == []
+    assert [title for title in COMMANDS if f"\n**{title}**:\n" not in text] == []
 
 
 def test_variables_have_the_names_that_the_program_reads(monkeypatch):

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from typing import Literal
+from typing import Final, Literal
 
-from cyclopts import App, CycloptsError, CycloptsPanel, MissingArgumentError
+from cyclopts import App, CycloptsError, CycloptsPanel, Group, MissingArgumentError
 
 from matchengine.cli.exits import Exit, explained
 
@@ -37,64 +37,91 @@ app = App(
     error_formatter=_usage_error,
     result_action="return_value",
 )
-for _name, _place in {
-    "init": "venue_file:init",
-    "apply": "venue_file:apply",
-    "up": "up:up",
-    "test": "controls:app",
-    "drill": "drill:drill",
-    "node": "node:app",
-    "member": "member:app",
-    "raftadmin": "raftadmin:raftadmin",
-    "cluster": "cluster:app",
-    "backup": "backup:backup",
-    "restore": "backup:restore",
-    "audit": "audit:audit",
-    "trace": "trace:trace",
-    "log": "raft_log:app",
-    "session": "session:app",
-    "completion": "main:completion",
-    "cert": "cert:app",
-    "access": "access:app",
-    "instrument": "instrument:app",
-    "calendar": "calendars:app",
-    "time": "exchange_time:app",
-    "account": "account:app",
-    "asset": "money:assets",
-    "deposit": "money:deposit",
-    "transfer": "money:transfer",
-    "withdraw": "money:withdrawals",
-    "balances": "money:balances",
-    "bust": "money:bust",
-    "submit": "orders:submit",
-    "cancel": "orders:cancel",
-    "cancel-all": "orders:cancel_all",
-    "reduce": "orders:reduce",
-    "replace": "orders:replace",
-    "order": "orders:order",
-    "orders": "feeds:orders",
-    "executions": "past:executions",
-    "movements": "movements:movements",
-    "statement": "movements:statement",
-    "parties": "past:parties",
-    "actions": "desk:actions",
-    "ranking": "desk:ranking",
-    "quote": "book:quote",
-    "book": "book:book",
-    "watch": "feeds:watch",
-    "trades": "feeds:trades",
-    "web": "web:web",
-    "demo": "demo:demo",
-    "market": "market:market",
-    "archive": "archive:archive",
-    "export": "export:app",
-    "fix": "fix:fix",
-    "fix-session": "fix_session:app",
-    "replay": "replay:replay",
-    "simulate": "simulate:simulate",
-    "chaos": "chaos:chaos",
-}.items():
-    app.command(f"matchengine.cli.{_place}", name=_name)
+#: The commands by what a person wants to do, in the order of ``--help``, each with its module and its name there.
+COMMANDS: Final = {
+    "Start here": {
+        "up": "up:up",
+        "demo": "demo:demo",
+        "init": "venue_file:init",
+    },
+    "Trade": {
+        "submit": "orders:submit",
+        "cancel": "orders:cancel",
+        "cancel-all": "orders:cancel_all",
+        "reduce": "orders:reduce",
+        "replace": "orders:replace",
+        "order": "orders:order",
+        "orders": "feeds:orders",
+        "balances": "money:balances",
+    },
+    "Watch the market": {
+        "book": "book:book",
+        "quote": "book:quote",
+        "watch": "feeds:watch",
+        "trades": "feeds:trades",
+    },
+    "Test a bot": {
+        "test": "controls:app",
+        "drill": "drill:drill",
+        "market": "market:market",
+        "replay": "replay:replay",
+    },
+    "Manage a venue": {
+        "apply": "venue_file:apply",
+        "instrument": "instrument:app",
+        "calendar": "calendars:app",
+        "account": "account:app",
+        "access": "access:app",
+        "time": "exchange_time:app",
+        "bust": "money:bust",
+    },
+    "Move money": {
+        "asset": "money:assets",
+        "deposit": "money:deposit",
+        "transfer": "money:transfer",
+        "withdraw": "money:withdrawals",
+    },
+    "Read and export the history": {
+        "executions": "past:executions",
+        "movements": "movements:movements",
+        "statement": "movements:statement",
+        "ranking": "desk:ranking",
+        "parties": "past:parties",
+        "actions": "desk:actions",
+        "archive": "archive:archive",
+        "export": "export:app",
+    },
+    "Run a cluster and its gateways": {
+        "node": "node:app",
+        "cluster": "cluster:app",
+        "member": "member:app",
+        "web": "web:web",
+        "fix": "fix:fix",
+        "cert": "cert:app",
+        "backup": "backup:backup",
+        "restore": "backup:restore",
+        "session": "session:app",
+        "fix-session": "fix_session:app",
+        "raftadmin": "raftadmin:raftadmin",
+    },
+    "Check and debug": {
+        "audit": "audit:audit",
+        "trace": "trace:trace",
+        "log": "raft_log:app",
+        "simulate": "simulate:simulate",
+        "chaos": "chaos:chaos",
+    },
+    "Use this program": {
+        "completion": "main:completion",
+    },
+}
+for _title, _commands in COMMANDS.items():
+    _group = Group.create_ordered(_title)
+    for _rank, (_name, _place) in enumerate(_commands.items()):
+        app.command(f"matchengine.cli.{_place}", name=_name, group=_group, sort_key=_rank)
+# Without a group, these two would come first.  They join the last one.
+for _flag in ("--help", "--version"):
+    app[_flag].group = _group
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
