@@ -1,15 +1,23 @@
 """What the commands do when standard streams are closed, broken or full."""
 
+import io
+import json
 import os
 import queue
 import signal
 import subprocess
 import sys
+import tomllib
 
 import pytest
+from rich.table import Table
 
 from matchengine.cli import loop
-from matchengine.cli.exits import announce
+from matchengine.cli.exits import announce, explained
+from matchengine.cli.main import main
+from matchengine.cli.rows import CellType, Column, CsvRows
+from matchengine.cli.show import console
+from matchengine.util.printable import json_line
 
 
 def run(redirection, *arguments):
@@ -65,3 +73,39 @@ def test_news_for_a_closed_pipe_are_dropped_with_one_complaint(monkeypatch, caps
         announce("one")
         announce("two")
     assert capsys.readouterr().err == "matchengine: standard output: Broken pipe; continuing without it\n"
+
+
+#: cp1252 has the first of these letters, and lacks the others.
+NAME = "Zoë Łódź 😀"
+NAMES = [Column("name", CellType.TEXT, str)]
+
+
+def through_a_windows_pipe(monkeypatch, command):
+    """The bytes that ``command`` prints into a stream like the one that Python opens for a pipe on Windows."""
+    pipe = io.TextIOWrapper(io.BytesIO(), encoding="cp1252", newline="\r\n")
+    with monkeypatch.context() as patch:
+        patch.setattr(sys, "stdout", pipe)
+        assert explained(command)() == 0
+    return pipe.buffer.getvalue()
+
+
+@pytest.mark.parametrize("show", [print, announce, lambda name: console().print(Table(name))])
+def test_text_for_people_escapes_what_its_stream_lacks(monkeypatch, show):
+    printed = through_a_windows_pipe(monkeypatch, lambda: show(NAME))
+    assert r"Zoë \u0141ód\u017a \U0001f600" in printed.decode("cp1252")
+
+
+def test_json_keeps_every_character_in_any_stream(monkeypatch):
+    printed = through_a_windows_pipe(monkeypatch, lambda: print(json_line([NAME])))
+    assert json.loads(printed) == json.loads(printed.decode("cp1252")) == [NAME]
+
+
+def test_csv_is_utf_8_with_its_own_line_ends_in_any_stream(monkeypatch):
+    printed = through_a_windows_pipe(monkeypatch, lambda: CsvRows(NAMES)([NAME, "two\r\nlines"]))
+    assert printed == f'name\n{NAME}\n"two\r\nlines"\n'.encode()
+
+
+def test_printed_settings_keep_every_character_in_any_stream(monkeypatch):
+    words = ["node", "--id", "a", "--data-dir", NAME, "--print-config"]
+    printed = through_a_windows_pipe(monkeypatch, lambda: main(words))
+    assert tomllib.loads(printed.decode())["data_dir"] == NAME

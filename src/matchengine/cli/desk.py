@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import sys
 from contextlib import aclosing
 from datetime import datetime
 from typing import Final
 
-from matchengine.cli.exits import Exit, complain
+from matchengine.cli.exits import Exit, complain, csv_output
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Json, Tls, WebKeys
 from matchengine.cli.past import Csv, From, To, paging, require_one_format, row_printer
@@ -65,7 +64,7 @@ def ranking(
     if json:
         print(json_line(found))
     elif csv:
-        sys.stdout.write(found.csv())
+        csv_output().write(found.csv())
     else:
         numbers = Column("rank", CellType.COUNT), Column("account", CellType.ACCOUNT)
         profit = Column(f"profit in {found.asset}", CellType.DECIMAL, lambda row: row.profit)

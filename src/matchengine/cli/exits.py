@@ -1,8 +1,13 @@
-"""Exit codes, and which errors lead to them."""
+"""Exit codes, which errors lead to them, and the standard streams of a command.
+
+Rules of this file.  Text for people has the encoding of its stream, and a character that the encoding lacks is escaped.
+Data does not depend on the stream: JSON is ASCII, and CSV goes through :func:`csv_output`.
+"""
 
 from __future__ import annotations
 
 import contextlib
+import io
 import os
 import shlex
 import sys
@@ -39,6 +44,7 @@ def explained(command: Callable[P, object]) -> Callable[P, int]:
     @wraps(command)
     def run(*args: P.args, **kwargs: P.kwargs) -> int:
         _open_closed_streams()
+        _escape_unknown_characters()
         try:
             code = command(*args, **kwargs)
             # A failure here gets its exit code.  At the end of the process, Python would report it with code 120.
@@ -78,6 +84,20 @@ def _open_closed_streams() -> None:
     for number, (name, mode) in enumerate((("stdin", "r"), ("stdout", "w"), ("stderr", "w"))):
         if getattr(sys, name) is None:  # Python has found it closed
             setattr(sys, name, open(number, mode, encoding="utf-8", closefd=False))  # noqa: SIM115 - open to the end
+
+
+def _escape_unknown_characters() -> None:
+    """Let no character end a command.  On Windows, a pipe has an encoding with only 256 of them, such as cp1252."""
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, io.TextIOWrapper):
+            stream.reconfigure(errors="backslashreplace")
+
+
+def csv_output() -> TextIO:
+    """Standard output, which from now on writes UTF-8 and leaves the ends of lines as they are."""
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(encoding="utf-8", errors="backslashreplace", newline="")
+    return sys.stdout
 
 
 def complain(text: object) -> None:

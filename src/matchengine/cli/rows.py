@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import csv
-import sys
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final, TypeAlias
 
+from matchengine.cli.exits import csv_output
 from matchengine.cli.show import attributes, moment, status_words
 from matchengine.util.printable import json_line, printable, spreadsheet_text
 from matchengine.venue.client.columns import BUSTED, CANDLE_COLUMNS, REPORT_COLUMNS, TRADE_COLUMNS, CellType, Column
@@ -60,7 +60,7 @@ class CsvRows:
         """Print the next rows."""
         formats: _Formats = {CellType.TIME: _iso_time, CellType.TEXT: spreadsheet_text, CellType.FLAG: json_line}
         cells = [_cells(column, rows, formats) for column in self._columns]
-        csv.writer(sys.stdout, lineterminator="\n").writerows([*self._header, *zip(*cells, strict=True)])
+        csv.writer(csv_output(), lineterminator="\n").writerows([*self._header, *zip(*cells, strict=True)])
         self._header = []
 
 

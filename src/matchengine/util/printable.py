@@ -18,6 +18,7 @@ _PLAIN: Final = re.compile(r"[1-9][0-9]{0,10}|[^\W\d_].*", re.DOTALL)
 _VALUE: Final = re.compile(
     r"true|false|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/.,]?\d.*", re.IGNORECASE
 )
+_NOT_PRINTABLE_ASCII: Final = re.compile(r"[^ -~]")
 
 
 def printable(text: str) -> str:
@@ -49,15 +50,15 @@ def spreadsheet_csv(rows: Iterable[Iterable[object]]) -> str:
 
 
 def json_line(value: object) -> str:
-    """``value`` as JSON that any terminal shows as it is; parsers find the original characters."""
+    """``value`` as JSON in printable ASCII, which survives any terminal and encoding; parsers find every character."""
     try:
         text = msgspec.json.encode(value).decode()
     except UnicodeEncodeError:
         # Python has surrogates for the bytes of a path that are not UTF-8.
         return json.dumps(msgspec.to_builtins(value), separators=(",", ":"))
-    return text if text.isprintable() else "".join(each if each.isprintable() else _escaped(each) for each in text)
+    return _NOT_PRINTABLE_ASCII.sub(_escaped, text)
 
 
-def _escaped(character: str) -> str:
-    units = character.encode("utf-16-be")
+def _escaped(character: re.Match[str]) -> str:
+    units = character[0].encode("utf-16-be")
     return "".join(f"\\u{units[at : at + 2].hex()}" for at in range(0, len(units), 2))
