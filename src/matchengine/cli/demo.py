@@ -74,7 +74,7 @@ def demo(
         check_address("--web", web)
         with work_directory(work_dir) as directory:
             file = directory / "demo.toml"
-            file.write_text(_VENUE.format(web=json_line(web), seed=seed % 2**63, engine=engine))
+            file.write_text(_VENUE.format(web=json_line(web), seed=seed % 2**63, engine=engine), encoding="utf-8")
             run_venue(read_venue(file), _welcome)
         return Exit.OK
     print("starting three nodes ...", flush=True)

@@ -129,7 +129,7 @@ class BranchCoverage:
         with tempfile.TemporaryDirectory() as directory:
             place = Path(directory, "coverage.json")
             self._coverage.json_report(outfile=str(place))
-            report = json.loads(place.read_text())
+            report = json.loads(place.read_text(encoding="utf-8"))
         totals = report["totals"]
         reached, all_of_them = totals["covered_branches"], totals["num_branches"]
         missed = [

@@ -75,7 +75,7 @@ class TableReader:
         self.require(required)
 
     def _reader(self, separator: str, skipped: int = 0) -> Any:
-        lines = islice(io.TextIOWrapper(io.BytesIO(self._utf8), "utf-8", newline=""), skipped, None)
+        lines = islice(io.TextIOWrapper(io.BytesIO(self._utf8), encoding="utf-8", newline=""), skipped, None)
         # Without ``strict``, a quote that is never closed would swallow the rows behind it.
         return csv.reader(lines, delimiter=separator, skipinitialspace=True, strict=True)
 

@@ -27,7 +27,7 @@ from matchengine.tools.demo.market import fill_up
 from matchengine.tools.up.candle_file import CandleFile, FileCandle
 from matchengine.tools.up.clock import VenueClock
 from matchengine.tools.up.events import OnEvent
-from matchengine.tools.up.flows import InstrumentFlow, write_bookmark
+from matchengine.tools.up.flows import InstrumentFlow, read_bookmark, write_bookmark
 from matchengine.tools.up.order_rules import MAX_PARTS, OrderRules
 from matchengine.tools.up.price_mover import PriceMover
 from matchengine.tools.venue_file.model import CandleFlow
@@ -88,7 +88,7 @@ class FollowedCandles(InstrumentFlow):
 
     def _resume(self, now_ms: int) -> int:
         """Continue at the bookmark, unless that is of another file or of a start that was interrupted."""
-        text = self._bookmark.read_text(errors="replace") if self._status.last_price and self._bookmark.exists() else ""
+        text = read_bookmark(self._bookmark) if self._status.last_price else ""
         if not (saved := _BOOKMARK.match(text)) or int(saved[1]) != self._first_ms:
             return self._shift_for(self._live_ms, now_ms)
         _, shift_ms, candle_ms, passed, lots = map(int, saved.groups())

@@ -16,7 +16,7 @@ DEFAULT_VENUE: Final = Path("crypto-data", "venue.toml")
 def write_default_file() -> Path:
     """Copy the crypto example into its own directory, unless an earlier start has done so; returns the copy."""
     if not DEFAULT_VENUE.exists():
-        text = EXAMPLES["crypto"].read_text("utf-8")
+        text = EXAMPLES["crypto"].read_text(encoding="utf-8")
         if DEFAULT_VENUE.with_name("node1").exists():  # of an earlier release, whose journal may be longer
             text = re.sub(r"(?m)^journal_", "# journal_", text)
         make_directory(DEFAULT_VENUE.parent)

@@ -59,9 +59,14 @@ class _MachineClock:
         return time.time_ns()
 
 
+def read_bookmark(path: Path) -> str:
+    """The text of a bookmark; empty if there is none yet."""
+    return path.read_text(encoding="utf-8", errors="replace") if path.exists() else ""
+
+
 def write_bookmark(path: Path, text: str) -> None:
     """Write in place and always at one length: a kill leaves a whole text, and no turn waits for the disk."""
-    with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as file:
         file.write(f"{text:<100}\n")
 
 
@@ -227,7 +232,7 @@ class SimulatedTraders(InstrumentFlow):
 
     def _enter(self, status: pb.InstrumentStatusResponse) -> None:
         flow, listed = self._flow, self._instrument
-        saved = _PRICE.match(self._bookmark.read_text(errors="replace") if self._bookmark.exists() else "")
+        saved = _PRICE.match(read_bookmark(self._bookmark))
         # An instrument that has never traded is new, whatever an interrupted start has left in the bookmark.
         start = (saved[0] if saved else status.last_price) if status.last_price else flow.price
         price = max(1, int(Decimal(start) / Decimal(listed.tick_size)))
@@ -258,7 +263,7 @@ class RecordedOrders(InstrumentFlow):
     def __init__(self, symbol: str, recording: Recording, speed: float, bookmark: Path, on_event: OnEvent) -> None:
         super().__init__(symbol, _RECORDED_TURN_S, on_event)
         self._recording, self._speed, self._bookmark = recording, speed, bookmark
-        self._sent = int(bookmark.read_text() or 0) if bookmark.exists() else 0
+        self._sent = int(bookmark.read_text(encoding="utf-8") or 0) if bookmark.exists() else 0
         self._time_s = recording.times_s[min(self._sent, len(recording.times_s) - 1)]
         self._needs_funds = False
 
@@ -288,7 +293,7 @@ class RecordedOrders(InstrumentFlow):
 
     async def _send(self, client: ExchangeClient, first: int) -> list[str]:
         # Before they are sent: a command that is left out does less harm than one that is executed twice.
-        self._bookmark.write_text(str(self._sent))
+        self._bookmark.write_text(str(self._sent), encoding="utf-8")
         commands = [command_of(self._recording.row(at), self.symbol, self._account) for at in range(first, self._sent)]
         if not first:  # an earlier play has used the same ids
             commands.insert(0, pb.Command(account=self._account, cancel_all=pb.CancelAll(symbol=self.symbol)))
