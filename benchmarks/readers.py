@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import time
 from collections.abc import Awaitable, Callable
 from itertools import cycle
+
+import psutil
 
 from benchmarks import flow
 from benchmarks.cluster import Plan, Rows, batch_client, program, running_cluster, submit_all
 from benchmarks.flow import BATCH, VENUE
 from benchmarks.pages import Figures
 from matchengine.cluster.local import STEP_S, LocalCluster
-from matchengine.cluster.processes import NodeProcess, process_stat
+from matchengine.cluster.processes import NodeProcess
 from matchengine.v1.cluster_pb2 import StatusResponse
 
 _NONVOTERS = {"no non-voter": 0, "1 non-voter": 1}
@@ -21,12 +22,11 @@ _NONVOTERS = {"no non-voter": 0, "1 non-voter": 1}
 _BATCHES = 15
 _READERS = 30
 _ATTEMPTS = 10
-#: The fields of /proc/PID/stat with the time in user and in kernel mode.
-_CPU_FIELDS = (11, 12)
 
 
 def _cpu_s(pids: list[int]) -> float:
-    return sum(process_stat(pid, field) for pid in pids for field in _CPU_FIELDS) / os.sysconf("SC_CLK_TCK")
+    times = [psutil.Process(pid).cpu_times() for pid in pids]
+    return sum(each.user + each.system for each in times)
 
 
 async def _status(cluster: LocalCluster, node: NodeProcess) -> StatusResponse:

@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import shutil
 import socket
 import subprocess
 import sys
@@ -12,7 +11,7 @@ import pytest
 from matchengine.cluster import directories, local, processes
 from matchengine.cluster.directories import file_system, work_directory
 from matchengine.cluster.local import LocalCluster
-from matchengine.cluster.processes import NodeProcess, free_addresses, process_stat
+from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.errors import ClusterError
 
 
@@ -124,14 +123,3 @@ async def test_waiting_ends(tmp_path, monkeypatch):
     finally:
         await cluster.stop()
     assert not cluster.nodes[0].running
-
-
-@pytest.mark.ci
-def test_the_name_of_a_process_may_end_within_a_character(tmp_path):
-    program = tmp_path / ("ä" * 10)
-    program.symlink_to(shutil.which("sleep"))
-    with subprocess.Popen([program, "60"]) as process:
-        try:
-            assert process_stat(process.pid, 1) == os.getpid()
-        finally:
-            process.kill()

@@ -29,9 +29,9 @@ from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole
 from matchengine.replication.auth.method_roles import _METHODS, READS
 from matchengine.replication.contracts.reads import MAX_READS
-from matchengine.replication.host.run_node import allow_files
 from matchengine.replication.transport.bundles import MAX_MESSAGES
 from matchengine.util.compression import compress
+from matchengine.util.system import allow_files
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.cluster_pb2 import StatusRequest

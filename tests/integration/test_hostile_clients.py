@@ -19,8 +19,8 @@ from attacks import ATTACKS, PREFACE, SETTINGS, Target, frame, incomplete_call
 from trading import attacker, observe
 
 from matchengine.cluster.processes import free_addresses
-from matchengine.replication.host.run_node import allow_files
 from matchengine.replication.transport.grpc_endpoints import service_channel
+from matchengine.util.system import allow_files
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 
 pytestmark = pytest.mark.ci

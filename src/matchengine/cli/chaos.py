@@ -22,6 +22,7 @@ from matchengine.tools.chaos.nodes import backends_named
 from matchengine.tools.chaos.run import Options, run_chaos
 from matchengine.tools.chaos.sandbox import run_inside, what_is_missing
 from matchengine.tools.chaos.schedule import LANES, lanes_named
+from matchengine.util import system
 from matchengine.util.printable import json_line
 
 _HIDDEN = Parameter(negative="", show=False)
@@ -49,8 +50,8 @@ def chaos(
 
     Example: `matchengine chaos --minutes 1 --seed 7`
 
-    The command requires root and iproute2, because every node runs in its own network namespace with a small disk.
-    Progress is printed to stderr.
+    The command requires Linux, root and iproute2, because every node runs in its own network namespace with a small
+    disk. Progress is printed to stderr.
 
     The exit code is 0 if no order was lost or executed twice, the history is linearizable, all nodes agree, every
     interface reports the same executions, and no process exited unexpectedly. It is 1 if one of these checks failed or
@@ -88,6 +89,8 @@ def chaos(
         The `libs` directory of Apache Kafka. The run starts a broker from these jars and exports to it.
 
     """
+    if not system.IS_LINUX:
+        raise ClusterError("chaos needs Linux, because it runs every node in a network namespace")
     for name, value, low, high in (
         ("minutes", minutes, 0.05, 24 * 60),
         ("nodes", nodes, 3, 7),

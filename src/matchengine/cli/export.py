@@ -15,13 +15,14 @@ from typing import Annotated, Final
 
 from cyclopts import App, Parameter
 
-from matchengine.cli.exits import Exit, announce, complain, missing_package
+from matchengine.cli.exits import Exit, announce, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Flag, Json, ProbesAndMetrics, Tls, whole
 from matchengine.export.exporter import NO_IDENTITY, Exporter, ExportProgress, ExportSettings
 from matchengine.export.kafka_properties import read_properties
 from matchengine.export.monitor import ExportMonitor
 from matchengine.export.target import ExportTarget
+from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line
 
 app = App(name="export", help="Copy executions, trades and movements from the journal into PostgreSQL or Kafka.")
@@ -87,10 +88,8 @@ def postgres(
         The schema for the tables. It is created if it is missing.
 
     """
-    try:
+    with needs_extra("postgres"):
         from matchengine.export.postgres import PostgresTarget  # noqa: PLC0415 - optional
-    except ModuleNotFoundError as error:
-        raise missing_package(error, "postgres") from error
     return _export(PostgresTarget(url, schema), options)
 
 
@@ -124,10 +123,8 @@ def kafka(
         through `MATCHENGINE_KAFKA_PASSWORD`.
 
     """
-    try:
+    with needs_extra("kafka"):
         from matchengine.export.kafka import KafkaTarget  # noqa: PLC0415 - optional
-    except ModuleNotFoundError as error:
-        raise missing_package(error, "kafka") from error
     given = read_properties(properties) if properties else {}
     if password := os.environ.get("MATCHENGINE_KAFKA_PASSWORD"):
         given["sasl.password"] = password
@@ -156,7 +153,7 @@ def _export(target: ExportTarget, options: _Options) -> int:
                 await Exporter(target, settings, on_progress, complain).run(options.addresses, options.tls)
 
     try:
-        run(work())
+        run(work(), watches_sockets=True)
     finally:
         lines.show()
     return Exit.OK

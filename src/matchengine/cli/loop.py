@@ -12,6 +12,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any, Final, TypeVar
 
 from matchengine.cli.exits import complain
+from matchengine.util import system
 from matchengine.util.grpc_poller import ignore_poller_errors
 
 T = TypeVar("T")
@@ -19,15 +20,17 @@ T = TypeVar("T")
 _WAITING: Final = logging.getLogger("matchengine.replication.client.waiting")
 
 
-def run(main: Coroutine[Any, Any, T]) -> T:
+def run(main: Coroutine[Any, Any, T], *, watches_sockets: bool = False) -> T:
     """Like ``asyncio.run``, on uvloop if it is installed.  SIGTERM has the effect of Ctrl-C.
 
-    Background jobs of a shell script need this: they are started with SIGINT ignored.
+    Background jobs of a shell script need this: they are started with SIGINT ignored.  ``watches_sockets`` is for
+    libraries that call ``add_reader``, such as psycopg; the default event loop of Windows lacks that method.
     """
     _show_waiting()
-    handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
+    handled = (signal.SIGINT, *system.TERMINATE_SIGNALS, *system.RELOAD_SIGNALS)
+    handlers = {number: signal.getsignal(number) for number in handled}
     try:
-        with asyncio.Runner(loop_factory=_loop_factory()) as runner:
+        with asyncio.Runner(loop_factory=_loop_factory(watches_sockets)) as runner:
             ignore_poller_errors(runner.get_loop())
             return runner.run(_until_sigterm(main))
     except asyncio.CancelledError:
@@ -56,14 +59,19 @@ def _show_waiting() -> None:
 
 def stop_at_eof() -> None:
     """Send SIGTERM to this process when standard input ends, or cannot be read."""
+    # On Windows, loading a library touches standard input, and would wait for the read below.
+    watched = os.dup(sys.stdin.fileno())
+    with open(os.devnull, "rb") as null:
+        os.dup2(null.fileno(), sys.stdin.fileno())
 
     def watch() -> None:
         try:
-            while os.read(sys.stdin.fileno(), 4096):
+            while os.read(watched, 4096):
                 pass
         except OSError as error:
             complain(f"standard input: {error.strerror}")
-        os.kill(os.getpid(), signal.SIGTERM)
+        os.close(watched)
+        system.terminate_self()
 
     threading.Thread(target=watch, name="matchengine-eof", daemon=True).start()
 
@@ -71,14 +79,14 @@ def stop_at_eof() -> None:
 async def _until_sigterm(main: Coroutine[Any, Any, T]) -> T:
     task = asyncio.current_task()
     assert task is not None
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
+    system.on_signals(system.TERMINATE_SIGNALS, task.cancel)
     return await main
 
 
-def _loop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
+def _loop_factory(watches_sockets: bool) -> Callable[[], asyncio.AbstractEventLoop] | None:
     try:
         import uvloop  # noqa: PLC0415 - optional
     except ImportError:
-        return None
+        return asyncio.SelectorEventLoop if watches_sockets else None
     factory: Callable[[], asyncio.AbstractEventLoop] = uvloop.new_event_loop
     return factory

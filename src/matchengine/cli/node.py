@@ -34,6 +34,7 @@ from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.raft.settings import PROFILES
 from matchengine.replication.server import serve
 from matchengine.replication.sessions import SessionMachine
+from matchengine.util import system
 from matchengine.util.printable import json_line
 from matchengine.util.user_files import read_toml
 from matchengine.venue.exchange_machine import RecordedExchange
@@ -278,7 +279,8 @@ def _node_config(settings: Mapping[str, Any]) -> NodeConfig:
 def _run(config: NodeConfig, machine: SessionMachine, joining: Join | None, reload: Callable[[], None]) -> int:
     if joining is None:
         return run_process(config, machine, serve(exchange_services), reload=reload)
-    signal.signal(signal.SIGHUP, lambda *_: reload())
+    for number in system.RELOAD_SIGNALS:
+        signal.signal(number, lambda *_: reload())
     try:
         config = run(joining.prepare())
     except KeyboardInterrupt:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import signal
 import socket
 import subprocess
 import sys
@@ -13,8 +12,11 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
+import psutil
+
 from matchengine.errors import ClusterError
 from matchengine.replication.contracts.backend import BackendName
+from matchengine.util import system
 
 #: The command ``matchengine`` of this interpreter.
 PROGRAM: Final = (sys.executable, "-m", "matchengine.cli.main")
@@ -33,8 +35,8 @@ class ChildProcess:
     def __init__(self, name: str, command: Sequence[str], log: Path) -> None:
         self.id = name
         self.log = log
-        #: File descriptors that it inherits.
-        self.inherited: Sequence[int] = ()
+        #: The descriptors of locks that nobody else gets while it runs.
+        self.locks: Sequence[int] = ()
         self._command = command
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -50,8 +52,11 @@ class ChildProcess:
 
     def family(self) -> list[int]:
         """The ids of the process and of its children."""
-        pids = (int(entry.name) for entry in Path("/proc").iterdir() if entry.name.isdigit())
-        return [self.pid, *(pid for pid in pids if process_stat(pid, 1) == self.pid)]
+        try:
+            children = psutil.Process(self.pid).children()
+        except psutil.NoSuchProcess:
+            children = []
+        return [self.pid, *(child.pid for child in children)]
 
     @property
     def exit_code(self) -> int | None:
@@ -59,28 +64,22 @@ class ChildProcess:
         return self._process.poll() if self._process is not None else None
 
     def start(self) -> None:
-        """Start the process in its own session, so that Ctrl-C in the terminal does not reach it.
+        """Start the process in a group of its own, so that Ctrl-C in the terminal does not reach it.
 
         A node stops by itself when its standard input is closed, which also happens when this process is killed.
         """
         with self.log.open("ab") as log:
-            self._process = subprocess.Popen(
-                self._command,
-                stdin=subprocess.PIPE,
-                stdout=subprocess.DEVNULL,
-                stderr=log,
-                env=_environment(),
-                start_new_session=True,
-                pass_fds=self.inherited,
+            self._process = system.start_process(
+                self._command, _environment(), stdin=subprocess.PIPE, output=log.fileno(), locks=self.locks
             )
 
     def terminate(self) -> None:
-        """Send SIGTERM, which asks the process to stop."""
+        """Ask the process to stop, as SIGTERM does."""
         if self._process is not None:
-            self._process.terminate()
+            system.terminate(self._process)
 
     def kill(self) -> None:
-        """Send SIGKILL and wait for the end of the process."""
+        """Kill the process, and wait for its end."""
         if self._process is not None:
             self._process.kill()
             self._process.wait()
@@ -88,14 +87,14 @@ class ChildProcess:
                 self._process.stdin.close()
 
     def freeze(self) -> None:
-        """Send SIGSTOP, which pauses the process."""
+        """Pause the process, as SIGSTOP does."""
         if self._process is not None:
-            self._process.send_signal(signal.SIGSTOP)
+            system.pause(self._process)
 
     def thaw(self) -> None:
-        """Send SIGCONT, which resumes the process."""
+        """Resume the process, as SIGCONT does."""
         if self._process is not None:
-            self._process.send_signal(signal.SIGCONT)
+            system.resume(self._process)
 
     def last_words(self) -> str:
         """The end of the process's log."""
@@ -145,15 +144,6 @@ def node_command(
     command += ["--id", node_id, "--address", address, "--data-dir", str(data_dir), "--until-eof", "--engine", engine]
     command += ["--profile", profile] if profile else []
     return [*command, "--bootstrap"] if bootstrap else command
-
-
-def process_stat(pid: int, field: int) -> int:
-    """A field of ``/proc/PID/stat``, counted after the name (1: the parent); 0 if the process has ended."""
-    try:
-        # Not as text: the name is cut off after 15 bytes, also in the middle of a character.
-        return int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[field])
-    except OSError:
-        return 0
 
 
 def _environment() -> dict[str, str]:

@@ -8,6 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from typing import Any, Final, TypeAlias
 
+from matchengine.util import system
+
 #: As :func:`socket.getaddrinfo` returns it.
 _Place: TypeAlias = tuple[socket.AddressFamily, socket.SocketKind, int, str, Any]
 
@@ -93,7 +95,8 @@ def _bound(place: _Place, *, may_reuse: bool) -> socket.socket:
     family, kind, protocol, _, address = place
     with ExitStack() as unless_bound:
         made = unless_bound.enter_context(socket.socket(family, kind, protocol))
-        made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, may_reuse)
+        if may_reuse:
+            system.allow_rebind(made)
         made.bind(address)
         unless_bound.pop_all()
     return made

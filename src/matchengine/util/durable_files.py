@@ -10,20 +10,22 @@ import secrets
 from contextlib import suppress
 from pathlib import Path
 
+from matchengine.util import system
+
 
 def replace_file(path: Path, data: bytes, mode: int = 0o600) -> None:
     """Create or replace a file, which is durable on return.  A reader finds either the old or the new content."""
     temporary = path.with_name(f".{path.name}.{secrets.token_hex(8)}")
-    handle = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
+    handle = system.open_file(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
     try:
         with open(handle, "wb") as file:
             # If root took the file over, a service that reads it would keep the old content.
             with suppress(FileNotFoundError, PermissionError):
-                os.fchown(handle, path.stat().st_uid, -1)
+                system.set_owner(handle, path.stat().st_uid)
             file.write(data)
             file.flush()
-            os.fsync(handle)
-        temporary.replace(path)
+            system.sync_file(handle)
+        system.rename(temporary, path)
     finally:
         temporary.unlink(missing_ok=True)  # it may contain secrets
     sync_directory(path.parent)
@@ -39,8 +41,8 @@ def make_directory(directory: Path, mode: int = 0o700) -> None:
 
 def sync_directory(directory: Path) -> None:
     """Make the names in a directory durable."""
-    handle = os.open(directory, os.O_RDONLY)
+    handle = system.open_file(directory, os.O_RDONLY)
     try:
-        os.fsync(handle)
+        system.sync_names(handle)
     finally:
         os.close(handle)

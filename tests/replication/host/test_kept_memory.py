@@ -10,7 +10,7 @@ import pytest
 
 PROGRAM = """
 import resource
-from matchengine.replication.host.run_node import keep_freed_memory
+from matchengine.util.system import keep_freed_memory
 
 keep_freed_memory()
 for _ in range(2):
@@ -23,7 +23,7 @@ WARMED = """
 import resource
 from concurrent.futures import ThreadPoolExecutor
 from matchengine.replication.replica.applier import warm_memory
-from matchengine.replication.host.run_node import keep_freed_memory
+from matchengine.util.system import keep_freed_memory
 
 def copy():
     before = resource.getrusage(resource.RUSAGE_SELF).ru_minflt

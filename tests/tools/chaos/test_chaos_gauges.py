@@ -9,7 +9,7 @@ import pytest
 
 from matchengine.cli.main import main
 from matchengine.tools.chaos import gauges
-from matchengine.tools.chaos.gauges import Gauges, open_descriptors
+from matchengine.tools.chaos.gauges import Gauges, Usage, usage_of
 from matchengine.tools.chaos.schedule import LANES, lanes_named
 
 
@@ -27,9 +27,7 @@ class Node:
 def usage(monkeypatch):
     """What the one node uses from now on: resident pages, descriptors, threads."""
     now = SimpleNamespace(pages=20_000, descriptors=30, threads=10)
-    fields = {gauges._RESIDENT: "pages", gauges._THREADS: "threads"}
-    monkeypatch.setattr(gauges, "process_stat", lambda _pid, field: getattr(now, fields[field]))
-    monkeypatch.setattr(gauges, "open_descriptors", lambda _pid: now.descriptors)
+    monkeypatch.setattr(gauges, "usage_of", lambda _pid: Usage(4096 * now.pages, now.descriptors, now.threads))
     return now
 
 
@@ -86,12 +84,12 @@ def test_every_process_has_a_life_of_its_own(usage, place):
 
 
 def test_descriptors_are_counted():
-    before = open_descriptors(os.getpid())
+    before = usage_of(os.getpid()).descriptors
     ends = os.pipe()
-    assert open_descriptors(os.getpid()) == before + 2
+    assert usage_of(os.getpid()).descriptors == before + 2
     for end in ends:
         os.close(end)
-    assert open_descriptors(2**22 + 1) == 0
+    assert usage_of(2**22 + 1) == (0, 0, 0)
 
 
 def test_lanes_are_chosen_by_name():

@@ -6,14 +6,13 @@ The file is a list of records, each with its format version, so older gateways c
 
 from __future__ import annotations
 
-import fcntl
 import logging
 import os
 import re
 import secrets
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -24,6 +23,7 @@ from msgspec import UNSET, UnsetType
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.replication.auth.identity import AccessRole, Identity
+from matchengine.util import system
 from matchengine.util.durable_files import make_directory, replace_file
 from matchengine.util.user_files import decode_text
 
@@ -134,6 +134,8 @@ class KeyFile:
 
 
 def _is_private(status: os.stat_result) -> bool:
+    if not system.HAS_FILE_MODES:
+        return True
     # Kubernetes can hand a secret to a user other than root only through a group.
     return not status.st_mode & 0o077 or (status.st_uid, status.st_mode & 0o777) == (0, 0o440)
 
@@ -211,16 +213,10 @@ def beside(path: Path, suffix: str) -> Path:
     return Path(f"{path.resolve()}.{suffix}")
 
 
-@contextmanager
-def locking(path: Path) -> Iterator[None]:
+def locking(path: Path) -> AbstractContextManager[None]:
     """Be the only writer of the key file at ``path``, and of the files beside it."""
-    handle = os.open(path.resolve().parent, os.O_RDONLY)
-    try:
-        # Each writer writes all that it has read, and would leave out the change of another one.
-        fcntl.flock(handle, fcntl.LOCK_EX)
-        yield
-    finally:
-        os.close(handle)
+    # Each writer writes all that it has read, and would leave out the change of another one.
+    return system.locked_directory(path.resolve().parent)
 
 
 @contextmanager

@@ -18,6 +18,7 @@ from matchengine.gateways.web.connection_limits import serving_http
 from matchengine.gateways.web.gateway import Settings, WebGateway
 from matchengine.gateways.web.operations import ApiOperation
 from matchengine.replication.config import check_address
+from matchengine.util import system
 from matchengine.util.bind_errors import bind_failure
 
 logger = logging.getLogger(__name__)
@@ -28,8 +29,6 @@ _TIMEOUT_S: Final = 5
 _MAX_UNREAD_MS: Final = 30_000
 #: The system takes no more for a client whose own buffer is full.  By itself it takes 4 MiB for one that hangs.
 _MAX_UNSENT_BYTES: Final = 512 * 1024
-#: The number of this option in Linux.  A Python that was built for old systems, such as conda-forge's, lacks the name.
-_TCP_NOTSENT_LOWAT: Final = 25
 
 
 def listen(address: str) -> socket.socket:
@@ -41,9 +40,8 @@ def listen(address: str) -> socket.socket:
         listening = socket.create_server((host.strip("[]"), int(port)), family=family)
     except OSError as error:
         raise RefusedError(bind_failure("--listen", address)) from error
-    if hasattr(socket, "TCP_USER_TIMEOUT"):  # of Linux; accepted connections inherit both
-        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _MAX_UNREAD_MS)
-        listening.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, _MAX_UNSENT_BYTES)
+    # Accepted connections inherit both.
+    system.set_tcp_options(listening, {"TCP_USER_TIMEOUT": _MAX_UNREAD_MS, "TCP_NOTSENT_LOWAT": _MAX_UNSENT_BYTES})
     return listening
 
 
@@ -91,8 +89,7 @@ async def serve(settings: Settings, listening: socket.socket, certificate: ssl.S
     # Its lines are not wanted: the addresses of requests have signatures in them.
     logging.getLogger("aiohttp.access").setLevel(logging.WARNING)
     must_stop = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, must_stop.set)
+    system.on_signals((signal.SIGINT, *system.TERMINATE_SIGNALS), must_stop.set)
     host, port = listening.getsockname()[:2]
     logger.info("the gateway listens at %(host)s, port %(port)s", {"host": host, "port": port})
     async with serving(settings, listening, certificate):

@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Awaitable, Callable
 
 from matchengine.replication.admission.connections import PortLimits
 from matchengine.replication.admission.quotas import CallLimits, Pauses, SessionLimit, Subscriptions
 from matchengine.replication.admission.request_memory import NodeMemory
 from matchengine.replication.config import NodeConfig
+from matchengine.util import system
+
+logger = logging.getLogger(__name__)
 
 
 class Admission:
     """``read_index`` is that of the group whose sessions are counted."""
 
     def __init__(self, config: NodeConfig, read_index: Callable[[], Awaitable[object]]) -> None:
+        if not system.IS_LINUX and _sets_port_limits(config):
+            logger.warning("the settings connections and memory limit the clients of the gRPC port only on Linux")
         mib = 2**20
         self.connections = PortLimits(config.connections, config.memory * mib, has_certificates=bool(config.tls))
         self.memory = NodeMemory(config.request_memory * mib)
@@ -23,3 +29,9 @@ class Admission:
         self.pauses = Pauses()
         #: Counted apart: after a long snapshot, an operator's next call is often a backup.
         self.snapshots = Pauses()
+
+
+def _sets_port_limits(config: NodeConfig) -> bool:
+    defaults = NodeConfig(config.id, config.address, config.data_dir)
+    has_own_memory_limit = config.memory not in (0, defaults.memory)
+    return has_own_memory_limit or config.connections != defaults.connections

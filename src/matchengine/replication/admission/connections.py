@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import resource
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection
 from functools import partial
@@ -19,7 +18,8 @@ from operator import attrgetter
 from typing import Final
 
 from matchengine.replication.admission.memory_limit import MemoryLimit, OpenConnection
-from matchengine.replication.admission.sockets import AcceptedSocket, AcceptedSockets, descriptors
+from matchengine.replication.admission.sockets import AcceptedSocket, AcceptedSockets
+from matchengine.util import system
 
 logger = logging.getLogger(__name__)
 
@@ -28,8 +28,7 @@ _POLL_S: Final = 0.25
 
 def max_connections(wanted: int) -> int:
     """``wanted``, or half of the files that this process may open, if that is less."""
-    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    return wanted if soft == resource.RLIM_INFINITY else min(wanted, soft // 2)
+    return min(wanted, system.max_open_files() // 2)
 
 
 class OpenCalls:
@@ -80,7 +79,7 @@ class PortLimits:
         """End the surplus.  Those that have sent the least go first, so a flood of idle connections ends itself."""
         limit = max_connections(self._connections)
         # Those that a node shows during the scan may be missing from its result.
-        of_nodes, found = set(self.calls.of_nodes), descriptors()
+        of_nodes, found = set(self.calls.of_nodes), system.open_descriptors()
         if max(len(found), len(of_nodes)) <= limit:
             return
         accepted = await sockets.among(found)
@@ -95,7 +94,7 @@ class PortLimits:
         counts, callers = self.calls.counts, self.calls.callers
         return [
             OpenConnection(callers.get(each.name) or each.peer[0], counts[each.name], partial(sockets.end, each))
-            for each in self._without_nodes(await sockets.among(descriptors()))
+            for each in self._without_nodes(await sockets.among(system.open_descriptors()))
             if self._has_certificates or each.name in counts
         ]
 

@@ -8,17 +8,18 @@ What remains then is the process's own, such as the state, and the threshold mov
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import gc
 import logging
-import os
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from typing import Final, NamedTuple
 
+import psutil
+
+from matchengine.util import system
+
 logger = logging.getLogger(__name__)
 
-_STATM: Final = "/proc/self/statm"
 #: The polls of each step: the memory of a connection is free only when all its calls have ended.
 _POLLS: Final = 10
 
@@ -32,14 +33,11 @@ class OpenConnection(NamedTuple):
 
 
 def resident_bytes() -> int:
-    """Resident memory of this process; 0 where the system does not report it."""
+    """Resident memory of this process; 0 if the system cannot report it, as when no file descriptor is free."""
     try:
-        # Without a buffer and a decoder, which would take most of the time.
-        with open(_STATM, "rb", buffering=0) as file:
-            pages = int(file.read(256).split()[1])
-    except OSError:
+        return psutil.Process().memory_info().rss
+    except (OSError, psutil.Error):
         return 0
-    return pages * os.sysconf("SC_PAGESIZE")
 
 
 def of_heaviest_client(connections: list[OpenConnection]) -> list[OpenConnection]:
@@ -78,7 +76,7 @@ class MemoryLimit:
     async def _shed(self, choose: Callable[[list[OpenConnection]], list[OpenConnection]]) -> bool:
         """Choose connections anew at each poll, and end them; returns whether that has freed enough."""
         for _ in range(_POLLS):
-            await asyncio.to_thread(_trim)
+            await asyncio.to_thread(system.return_freed_memory)
             if (used := resident_bytes()) <= self._threshold:
                 return True
             chosen = choose([each for port in self.ports for each in await port()])
@@ -94,10 +92,3 @@ class MemoryLimit:
             await asyncio.sleep(self.POLL_S)
         gc.collect()  # what has ended may be part of a cycle, and a node collects old ones rarely
         return False
-
-
-def _trim() -> None:
-    """Return free memory to the system."""
-    library = ctypes.CDLL(None)
-    if hasattr(library, "malloc_trim"):  # only glibc has it
-        library.malloc_trim(0)

@@ -3,21 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-import errno
 import os
-import resource
 import socket
-import struct
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from typing import Final, NamedTuple, Self
 from urllib.parse import quote
 
+from matchengine.util import system
+
 #: Descriptors that are examined in one turn of the event loop; each takes about ten microseconds.
 _PER_TURN: Final = 20
-_DESCRIPTORS: Final = "/proc/self/fd"
-#: Linux's ``struct tcp_info`` up to ``tcpi_bytes_received``.
-_TCP_INFO: Final = struct.Struct("=128xQ")
 
 
 class AcceptedSocket(NamedTuple):
@@ -34,19 +30,6 @@ class AcceptedSocket(NamedTuple):
         return f"ipv6:%5B{quote(host, safe=':')}%5D:{port}" if ":" in host else f"ipv4:{host}:{port}"
 
 
-def descriptors() -> Collection[int]:
-    """The file descriptors of this process; none on systems other than Linux."""
-    if not hasattr(socket, "TCP_INFO"):
-        return ()
-    try:
-        return [int(name) for name in os.listdir(_DESCRIPTORS)]
-    except OSError as error:
-        if error.errno != errno.EMFILE:
-            return ()
-    # All are taken, so there is none for reading the directory.
-    return range(resource.getrlimit(resource.RLIMIT_NOFILE)[0])
-
-
 class AcceptedSockets:
     """Those that were accepted at ``port``; to be used with ``with``.
 
@@ -58,7 +41,7 @@ class AcceptedSockets:
         self._port = port
 
     def __enter__(self) -> Self:
-        self._null = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
+        self._null = os.open(os.devnull, os.O_RDWR)
         self._copy = os.dup(self._null)
         return self
 
@@ -72,9 +55,7 @@ class AcceptedSockets:
         for number, descriptor in enumerate(candidates):
             with self._socket_at(descriptor) as found:
                 if found is not None:
-                    (received,) = _TCP_INFO.unpack(
-                        found.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
-                    )
+                    received = system.received_bytes(found)
                     accepted.append(AcceptedSocket(descriptor, found.getpeername()[:2], received))
             if number % _PER_TURN == 0:
                 await asyncio.sleep(0)

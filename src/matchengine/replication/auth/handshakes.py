@@ -12,6 +12,8 @@ import ssl
 from collections.abc import Callable
 from typing import Final, cast
 
+from matchengine.util import system
+
 #: A handshake takes a few round trips.
 HANDSHAKE_S: Final = 5.0
 
@@ -66,8 +68,8 @@ class Handshakes:
 class _Handshake(asyncio.Protocol):
     """The first protocol of a connection, before anything is read.
 
-    The server's own transport is of no use for TLS: uvloop's reads on before it can be paused.  It ends, and the
-    connection goes on with another one.
+    The server's own transport is of no use for TLS: uvloop's reads on before it can be paused.  So the
+    connection continues with another transport.
     """
 
     def __init__(self, port: Handshakes) -> None:
@@ -76,11 +78,9 @@ class _Handshake(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         try:
-            self._socket = transport.get_extra_info("socket").dup()
+            self._socket = system.take_socket(cast("asyncio.Transport", transport))
         except OSError:
             return  # there are too many open files
-        finally:
-            cast("asyncio.Transport", transport).abort()
         self._task = asyncio.get_running_loop().create_task(self._run())
         self._task.add_done_callback(self._ended)
         self._port.add(self)

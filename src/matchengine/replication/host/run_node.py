@@ -7,17 +7,16 @@ started, as a part of a user's program, changes nothing.
 from __future__ import annotations
 
 import asyncio
-import ctypes
 import gc
 import logging
 import os
-import resource
 import signal
 import socket
 import sys
 from collections.abc import Callable
-from contextlib import suppress
 from typing import TYPE_CHECKING, Final
+
+from matchengine.util import system
 
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
@@ -28,11 +27,6 @@ logger = logging.getLogger(__name__)
 #: completed disk write of a busy node.
 _SWITCH_INTERVAL_S: Final = 0.0005
 _GC_THRESHOLDS: Final = (20_000, 5, 2000)
-#: glibc's numbers of the parameters, and the largest value that it accepts for the second.
-_M_TRIM_THRESHOLD: Final = -1
-_M_MMAP_THRESHOLD: Final = -3
-_KEPT_BYTES: Final = 64 * 1024 * 1024
-_LARGEST_KEPT_BYTES: Final = 32 * 1024 * 1024
 
 
 async def run_node(node: RaftNode, reload: Callable[[], None] | None = None) -> None:
@@ -41,8 +35,8 @@ async def run_node(node: RaftNode, reload: Callable[[], None] | None = None) -> 
     SIGHUP calls ``reload``, if there is one.
     """
     tune_interpreter()
-    keep_freed_memory()
-    allow_files()
+    system.keep_freed_memory()
+    system.allow_files()
     await node.start()
     logger.info("node %(node)s runs at %(address)s", {"node": node.config.id, "address": node.config.address})
     loop = asyncio.get_running_loop()
@@ -52,10 +46,9 @@ async def run_node(node: RaftNode, reload: Callable[[], None] | None = None) -> 
         tell_manager(STOPPING)
         stops.append(loop.create_task(node.stop()))
 
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, stop)
+    system.on_signals((signal.SIGINT, *system.TERMINATE_SIGNALS), stop)
     if reload is not None:
-        loop.add_signal_handler(signal.SIGHUP, reload)
+        system.on_signals(system.RELOAD_SIGNALS, reload)
     tell_manager(READY)
     calm_the_collector()
     await node.wait_stopped()
@@ -80,13 +73,6 @@ def _without_lost_answers(record: logging.LogRecord) -> bool:
     return False
 
 
-def allow_files() -> None:
-    """Let this process open as many files as the system permits, as Go's programs do."""
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with suppress(ValueError, OSError):  # some systems have a lower limit than they say
-        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-
-
 def calm_the_collector() -> None:
     """Make garbage collections of the oldest generation rare, because they visit every order in every book.
 
@@ -95,18 +81,6 @@ def calm_the_collector() -> None:
     gc.collect()
     gc.freeze()
     gc.set_threshold(*_GC_THRESHOLDS)
-
-
-def keep_freed_memory() -> None:
-    """Let the C library keep up to 64 MiB of freed memory, in each of its arenas, for the next answers and snapshots.
-
-    Otherwise it returns large pieces to the system at once.  The page faults of new ones take several times as long as
-    the copying for which they are needed.
-    """
-    library = ctypes.CDLL(None)
-    if hasattr(library, "mallopt"):  # only glibc has it
-        library.mallopt(_M_TRIM_THRESHOLD, _KEPT_BYTES)
-        library.mallopt(_M_MMAP_THRESHOLD, _LARGEST_KEPT_BYTES)
 
 
 # --- service manager -----------------------------------------------------------------------
@@ -123,7 +97,7 @@ def tell_manager(state: str) -> None:
         return
     place = f"\0{address[1:]}" if address.startswith("@") else address
     try:
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        with system.unix_socket(socket.SOCK_DGRAM) as manager:
             manager.sendto(state.encode(), place)
     except OSError as error:  # the node must run and stop all the same
         fields = {"state": state, "address": address, "error": error.strerror or error}

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 import time
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import accumulate
@@ -23,6 +24,7 @@ from matchengine.errors import MatchEngineError
 from matchengine.replication.auth.directory import current
 from matchengine.replication.raft.progress import Mode
 from matchengine.replication.raft.types import Role
+from matchengine.util import system
 from matchengine.util.histogram import BOUNDS_S, Histogram
 
 if TYPE_CHECKING:
@@ -125,11 +127,10 @@ def _sizes(path: Path) -> tuple[int, int]:
     for directory, _, names in os.walk(path):
         for name in names:
             try:
-                used += os.stat(os.path.join(directory, name)).st_blocks * 512
+                used += system.allocated_bytes(os.stat(os.path.join(directory, name)))
             except FileNotFoundError:
                 continue  # the log has just dropped it
-    disk = os.statvfs(path)
-    return used, disk.f_bavail * disk.f_frsize
+    return used, shutil.disk_usage(path).free
 
 
 def _family(name: str, text: str, value: float | Mapping[str, float], label: str = "") -> Metric:

@@ -24,7 +24,16 @@ from typing import BinaryIO, Final, cast
 import msgspec
 
 from matchengine.errors import RefusedError, StorageError
-from matchengine.replication.storage.files import TEMPORARY_SUFFIX, OsFileSystem, make_directory, publish, write_all
+from matchengine.replication.storage.files import (
+    TEMPORARY_SUFFIX,
+    FileSystem,
+    OsFileSystem,
+    make_directory,
+    publish,
+    write_all,
+)
+from matchengine.replication.storage.scratch_files import file_system_for
+from matchengine.util import system
 
 FORMAT: Final = "matchengine backup 1"
 FORMAT_WITH_FILES: Final = "matchengine backup 2"
@@ -117,7 +126,7 @@ def write_backup(path: Path, fill: Callable[[BinaryIO], object]) -> BackupHeader
         with os.fdopen(descriptor, "wb") as file:
             fill(file)
             file.flush()
-            os.fsync(file.fileno())
+            system.sync_file(file.fileno())
         try:
             header = read_header(unfinished)
         except ValueError as error:
@@ -183,7 +192,7 @@ class BackupReader:
         """
         for _ in self.state():
             pass
-        fs = OsFileSystem()
+        fs = file_system_for(directory)
         make_directory(fs, directory)
         try:
             # As a stream, tarfile needs only ``read``.
@@ -252,7 +261,7 @@ def _header_in(name: str, line: bytes) -> BackupHeader:
     return header
 
 
-def _write_file(fs: OsFileSystem, path: Path, chunks: Iterable[bytes]) -> None:
+def _write_file(fs: FileSystem, path: Path, chunks: Iterable[bytes]) -> None:
     handle = fs.create(path)
     try:
         for chunk in chunks:

@@ -8,7 +8,6 @@ error into the end of the node.
 from __future__ import annotations
 
 import errno
-import fcntl
 import os
 import stat
 from collections.abc import Callable, Iterator
@@ -21,6 +20,7 @@ from typing import Final, Protocol
 
 from matchengine.errors import StorageError
 from matchengine.replication.contracts.storage import REJOIN
+from matchengine.util import system
 
 TEMPORARY_SUFFIX = ".tmp"
 
@@ -118,47 +118,38 @@ class OsFileSystem:
 
     def pread(self, handle: int, size: int, offset: int) -> bytes:
         """See :meth:`FileSystem.pread`."""
-        data = os.pread(handle, size, offset)
+        data = system.read_at(handle, size, offset)
         if len(data) == size or not data:
             return data
         return data + self.pread(handle, size - len(data), offset + len(data))
 
     def pwrite(self, handle: int, data: bytes, offset: int) -> int:
         """See :meth:`FileSystem.pwrite`."""
-        return os.pwrite(handle, data, offset)
+        return system.write_at(handle, data, offset)
 
     def fallocate(self, handle: int, size: int) -> None:
         """See :meth:`FileSystem.fallocate`."""
-        if hasattr(os, "posix_fallocate"):
-            os.posix_fallocate(handle, 0, size)
-            return
-        # Zeros that are written take their blocks; a file that is only made longer would find the disk full later.
-        while (end := self.size(handle)) < size:
-            os.pwrite(handle, bytes(min(size - end, 2**20)), end)
+        system.allocate(handle, size)
 
     def fdatasync(self, handle: int) -> None:
         """See :meth:`FileSystem.fdatasync`."""
-        getattr(os, "fdatasync", _fsync)(handle)
+        system.sync_data(handle)
 
     def fsync(self, handle: int) -> None:
         """See :meth:`FileSystem.fsync`."""
-        _fsync(handle)
+        system.sync_file(handle)
 
     def lock(self, handle: int) -> bool:
         """See :meth:`FileSystem.lock`."""
-        try:
-            fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return False
-        return True
+        return system.try_lock(handle)
 
     def rename(self, source: Path, target: Path) -> None:
         """See :meth:`FileSystem.rename`."""
-        os.rename(source, target)
+        system.rename(source, target)
 
     def unlink(self, path: Path) -> None:
         """See :meth:`FileSystem.unlink`."""
-        os.unlink(path)
+        system.remove(path)
 
     def mkdir(self, path: Path) -> None:
         """See :meth:`FileSystem.mkdir`."""
@@ -174,23 +165,15 @@ class OsFileSystem:
 
     def fsync_dir(self, path: Path) -> None:
         """See :meth:`FileSystem.fsync_dir`."""
-        handle = SPARE_FILES.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        handle = SPARE_FILES.open(path, os.O_RDONLY)
         try:
-            _fsync(handle)
+            system.sync_names(handle)
         finally:
             SPARE_FILES.close(handle)
 
 
-def _fsync(handle: int) -> None:
-    # The fsync of macOS leaves the data in the cache of the drive.
-    if hasattr(fcntl, "F_FULLFSYNC"):
-        fcntl.fcntl(handle, fcntl.F_FULLFSYNC)
-    else:
-        os.fsync(handle)
-
-
 def _open(path: Path, flags: int) -> int:
-    handle = SPARE_FILES.open(path, flags | os.O_CLOEXEC | os.O_NONBLOCK, 0o600)
+    handle = SPARE_FILES.open(path, flags)
     if not stat.S_ISREG(os.fstat(handle).st_mode):
         SPARE_FILES.close(handle)
         raise NotRegularError(errno.EINVAL, "not a regular file", str(path))
@@ -362,12 +345,12 @@ class SpareFiles:
         self._spares: list[int] = []
         self._lock = Lock()
 
-    def open(self, path: Path, flags: int, mode: int = 0o777) -> int:
-        """See :func:`os.open`."""
+    def open(self, path: Path, flags: int) -> int:
+        """See :func:`system.open_file`."""
         self._prepare()
         while True:
             try:
-                return os.open(path, flags, mode)
+                return system.open_file(path, flags)
             except OSError as error:
                 if error.errno not in (errno.EMFILE, errno.ENFILE) or not self._give_up_one():
                     raise
@@ -385,7 +368,7 @@ class SpareFiles:
         if self._null < 0:
             with self._lock:
                 if self._null < 0:
-                    null = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
+                    null = os.open(os.devnull, os.O_RDWR)
                     self._spares = [os.dup(null) for _ in range(self._count)]
                     self._null = null
 

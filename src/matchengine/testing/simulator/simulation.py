@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import logging
-import signal
 import threading
 import traceback
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
-from types import FrameType, TracebackType
-from typing import Any, Final, Self
+from types import FrameType
+from typing import Final
 
 import msgspec
 
@@ -43,6 +42,7 @@ from matchengine.testing.simulator.timeline import SECOND, WORLD, Timeline
 from matchengine.testing.simulator.watchers import SimulatedWatcher
 from matchengine.testing.simulator.workloads import ExchangeWorkload, Workload
 from matchengine.testing.simulator.world import World
+from matchengine.util import system
 
 #: Within this time after the last fault everything has to work again, in microseconds.
 RECOVERY_US: Final = 60 * SECOND
@@ -94,7 +94,7 @@ def run(plan: Plan, workload: Workload | None = None, *, traced: bool = False) -
     world = World(plan.seed, plan.nodes, workload or ExchangeWorkload(), traced=traced, without=frozenset(plan.without))
     simulation = _Simulation(world, plan)
     failure = None
-    with _quiet(), Watchdog(world.timeline):
+    with _quiet(), Watchdog(world.timeline).watching():
         try:
             simulation.run()
         except InvariantError as error:
@@ -344,32 +344,20 @@ _STRIKES: Final = 3
 
 
 class Watchdog:
-    """A context in which a step of ``timeline`` that takes seconds of CPU time fails.
-
-    Only the main thread can be interrupted; elsewhere nothing is watched.
-    """
+    """Makes a step of ``timeline`` fail that takes seconds of CPU time."""
 
     def __init__(self, timeline: Timeline) -> None:
         self._timeline = timeline
         self._step = -1
         self._strikes = 0
-        self._before: Any = None
-        self._is_on = threading.current_thread() is threading.main_thread()
 
-    def __enter__(self) -> Self:
-        if self._is_on:
-            self._before = signal.signal(signal.SIGVTALRM, self._check)
-            signal.setitimer(signal.ITIMER_VIRTUAL, _INTERVAL_S, _INTERVAL_S)
-        return self
+    def watching(self) -> AbstractContextManager[None]:
+        """Watch while the block runs.  Only the main thread can be interrupted; elsewhere nothing is watched."""
+        if threading.current_thread() is not threading.main_thread():
+            return nullcontext()
+        return system.cpu_timer(_INTERVAL_S, self._check)
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        if self._is_on:
-            signal.setitimer(signal.ITIMER_VIRTUAL, 0)
-            signal.signal(signal.SIGVTALRM, self._before)
-
-    def _check(self, _signal: int, frame: FrameType | None) -> None:
+    def _check(self, frame: FrameType | None) -> None:
         if self._timeline.steps != self._step:
             self._step, self._strikes = self._timeline.steps, 0
             return

@@ -8,7 +8,6 @@ from contextlib import aclosing, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
 import grpc
@@ -20,7 +19,8 @@ from matchengine.replication.client.backup import backup_sources
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.grpc_calls import failure_text
 from matchengine.replication.storage.backup_file import read_header, unpack_files
-from matchengine.replication.storage.files import OsFileSystem
+from matchengine.replication.storage.scratch_files import UntouchedFiles, file_system_for
+from matchengine.util.scratch import scratch_directory
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.journal.block_files import DamageError
@@ -153,31 +153,30 @@ async def _snapshot_of(stub: JournalStub, node: str, index: int) -> list[bytes] 
 @contextmanager
 def of_path(path: Path, on_damage: Callable[[str], None]) -> Iterator[Source]:
     """The journal in a data directory or in a backup, which stay as they are; ValueError if there is none."""
-    with TemporaryDirectory(prefix="matchengine-audit-") as folder:
-        copy, header = Path(folder), None
-        if not path.is_dir():
-            header = read_header(path)
-            if header.state_bytes is msgspec.UNSET:
-                raise ValueError(
-                    f"{path}: the backup has no journal; `matchengine backup --journal` makes a backup that includes it"
-                )
-            unpack_files(path, copy, lambda _done, _total: None)
-        elif (path / DIRECTORY).is_dir():
-            # A journal that is opened renames and removes what it cannot use: here only the links.
-            for file in (path / DIRECTORY).iterdir():
-                (copy / file.name).symlink_to(file.resolve())
-        else:
-            raise ValueError(f"{path}: it has no {DIRECTORY}/; give the data directory of a node, or a backup")
-        journal = Journal.open(
-            OsFileSystem(), copy, on_damage=lambda text: on_damage(text.replace(folder, str(path / DIRECTORY)))
+    if not path.is_dir():
+        with scratch_directory() as copy:
+            yield _of_backup(path, copy, on_damage)
+    elif (path / DIRECTORY).is_dir():
+        yield of_journal(str(path), Journal.open(UntouchedFiles(), path / DIRECTORY, on_damage=on_damage))
+    else:
+        raise ValueError(f"{path}: it has no {DIRECTORY}/; give the data directory of a node, or a backup")
+
+
+def _of_backup(path: Path, copy: Path, on_damage: Callable[[str], None]) -> Source:
+    """The journal of a backup, which is unpacked into the directory ``copy``."""
+    header = read_header(path)
+    if header.state_bytes is msgspec.UNSET:
+        raise ValueError(
+            f"{path}: the backup has no journal; `matchengine backup --journal` makes a backup that includes it"
         )
-        if header is None:
-            yield of_journal(str(path), journal)
-        else:
-            if journal.view.durable < header.index:
-                journal.stand_at(header.index, journal.view.tables[-1].summary.time)
-            hashes = [StateHash(header.index, "the backup", header.state_hash)]
-            yield of_journal(str(path), journal, hashes, header.members)
+    unpack_files(path, copy, lambda _done, _total: None)
+    journal = Journal.open(
+        file_system_for(copy), copy, on_damage=lambda text: on_damage(text.replace(str(copy), str(path / DIRECTORY)))
+    )
+    if journal.view.durable < header.index:
+        journal.stand_at(header.index, journal.view.tables[-1].summary.time)
+    hashes = [StateHash(header.index, "the backup", header.state_hash)]
+    return of_journal(str(path), journal, hashes, header.members)
 
 
 def of_journal(name: str, journal: Journal, hashes: Sequence[StateHash] = (), members: Sequence[str] = ()) -> Source:

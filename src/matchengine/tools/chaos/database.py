@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import pwd
 import secrets
 import shutil
 import signal
@@ -37,7 +36,10 @@ class OwnServer(ChildProcess):
     url: Final = f"postgresql:///postgres?host={_DIRECTORY}&port=5432&user=chaos"
 
     def __init__(self, programs: Path, log: Path) -> None:
-        nobody = pwd.getpwnam("nobody")  # it refuses to run as root
+        import pwd  # noqa: PLC0415 - Windows has none
+
+        # PostgreSQL refuses to run as root.
+        nobody = pwd.getpwnam("nobody")  # type: ignore[attr-defined, unused-ignore]
         _DIRECTORY.mkdir()
         shutil.chown(_DIRECTORY, nobody.pw_uid, nobody.pw_gid)
         user = ["setpriv", f"--reuid={nobody.pw_uid}", f"--regid={nobody.pw_gid}", "--clear-groups"]
@@ -54,7 +56,7 @@ class OwnServer(ChildProcess):
     def kill(self) -> None:
         """Crash it: SIGQUIT ends all its processes at once, whereas those that SIGKILL leaves hinder the next start."""
         if self._process is not None:
-            self._process.send_signal(signal.SIGQUIT)
+            self._process.send_signal(signal.SIGQUIT)  # type: ignore[attr-defined, unused-ignore]
             self._process.wait()
         super().kill()
 

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shutil
 import subprocess
 from pathlib import Path
 from typing import Final
 
 from matchengine.errors import ClusterError
+from matchengine.util import system
 
 SIZE_BYTES: Final = 256 * 1024 * 1024
 _BALLAST: Final = "ballast"
@@ -40,7 +42,8 @@ class SmallDisk:
             for size in (_CHUNK, 4096):
                 with contextlib.suppress(OSError):
                     while True:
-                        os.posix_fallocate(ballast.fileno(), ballast.seek(0, os.SEEK_END), size)
+                        end = ballast.seek(0, os.SEEK_END)
+                        os.posix_fallocate(ballast.fileno(), end, size)  # type: ignore[attr-defined, unused-ignore]
 
     def free(self) -> None:
         """Delete the file that fills the disk."""
@@ -48,10 +51,9 @@ class SmallDisk:
 
     def used_bytes(self) -> int:
         """Bytes in use, without the file that fills the disk."""
-        whole = os.statvfs(self.place)
-        used = (whole.f_blocks - whole.f_bfree) * whole.f_frsize
+        used = shutil.disk_usage(self.place).used
         with contextlib.suppress(FileNotFoundError):
-            used -= (self.place / _BALLAST).stat().st_blocks * 512
+            used -= system.allocated_bytes((self.place / _BALLAST).stat())
         return used
 
     def _mount_image(self) -> bool:

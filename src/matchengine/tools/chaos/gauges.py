@@ -3,22 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import statistics
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from pathlib import Path
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
+import psutil
 
-from matchengine.cluster.processes import process_stat
 from matchengine.tools.chaos.nodes import Place
 
 EVERY_S: Final = 2.0
-_PAGE: Final = os.sysconf("SC_PAGE_SIZE")
-_THREADS: Final = 17
-_RESIDENT: Final = 21
 _MIB: Final = 1024 * 1024
 #: A process with fewer samples may still be filling its buffers and caches.
 _LONG_LIFE: Final = 60
@@ -100,19 +95,29 @@ class Gauges:
             self._disk[place.name].append(place.disk.used_bytes())
             process = place.process
             if process is not None and process.running:
-                family = process.family()
+                family = [usage_of(pid) for pid in process.family()]
                 life = (place.name, process.pid)
-                self._memory[life].append(_PAGE * sum(process_stat(pid, _RESIDENT) for pid in family))
-                self._descriptors[life].append(sum(open_descriptors(pid) for pid in family))
-                self._threads[life].append(sum(process_stat(pid, _THREADS) for pid in family))
+                self._memory[life].append(sum(usage.resident_bytes for usage in family))
+                self._descriptors[life].append(sum(usage.descriptors for usage in family))
+                self._threads[life].append(sum(usage.threads for usage in family))
 
 
-def open_descriptors(pid: int) -> int:
-    """Number of open descriptors of the process; 0 if it has ended."""
+class Usage(NamedTuple):
+    """What one process has at one moment."""
+
+    resident_bytes: int
+    descriptors: int
+    threads: int
+
+
+def usage_of(pid: int) -> Usage:
+    """The usage of a process; all zero if it has ended."""
     try:
-        return len(list(Path(f"/proc/{pid}/fd").iterdir()))
-    except OSError:
-        return 0
+        process = psutil.Process(pid)
+        descriptors = process.num_fds()  # type: ignore[attr-defined, unused-ignore]
+        return Usage(process.memory_info().rss, descriptors, process.num_threads())
+    except psutil.Error:
+        return Usage(0, 0, 0)
 
 
 def rises(samples: Sequence[int], allowance: _Allowance) -> list[tuple[int, int]]:

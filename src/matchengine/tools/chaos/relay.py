@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import fcntl
 import os
 import struct
 from collections.abc import Mapping
+from pathlib import Path
 from random import Random
 from typing import Final, TypeAlias
+
+from matchengine.util import system
 
 #: Delay and jitter in milliseconds, share of frames lost.
 Disturbance: TypeAlias = tuple[float, float, float]
@@ -36,8 +38,11 @@ class Relay:
 
     def open(self, hosts: Mapping[str, str], mac: str) -> str:
         """Create the device, serve it on the running event loop, and return its name; ``hosts`` maps IPs to MACs."""
-        device = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
-        fcntl.ioctl(device, _TUNSETIFF, struct.pack("16sH22x", DEVICE.encode(), _IFF_TAP_NO_PI))
+        import fcntl  # noqa: PLC0415 - Windows has none
+
+        device = system.open_file(Path("/dev/net/tun"), os.O_RDWR)
+        request = struct.pack("16sH22x", DEVICE.encode(), _IFF_TAP_NO_PI)
+        fcntl.ioctl(device, _TUNSETIFF, request)  # type: ignore[attr-defined, unused-ignore]
         self._serve(device, hosts, mac)
         return DEVICE
 

@@ -29,7 +29,7 @@ _GRACE_S: Final = 30.0
 
 def what_is_missing() -> str:
     """Why no sandbox can be created, or ``""``."""
-    if os.geteuid() != 0:
+    if os.geteuid() != 0:  # type: ignore[attr-defined, unused-ignore]
         return "network namespaces require root"
     absent = [tool for tool in _TOOLS if shutil.which(tool) is None]
     if absent:
@@ -61,17 +61,18 @@ def _passing_on(process: subprocess.Popen[bytes]) -> Iterator[None]:
         nonlocal stops
         stops += 1
         with contextlib.suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGTERM if stops == 1 else signal.SIGKILL)
+            passed = signal.SIGTERM if stops == 1 else signal.SIGKILL  # type: ignore[attr-defined, unused-ignore]
+            os.killpg(process.pid, passed)  # type: ignore[attr-defined, unused-ignore]
         if stops == 1:
-            signal.alarm(int(_GRACE_S))
+            signal.alarm(int(_GRACE_S))  # type: ignore[attr-defined, unused-ignore]
         del number
 
-    handled = (signal.SIGINT, signal.SIGTERM, signal.SIGALRM)
+    handled = (signal.SIGINT, signal.SIGTERM, signal.SIGALRM)  # type: ignore[attr-defined, unused-ignore]
     before = {number: signal.signal(number, pass_on) for number in handled}
     try:
         yield
     finally:
-        signal.alarm(0)
+        signal.alarm(0)  # type: ignore[attr-defined, unused-ignore]
         for number, handler in before.items():
             signal.signal(number, handler)
         if process.poll() is None:

@@ -13,13 +13,14 @@ from matchengine.tools.drill.repetitions import balances_s, told_s
 from matchengine.tools.drill.report import BotMistake, BotSuspicion, FaultOutcome, MistakeKind, time_of_day
 from matchengine.tools.faults.kinds import LOSSES, DrillFaultKind
 from matchengine.tools.faults.traffic import UNDER_WAY_S, USER_DATA, BotRequest, BotStream, BotTraffic
+from matchengine.util import system
 
 #: A bot trades steadily if it has done so for this many of its longest pauses.
 _STEADY_PAUSES: Final = 3
 #: Libraries repeat a failed request up to this many times.
 _MAX_RETRIES: Final = 5
 #: How programs end properly after SIGINT: as usual, by the signal, or with the code that a shell reports for that.
-_ORDERLY_EXITS: Final = (0, -signal.SIGINT, 128 + signal.SIGINT)
+_ORDERLY_EXITS: Final = (0, system.INTERRUPTED_EXIT_CODE, 128 + signal.SIGINT)
 _OPEN_ORDERS: Final = ("GET /api/v3/openOrder", "openOrder")
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import os
 import signal
 import subprocess
@@ -31,6 +30,7 @@ from matchengine.tools.faults.proxy import proxying
 from matchengine.tools.faults.traffic import UNDER_WAY_S
 from matchengine.tools.up.running import open_venue
 from matchengine.tools.venue_file.model import VenueFile
+from matchengine.util import system
 from matchengine.venue.client.exchange import ExchangeReader
 
 _STDERR: Final = 2
@@ -77,7 +77,8 @@ async def run_drill(file: VenueFile, settings: DrillSettings, on_progress: Calla
                 if settings.command:
                     ending = await _with_command(settings, variables, drill, on_progress)
                 else:
-                    on_progress("start the bot with:" + "".join(f"\n  export {n}={v}" for n, v in variables.items()))
+                    exports = [system.export_line(name, value) for name, value in variables.items()]
+                    on_progress("\n  ".join(["start the bot with:", *exports]))
                     await drill()
                     ending = BotEnding(time.time())
                     interrupted.clear()
@@ -91,8 +92,8 @@ def _interruption() -> asyncio.Event:
     """Is set by the first Ctrl-C or SIGTERM.  Another one cancels the present task."""
     interrupted, task = asyncio.Event(), asyncio.current_task()
     assert task is not None
-    for number in (signal.SIGINT, signal.SIGTERM):
-        task.get_loop().add_signal_handler(number, lambda: task.cancel() if interrupted.is_set() else interrupted.set())
+    stop_signals = (signal.SIGINT, *system.TERMINATE_SIGNALS)
+    system.on_signals(stop_signals, lambda: task.cancel() if interrupted.is_set() else interrupted.set())
     return interrupted
 
 
@@ -122,10 +123,6 @@ async def _with_command(
         while bot.poll() is None:  # noqa: ASYNC110 - it is no process of asyncio
             await asyncio.sleep(_POLL_S)
 
-    def send(number: signal.Signals) -> None:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(bot.pid, number)
-
     try:
         await drill(ended())
         stopped_s = time.time()
@@ -133,24 +130,22 @@ async def _with_command(
             on_progress(f"the bot has ended by itself, with exit code {bot.returncode}")
             return BotEnding(stopped_s, was_asked=False, exit_code=bot.returncode)
         on_progress(f"stopping the bot with SIGINT; it has {settings.grace_s:g} s to clean up")
-        send(signal.SIGINT)
+        system.interrupt_group(bot)
         try:
             await asyncio.wait_for(ended(), settings.grace_s)
         except TimeoutError:
             on_progress("the bot has not ended in that time (--grace), and is killed")
         return BotEnding(stopped_s, exit_code=bot.returncode)
     finally:
-        send(signal.SIGKILL)
+        system.kill_group(bot)
         bot.wait()
 
 
 def _start(command: Sequence[str], variables: Mapping[str, str]) -> subprocess.Popen[bytes]:
     """Not by the event loop, which may fork beside the threads of gRPC."""
     try:
-        # In a session of its own, the bot gets no Ctrl-C from the terminal while a fault still lasts.
-        return subprocess.Popen(
-            command, env={**os.environ, **variables}, stdin=subprocess.DEVNULL, stdout=_STDERR, start_new_session=True
-        )
+        # In a group of its own, the bot gets no Ctrl-C from the terminal while a fault still lasts.
+        return system.start_process(command, {**os.environ, **variables}, stdin=subprocess.DEVNULL, output=_STDERR)
     except OSError as error:
         raise ClusterError(f"{command[0]} cannot be started: {error.strerror}") from error
 

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import fcntl
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import IO, Final
+from typing import Final
 
 import msgspec
 
@@ -18,6 +17,7 @@ from matchengine.replication.storage.data_dir import backend_of, is_used
 from matchengine.replication.storage.files import OsFileSystem
 from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.venue_file.model import UpSettings, VenueFile
+from matchengine.util import system
 from matchengine.util.bind_errors import reserve
 from matchengine.util.durable_files import make_directory, replace_file
 
@@ -36,34 +36,26 @@ class VenueAddresses(msgspec.Struct, frozen=True):
 
 @asynccontextmanager
 async def locked(file: VenueFile, on_event: OnEvent) -> AsyncIterator[int]:
-    """Lock the directory of a file; RefusedError if another ``up`` has it.  Children inherit the descriptor.
+    """Lock the directory of a file; RefusedError if another ``up`` has it.  Yields a second lock, for the children.
 
     The children of an ``up`` that was killed need a moment to stop.  Until then they hold that second lock.
     """
     make_directory(directory := file.up.directory)
     with (directory / "up.lock").open("a") as own, (directory / _CHILDREN_LOCK).open("a") as children:
-        if not _lock(own):
+        if not system.try_lock(own.fileno()):
             remedy = f"stop it, or edit {file.path} and run `matchengine apply {file.path}`"
             raise RefusedError(f"{directory}: another `matchengine up` runs there; {remedy}")
-        if not _lock(children):
+        if not system.try_lock(children.fileno()):
             on_event(VenueEvent("starting", "waiting for the processes of the last start to end ..."))
-        while not _lock(children):  # noqa: ASYNC110 - a thread that waits for the lock could not be cancelled
-            await asyncio.sleep(_POLL_S)
+            while not system.try_lock(children.fileno()):  # noqa: ASYNC110 - a waiting thread could not be cancelled
+                await asyncio.sleep(_POLL_S)
         yield children.fileno()
-
-
-def _lock(file: IO[str]) -> bool:
-    try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
 
 
 def running_addresses(directory: Path) -> VenueAddresses | None:
     """Those of the venue that runs in a directory.  When none does, another venue may have its ports."""
     with suppress(FileNotFoundError), (directory / _CHILDREN_LOCK).open() as children:
-        if not _lock(children):
+        if not system.try_lock(children.fileno()):
             return msgspec.json.decode((directory / _ADDRESSES).read_bytes(), type=VenueAddresses)
     return None
 

@@ -5,15 +5,13 @@ The package ``cryptography`` is imported where it is needed, because a venue wit
 
 from __future__ import annotations
 
-import fcntl
 import ipaddress
 import socket
-import struct
-import sys
-from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Final
+
+import psutil
 
 from matchengine.replication.auth.directory import CERTIFICATE
 from matchengine.replication.auth.identity import AccessRole, Identity
@@ -21,8 +19,6 @@ from matchengine.tools.venue_file.model import UpSettings
 
 _EVERY_INTERFACE: Final = ("0.0.0.0", "[::]")  # noqa: S104 - only recognized here
 _LOOPBACK: Final = ("127.0.0.1", "localhost")
-#: The request for the IPv4 address of an interface, in Linux and in macOS.
-_SIOCGIFADDR: Final = 0x8915 if sys.platform == "linux" else 0xC0206921
 _AUTHORITY_DAYS: Final = 36_500
 _CERTIFICATE_DAYS: Final = 365
 #: A certificate with less time left is replaced at the start.
@@ -59,12 +55,12 @@ def _own_hosts(listening: str) -> list[str]:
     """The IPv4 addresses of this machine in its networks, or loopback without a network; for IPv6, its name."""
     if listening.startswith("["):
         return [socket.gethostname()]
-    found = []
-    with socket.socket(type=socket.SOCK_DGRAM) as any_socket:
-        for _, interface in socket.if_nameindex():
-            with suppress(OSError):  # it has no address
-                answer = fcntl.ioctl(any_socket, _SIOCGIFADDR, struct.pack("32s224x", interface.encode()))
-                found.append(ipaddress.IPv4Address(answer[20:24]))
+    found = [
+        ipaddress.IPv4Address(each.address)
+        for interface in psutil.net_if_addrs().values()
+        for each in interface
+        if each.family == socket.AF_INET
+    ]
     return [str(each) for each in found if not (each.is_loopback or each.is_link_local)] or [_LOOPBACK[0]]
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from signal import SIGINT
@@ -22,6 +23,7 @@ from matchengine.tools.up.declared import DeclaredVenue
 from matchengine.tools.up.directory import VenueAddresses, locked, settle_addresses
 from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.venue_file.model import VenueFile
+from matchengine.util import system
 
 #: A child that was killed stays down for up to this time.
 _WATCH_S: Final = 1.0
@@ -30,6 +32,8 @@ _STOP_S: Final = 10.0
 _POLL_S: Final = 0.02
 #: How a shell reports Ctrl-C.  A command has this exit code if it is stopped while it starts.
 _INTERRUPTED: Final = 128 + SIGINT
+#: The complaint of a command, or the last line of a traceback.
+_ERROR_LINE: Final = re.compile(r"matchengine: |[\w.]+Error\b")
 
 
 @contextlib.asynccontextmanager
@@ -84,9 +88,9 @@ class RunningVenue(DeclaredVenue):
                 yield address, ChildProcess(name, command, self.directory / f"{name}.log")
 
     async def start(self, lock: int) -> None:
-        """Return when everything answers, and the books are filled.  The children inherit ``lock``."""
+        """Return when everything answers, and the books are filled.  The children hold ``lock``."""
         for child in self.children:
-            child.inherited = (lock,)
+            child.locks = (lock,)
         founder = self.cluster.nodes[0]
         config = NodeConfig(founder.id, founder.address, founder.data_dir, bootstrap=True, engine=founder.engine)
         await self._trade_the_past(config, time.time_ns)
@@ -115,10 +119,9 @@ class RunningVenue(DeclaredVenue):
         while True:
             await asyncio.sleep(_WATCH_S)
             for child in self.children:
-                if (code := child.exit_code) is None:
+                if child.running:
                     continue
-                # A signal has ended it, at once or after a proper stop.  An error of its own would come again.
-                if code > 0 and code != _INTERRUPTED:
+                if _has_failed(child):
                     raise _failure(child)
                 child.kill()
                 child.start()
@@ -135,6 +138,17 @@ class RunningVenue(DeclaredVenue):
             for gateway in self._gateways.values():
                 gateway.kill()
             await self.cluster.stop()
+
+
+def _has_failed(child: ChildProcess) -> bool:
+    """Whether a child has ended with an error of its own, which would come again, and not at somebody's request."""
+    code = child.exit_code
+    assert code is not None
+    if code in (0, _INTERRUPTED):
+        return False
+    # Where the exit code does not tell the two apart, the log does: a command names its error last.
+    last_line = child.last_words().rpartition("\n")[2]
+    return not system.may_be_killed(code) or bool(_ERROR_LINE.match(last_line))
 
 
 def _failure(child: ChildProcess) -> ClusterError:

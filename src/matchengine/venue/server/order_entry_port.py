@@ -19,6 +19,7 @@ from matchengine.replication.auth.handshakes import Handshakes, host_of_peer
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.ingress.order_connection import ConnectionWatchdog, OrderConnection
 from matchengine.replication.ingress.slices import SLICE_BYTES
+from matchengine.util import system
 from matchengine.util.bind_errors import bind_failure
 from matchengine.venue.server.batches import OrderRate
 from matchengine.venue.server.binary_order_entry import BinaryOrderEntry
@@ -37,10 +38,6 @@ _LOOK_S: Final = 1.0
 _CLOSE_S: Final = 3.0
 #: The system drops a connection whose client machine has been silent for half a minute.  Only Linux has all of them.
 _TCP_OPTIONS: Final = {"TCP_KEEPIDLE": 15, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3, "TCP_USER_TIMEOUT": 30_000}
-_SOCKET_OPTIONS: Final = (
-    (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-    *((socket.IPPROTO_TCP, getattr(socket, name), n) for name, n in _TCP_OPTIONS.items() if hasattr(socket, name)),
-)
 
 
 class OrderEntryPort:
@@ -145,8 +142,9 @@ class _Client(asyncio.Protocol):
         self._transport = cast("asyncio.Transport", transport)
         self._transport.set_write_buffer_limits(SLICE_BYTES)
         self.host = host_of_peer(transport)
-        for option in _SOCKET_OPTIONS:
-            transport.get_extra_info("socket").setsockopt(*option)
+        connection = transport.get_extra_info("socket")
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        system.set_tcp_options(connection, _TCP_OPTIONS)
         self._port.add(self)
         certificate = transport.get_extra_info("peercert")
         if certificate is not None:

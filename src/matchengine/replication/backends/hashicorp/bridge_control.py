@@ -30,6 +30,7 @@ from matchengine.replication.backends.hashicorp.raft_process import BUILD_COMMAN
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus
 from matchengine.replication.raft.types import Configuration, Index, Role
+from matchengine.util import system
 
 _HELLO_LIMIT: Final = 4096
 
@@ -46,7 +47,7 @@ class SocketDirectory:
         path.chmod(0o700)
         for name in ("bridge", "services"):
             (path / name).unlink(missing_ok=True)
-        self._handle = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+        self._handle = system.open_file(path, os.O_RDONLY)
 
     def socket_path(self, name: str) -> str:
         """Where to bind ``name``."""
@@ -55,7 +56,7 @@ class SocketDirectory:
 
     def listen(self, name: str) -> socket.socket:
         """A listening socket with mode 0600."""
-        listener = socket.socket(socket.AF_UNIX)
+        listener = system.unix_socket()
         listener.bind(self.socket_path(name))
         (self.path / name).chmod(0o600)
         listener.listen()

@@ -14,6 +14,7 @@ from typing import Final
 
 from matchengine.errors import EngineError
 from matchengine.replication.config import NodeConfig
+from matchengine.util import system
 from matchengine.util.bind_errors import reserve
 from matchengine.util.user_files import expand_home
 
@@ -44,12 +45,14 @@ def find_binary(named: str | Path | None = None) -> Path:
 
     Raises EngineError, with instructions to build it.
     """
+    if not system.HAS_UNIX_SOCKETS:
+        raise EngineError("engine 'hashicorp' needs Linux or macOS; on Windows, use the default engine")
     for source, path in (("engine_program", named), (BINARY_VARIABLE, expand_home(os.getenv(BINARY_VARIABLE, "")))):
         if path:
             if not os.access(path, os.X_OK) or Path(path).is_dir():
                 raise EngineError(f"{source}: {path} is not an executable file")
             return Path(path)
-    found = shutil.which(_BUILT) or shutil.which(BINARY)
+    found = shutil.which(str(_BUILT)) or shutil.which(BINARY)
     if found is None:
         raise EngineError(
             f"engine 'hashicorp' needs the program {BINARY}, which was not built with this package; "
