@@ -11,7 +11,6 @@ import ssl
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
-from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -67,7 +66,7 @@ async def open_test_venue(file: VenueFile, on_event: OnEvent) -> AsyncIterator[E
     Raises what :func:`running.open_venue` raises, and at the end of the block what has failed meanwhile.
     """
     async with locked(file, on_event), AsyncExitStack() as stack:
-        venue = EmbeddedVenue(file, settle_addresses(file, partial(_held_addresses, stack)), on_event)
+        venue = EmbeddedVenue(file, settle_addresses(file), on_event)
         await venue.start(stack)
         yield venue
         venue.check_tasks()
@@ -187,6 +186,7 @@ class EmbeddedVenue(DeclaredVenue):
             self._tasks.append(running := asyncio.create_task(clock.run()))
             # Before the gateway stops, which the clock would wait for.
             stack.callback(running.cancel)
+            await asyncio.sleep(0)  # so that the clock runs when the venue is open
 
     async def _until(self, what: str, has_happened: Callable[[], bool]) -> None:
         try:
@@ -196,15 +196,3 @@ class EmbeddedVenue(DeclaredVenue):
                     await asyncio.sleep(_POLL_S)
         except TimeoutError:
             raise ClusterError(f"timed out after {STEP_S:g} s waiting until {what}") from None
-
-
-def _held_addresses(stack: AsyncExitStack, number: int) -> list[str]:
-    """Addresses whose ports the system gives to nobody else until ``stack`` ends.
-
-    The node and the FIX gateway bind their ports themselves.  They can, because these sockets never listen.
-    """
-    holders = [stack.enter_context(socket.socket()) for _ in range(number)]
-    for holder in holders:
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-    return [f"127.0.0.1:{holder.getsockname()[1]}" for holder in holders]
