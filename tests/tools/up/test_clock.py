@@ -4,7 +4,7 @@ import asyncio
 import json
 import time
 import urllib.request
-from contextlib import contextmanager
+from contextlib import asynccontextmanager, contextmanager
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from itertools import takewhile
@@ -68,6 +68,72 @@ async def test_a_fast_clock_waits_for_its_timers_and_never_passes_the_stored_tim
         assert clock.now_ns() == clock.now_ns()
     running.cancel()
     assert [at for _, at in seen] == [*times]
+
+
+class Laptop:
+    """The two clocks of a machine, which move only when the test says so."""
+
+    def __init__(self, *, counts_sleep=False):
+        self.wall_ns = START_MS * 10**6
+        self.steady_ns = 0
+        self.counts_sleep = counts_sleep
+
+    def time_ns(self):
+        return self.wall_ns
+
+    def monotonic_ns(self):
+        return self.steady_ns
+
+    def work(self, duration_ns):
+        self.wall_ns += duration_ns
+        self.steady_ns += duration_ns
+
+    def close_lid(self, duration_ns):
+        self.wall_ns += duration_ns
+        if self.counts_sleep:
+            self.steady_ns += duration_ns
+
+
+@asynccontextmanager
+async def running_on(laptop, monkeypatch, speed):
+    """A clock that runs from 0."""
+    monkeypatch.setattr("matchengine.tools.up.clock.time", laptop)
+    clock = VenueClock(0, speed)
+    running = asyncio.create_task(clock.run())
+    await asyncio.sleep(0)
+    try:
+        yield clock
+    finally:
+        running.cancel()
+
+
+@pytest.mark.parametrize("counts_sleep", [False, True], ids=["linux and macos", "windows"])
+@pytest.mark.parametrize(("speed", "passed_s"), [(0.5, 14_400), (1, 28_800), (1_000_000, 28_800)])
+async def test_a_sleep_passes_as_an_advance_and_no_faster_than_real_time(monkeypatch, counts_sleep, speed, passed_s):
+    laptop = Laptop(counts_sleep=counts_sleep)
+    async with running_on(laptop, monkeypatch, speed) as clock:
+        goals = asyncio.Queue()
+        clock.on_moved = lambda: goals.put(clock.goal_ns)
+        async with clock.held():
+            Alarms(clock, "a", [SECOND], [])
+        laptop.close_lid(8 * 3600 * SECOND)
+        assert await asyncio.wait_for(goals.get(), 60) == passed_s * SECOND
+        async with clock.held():
+            assert clock.now_ns() == passed_s * SECOND
+        laptop.work(2 * SECOND)
+        assert clock.now_ns() == (passed_s + 2 * speed) * SECOND
+
+
+async def test_a_short_sleep_counts_and_a_wall_clock_that_is_set_back_does_not(monkeypatch):
+    laptop = Laptop()
+    async with running_on(laptop, monkeypatch, 1) as clock:
+        laptop.close_lid(5 * SECOND)
+        assert clock.now_ns() == 5 * SECOND
+        laptop.wall_ns -= 3600 * SECOND
+        laptop.work(SECOND)
+        assert clock.now_ns() == 6 * SECOND
+        laptop.wall_ns += 3600 * SECOND
+        assert clock.now_ns() == 6 * SECOND
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,8 @@
 """The clock of a test venue or of a past, which can stand, run at a speed, and be advanced.
 
 Rules of this file.  The clock never goes back.  It does not pass the time at which a timer is due, and it stands while
-the timer acts, so what a timer does has the same time at every speed and on every machine.
+the timer acts, so what a timer does has the same time at every speed and on every machine.  The time in which the
+machine sleeps passes as in an advance.
 """
 
 from __future__ import annotations
@@ -24,6 +25,8 @@ from matchengine.venue.server.node_exchange import engine_of, pass_time
 _POLL_S: Final = 0.05
 #: How far the stored time of a running clock is ahead, in the machine's time.
 _RESERVE_NS: Final = 2 * 10**9
+#: If a running clock could not ask its timers for so long, the machine has slept.
+_SLEEP_NS: Final = 30 * 10**9
 _FILE: Final = "clock"
 
 
@@ -43,6 +46,24 @@ async def _nothing() -> None:
     """Nobody watches the clock."""
 
 
+class _Stopwatch:
+    """Measures real time, including the machine's sleep, and never goes back.
+
+    The monotonic clock stands during a sleep, except on Windows.  The wall clock runs on, but it can be set back.
+    """
+
+    def __init__(self) -> None:
+        #: The most by which the wall clock has been ahead of the monotonic clock.
+        self._offset_ns = time.time_ns() - time.monotonic_ns()
+
+    def read_ns(self) -> int:
+        """A time of which only differences have a meaning."""
+        wall_ns = time.time_ns()  # first, so that a delay between the two readings does not look like a sleep
+        monotonic_ns = time.monotonic_ns()
+        self._offset_ns = max(self._offset_ns, wall_ns - monotonic_ns)
+        return monotonic_ns + self._offset_ns
+
+
 class VenueClock:
     """Shows ``start_ns`` until it is advanced, or :meth:`run` lets it run ``speed`` times as fast as real time."""
 
@@ -58,8 +79,11 @@ class VenueClock:
         self._lock = asyncio.Lock()
         #: The clock shows at least the first, and runs up to the second.
         self._reached_ns, self._limit_ns = start_ns, 0
-        #: A time of this clock and one of the machine's steady clock, from which it runs; None while it does not.
+        #: A time of this clock and one of the stopwatch, from which it runs; None while it does not.
         self._origin: tuple[int, int] | None = None
+        self._stopwatch = _Stopwatch()
+        #: When, by the stopwatch, the machine was last seen to be awake.
+        self._awake_ns = 0
 
     def now_ns(self) -> int:
         """The market's time."""
@@ -69,8 +93,8 @@ class VenueClock:
         """The time without timers and holds.  A running clock makes up for those, so that real time stays real."""
         if self._origin is None:
             return self._reached_ns
-        own_ns, steady_ns = self._origin
-        return own_ns + int((time.monotonic_ns() - steady_ns) * self.speed)
+        own_ns, real_ns = self._origin
+        return own_ns + int((self._stopwatch.read_ns() - real_ns) * self.speed)
 
     def add(self, timer: Timer) -> None:
         """Timers that are due at the same time act in the order in which they were added."""
@@ -94,26 +118,51 @@ class VenueClock:
     async def advance_to(self, time_ns: int) -> None:
         """Let the timers act in the order of their times up to ``time_ns``; a time in the past moves nothing."""
         async with self.held():
-            self.goal_ns = max(time_ns, self._reached_ns)
             try:
-                while await self._step(self.goal_ns):
-                    await self.on_acted()
+                await self._advance(time_ns)
             finally:
-                self.goal_ns = 0
                 if self._origin is not None:
-                    self._origin = self._reached_ns, time.monotonic_ns()
+                    self._run_from_here()
 
     async def run(self) -> None:
         """Run at a ``speed`` above 0, or as fast as the timers can follow, until cancelled."""
-        self._origin = self._reached_ns, time.monotonic_ns()
+        self._run_from_here()
         try:
             while True:
                 # One step at a time, so that a clock which has fallen behind can still be held.
                 async with self.held():
+                    await self._pass_sleep()
                     await self._step(self._unhindered_ns())
                 await asyncio.sleep(min(_POLL_S, (self._limit_ns - self._unhindered_ns()) / self.speed / 1e9))
         finally:
             self._reached_ns, self._origin = self.now_ns(), None
+
+    def _run_from_here(self) -> None:
+        self._awake_ns = self._stopwatch.read_ns()
+        self._origin = self._reached_ns, self._awake_ns
+
+    async def _pass_sleep(self) -> None:
+        """If the machine has slept, advance by that time: at their usual pace, the flows would need long for it."""
+        before_ns = self._awake_ns
+        self._awake_ns = self._stopwatch.read_ns()
+        slept_ns = self._awake_ns - before_ns
+        if slept_ns < _SLEEP_NS:
+            return
+        assert self._origin is not None
+        own_ns, real_ns = self._origin
+        # A fast clock counts a sleep as real time, because a night at its speed could be centuries.
+        excess_ns = int(slept_ns * max(self.speed - 1, 0))
+        self._origin = own_ns - excess_ns, real_ns
+        # What the clock was behind before the sleep is no part of the advance, during which no control can act.
+        await self._advance(min(self._unhindered_ns(), self._reached_ns + slept_ns))
+
+    async def _advance(self, time_ns: int) -> None:
+        self.goal_ns = max(time_ns, self._reached_ns)
+        try:
+            while await self._step(self.goal_ns):
+                await self.on_acted()
+        finally:
+            self.goal_ns = 0
 
     async def _step(self, goal_ns: int) -> bool:
         """Move to the next timer and let it act; False if none is due up to ``goal_ns``, which is reached then."""
