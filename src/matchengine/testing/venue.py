@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import tempfile
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from concurrent.futures import Future
@@ -32,6 +31,7 @@ from matchengine.tools.up.events import VenueEvent
 from matchengine.tools.venue_file.model import MAX_CLOCK_SPEED, clock_time_ns
 from matchengine.tools.venue_file.reading import read_venue
 from matchengine.util.grpc_poller import ignore_poller_errors
+from matchengine.util.scratch import scratch_directory
 from matchengine.util.user_files import expand_home
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
@@ -74,8 +74,8 @@ class Venue:
 
     ``clock_start`` and ``clock_speed`` override the file's settings.  By default, the clock is stopped at midnight UTC.
 
-    The data is temporary unless you pass ``directory``.  A later venue in that directory continues with the same books,
-    balances, keys and ports.
+    The data is temporary, and is not synced to the disk, unless you pass ``directory``.  A later venue in that
+    directory continues with the same books, balances, keys and ports.
 
     Raises InputError for an invalid file.  Addresses, keys and clients raise RefusedError while the venue is not open.
     Controls such as :meth:`set_book` return once their effects are visible through every API.  They raise ValueError
@@ -372,7 +372,7 @@ class Venue:
     def _run(self) -> None:
         try:
             with ExitStack() as stack:
-                directory = self._directory or stack.enter_context(tempfile.TemporaryDirectory(prefix="matchengine-"))
+                directory = self._directory or stack.enter_context(scratch_directory())
                 asyncio.run(self._serve(Path(expand_home(directory)).absolute()))
         except asyncio.CancelledError:
             self._opened.cancel()

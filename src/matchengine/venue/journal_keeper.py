@@ -25,12 +25,12 @@ from matchengine.replication.raft.types import Index
 from matchengine.replication.storage.files import (
     FileSystem,
     Fuse,
-    OsFileSystem,
     open_directory,
     read_file,
     replace_file,
 )
-from matchengine.venue.journal.journal import Journal
+from matchengine.replication.storage.scratch_files import file_system_for
+from matchengine.venue.journal.journal import Journal, journal_names
 from matchengine.venue.journal.ranges import Range
 from matchengine.venue.journal.records import Gap
 from matchengine.venue.journal.retention import Retention
@@ -81,6 +81,8 @@ class JournalKeeper(Keeper):
     With a ``retention``, :meth:`open` puts a journal on ``fs`` in the place of ``journal``.
     """
 
+    _fs: FileSystem
+
     def __init__(
         self,
         engine: MatchingEngine,
@@ -97,7 +99,7 @@ class JournalKeeper(Keeper):
         self.lost: Sequence[Gap] = ()
         self._engine = engine
         self._memory_bytes = memory_bytes
-        self._fs = fs or OsFileSystem()
+        self._given_fs = fs
         self._cluster_id: Callable[[], str] = str
         self._fuse = Fuse()
         self._writing = Lock()
@@ -116,6 +118,7 @@ class JournalKeeper(Keeper):
     def open(self, data_dir: str, node_id: str, cluster_id: Callable[[], str], *, is_exact: bool = True) -> None:
         """See :class:`Keeper`."""
         self._is_exact = is_exact
+        self._fs = self._given_fs or file_system_for(Path(data_dir))
         directory, mode_file = Path(data_dir, DIRECTORY), Path(data_dir, MODE_FILE)
         with self._fuse.guard(f"opening {directory}"):
             if self._fs.exists(mode_file):
@@ -276,7 +279,7 @@ def _contradicts(mark: _Mark, state: _Mark) -> bool:
 def _claim(fs: FileSystem, directory: Path, node: Owner) -> Owner:
     """The owner of the directory, which ``node`` becomes if it is empty; DataDirError if it is somebody else's."""
     file = directory / _OWNER
-    if not fs.listdir(directory):
+    if not fs.exists(file) and not journal_names(fs, directory):
         node.save(fs, directory)
         return node
     try:

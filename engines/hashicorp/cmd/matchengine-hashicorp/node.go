@@ -10,7 +10,6 @@ import (
 	transport "github.com/Jille/raft-grpc-transport"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
-	wal "github.com/hashicorp/raft-wal"
 	"google.golang.org/grpc"
 )
 
@@ -44,7 +43,7 @@ func openWal(directory string, stop func(error)) (*stores, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, err
 	}
-	log, err := wal.Open(path, wal.WithSegmentSize(segmentBytes))
+	log, err := openSegments(path)
 	if err != nil {
 		return nil, fmt.Errorf("log store in %s: %w", path, err)
 	}

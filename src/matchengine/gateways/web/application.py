@@ -232,7 +232,7 @@ def _files_in(directory: Traversable, path: str = "") -> Iterator[tuple[str, byt
     for each in directory.iterdir():
         if each.is_dir():
             yield from _files_in(each, f"{path}{each.name}/")
-        else:
+        elif PurePosixPath(each.name).suffix in _TYPES and not each.name.startswith("."):
             yield path + each.name, each.read_bytes()
 
 

@@ -25,7 +25,7 @@ from cryptography.hazmat.primitives.serialization import (
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from matchengine.errors import RefusedError
-from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY, day
+from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY, day, issued_directories
 from matchengine.replication.auth.identity import ANY_NODE, AccessRole, Identity, host_of, parse_identity
 from matchengine.util.durable_files import make_directory, replace_file
 
@@ -114,7 +114,8 @@ class Authority:
                 f"the renewal of the authority in {self.directory} was interrupted; repeat it"
                 f" (`matchengine cert ca --renew --dir {self.directory}`), then make new certificates"
             )
-        for path in sorted(self.directory.glob(f"*/{CERTIFICATE}")):
+        for place in issued_directories(self.directory):
+            path = place / CERTIFICATE
             certificate = x509.load_pem_x509_certificate(path.read_bytes())
             if certificate.issuer != self.current.subject:
                 raise RefusedError(f"{path} is from an older authority; make a new one before that is forgotten")
@@ -130,7 +131,7 @@ def found_authority(directory: Path, days: int, *, renew: bool = False) -> Autho
     before = _trusted(directory) if renew else []
     if not renew and (directory / AUTHORITY_KEY).exists():
         raise RefusedError(f"{directory} has an authority already; --renew replaces it step by step (docs/security.md)")
-    if not renew and any(directory.glob(f"*/{CERTIFICATE}")):
+    if not renew and issued_directories(directory):
         raise RefusedError(
             f"{directory} has certificates of an authority whose key is elsewhere; put {AUTHORITY_KEY} back, or choose "
             "another directory: a new authority would make them worthless"
@@ -167,7 +168,7 @@ def _read(directory: Path, name: str) -> bytes:
 
 def _distribute(directory: Path, certificates: Sequence[x509.Certificate]) -> None:
     """Have these trusted by all whose directories are here."""
-    for place in (directory, *(path.parent for path in directory.glob(f"*/{CERTIFICATE}"))):
+    for place in (directory, *issued_directories(directory)):
         replace_file(place / AUTHORITIES, _pem(certificates), _PUBLIC)
 
 

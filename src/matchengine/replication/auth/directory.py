@@ -26,7 +26,7 @@ from matchengine.replication.auth.certificate_faults import (
     name_fault,
 )
 from matchengine.replication.auth.expiry import CertificateExpiry, end_in, remedy
-from matchengine.replication.auth.identity import ANY_NODE, AccessRole, Identity, host_of, parse_identity
+from matchengine.replication.auth.identity import ANY_NODE, AccessRole, Identity, host_of, is_name, parse_identity
 from matchengine.util.user_files import expand_home
 
 AUTHORITIES: Final = "ca.crt"
@@ -198,6 +198,11 @@ def read_credentials(directory: Path, now: float | None = None) -> Credentials:
     return Credentials(
         identity, authorities, certificate, key, server, client, ends_at, hosts, authority_ends_at, found
     )
+
+
+def issued_directories(authority: Path) -> list[Path]:
+    """The directories with a certificate in that of an authority, sorted; not copies of them, such as ``nodeA 2``."""
+    return sorted(path.parent for path in authority.glob(f"*/{CERTIFICATE}") if is_name(path.parent.name))
 
 
 def day(seconds: float) -> str:

@@ -18,6 +18,11 @@ _MAX_CLIENT_NAME: Final = 32
 ANY_NODE: Final = "nodes.matchengine"
 
 
+def is_name(name: str) -> bool:
+    """Whether a node or a client can have this name."""
+    return bool(_NAME.fullmatch(name))
+
+
 class AccessRole(IntEnum):
     """What a certificate allows; see :meth:`includes`."""
 

@@ -23,7 +23,7 @@ from matchengine.replication.storage.backup_file import (
     open_backup,
     read_header,
 )
-from matchengine.replication.storage.data_dir import is_used
+from matchengine.replication.storage.data_dir import is_system_file, is_used
 
 #: Index of the first configuration of a cluster.
 _CONFIGURATION_INDEX = 1
@@ -96,6 +96,8 @@ def _empty(directory: Path) -> None:
     """The directory itself stays: it may be a mount point, or have been prepared for another user."""
     with suppress(OSError):
         for each in directory.iterdir():
+            if is_system_file(each.name):
+                continue
             if each.is_dir():
                 shutil.rmtree(each)
             else:

@@ -18,18 +18,19 @@ from matchengine.replication.contracts.backend import BackendName
 from matchengine.replication.storage.files import (
     FileSystem,
     NotRegularError,
-    OsFileSystem,
     advice,
     make_directory,
     read_file,
     replace_file,
     temporary_path,
 )
+from matchengine.replication.storage.scratch_files import file_system_for
 
 FORMAT_VERSION = 2
 _FIRST_VERSION = 1  # without ``complete``
 _NODE_FILE_LIMIT = 64 * 1024
 _NODE_ID_LIMIT = 255
+_SYSTEM_FILES = frozenset({".ds_store", "desktop.ini", "thumbs.db", "lost+found"})
 
 
 class _NodeFile(msgspec.Struct, omit_defaults=True):
@@ -95,7 +96,7 @@ class DataDir:
 
         Raises DataDirError if the directory belongs to another node or backend, or cannot be used.
         """
-        fs = fs if fs is not None else OsFileSystem()
+        fs = fs if fs is not None else file_system_for(path)
         if not 0 < len(node_id.encode()) <= _NODE_ID_LIMIT:
             raise DataDirError(f"node id {node_id!r}: must have 1 to {_NODE_ID_LIMIT} bytes")
         try:
@@ -160,6 +161,11 @@ def is_used(path: Path) -> bool:
     return os.path.exists(_node_file(path))
 
 
+def is_system_file(name: str) -> bool:
+    """Whether an operating system puts this name into directories by itself, also into those that look empty."""
+    return name.startswith("._") or name.lower() in _SYSTEM_FILES
+
+
 def _node_file(path: Path) -> Path:
     return path / "node.json"
 
@@ -171,7 +177,7 @@ def _refuse_foreign(fs: FileSystem, path: Path, create: bool) -> None:
     if not create:
         raise DataDirError(f"{path}: no node.json found, so this is not a node's directory; check the path")
     ours = {"lock", temporary_path(_node_file(path)).name}
-    foreign = sorted(set(fs.listdir(path)) - ours)
+    foreign = sorted(name for name in fs.listdir(path) if name not in ours and not is_system_file(name))
     if foreign:
         kind, advice = _judge(set(foreign))
         raise DataDirError(f"{path}: {kind} (found {', '.join(foreign[:5])}); {advice}")

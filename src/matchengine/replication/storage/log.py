@@ -20,7 +20,7 @@ from matchengine.replication.raft.types import Entry, Index, Term
 from matchengine.replication.storage import frames
 from matchengine.replication.storage.files import FileSystem, Fuse, open_directory
 from matchengine.replication.storage.log_end import LogEnd
-from matchengine.replication.storage.segment import REMEDY, SUFFIX, Segment
+from matchengine.replication.storage.segment import REMEDY, Segment, segment_names
 from matchengine.util.histogram import Histogram
 
 SEGMENT_BYTES = 16 * 1024 * 1024
@@ -37,7 +37,7 @@ def random_salt() -> int:
 
 def is_absent(fs: FileSystem, directory: Path) -> bool:
     """Whether ``directory`` has no segment, so that opening the log would create an empty one."""
-    return not fs.exists(directory) or not any(name.endswith(SUFFIX) for name in fs.listdir(directory))
+    return not fs.exists(directory) or not segment_names(fs, directory)
 
 
 class SegmentedLog:
@@ -91,7 +91,7 @@ class SegmentedLog:
 
     def _load(self) -> list[Segment]:
         open_directory(self._fs, self._directory)
-        names = sorted(name for name in self._fs.listdir(self._directory) if name.endswith(SUFFIX))
+        names = segment_names(self._fs, self._directory)
         segments: list[Segment] = []
         torn: frames.Damage | None = None
         for number, name in enumerate(names, 1):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from array import array
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
@@ -13,7 +14,7 @@ from matchengine.replication.raft.types import Entry, Index
 from matchengine.replication.storage import frames
 from matchengine.replication.storage.files import FileSystem, publish, reading, temporary_path, write_all
 
-SUFFIX = ".log"
+SEGMENT_NAME = re.compile(r"[0-9]{20}\.log")
 #: Longer files are not read into memory; segments of the log are far smaller.
 LARGEST_SEGMENT_BYTES = 256 * 1024 * 1024
 #: Zeros written ahead of the frames: a sync over them takes a third less time than into reserved space.
@@ -26,7 +27,12 @@ REMEDY = f"do not delete it by hand: {REJOIN}, or restore the file from a copy"
 
 def segment_path(directory: Path, first: Index) -> Path:
     """The file of the segment whose oldest entry is ``first``."""
-    return directory / f"{first:020d}{SUFFIX}"
+    return directory / f"{first:020d}.log"
+
+
+def segment_names(fs: FileSystem, directory: Path) -> list[str]:
+    """The names of the segments in ``directory``, oldest first.  Other programs may have put files there too."""
+    return sorted(filter(SEGMENT_NAME.fullmatch, fs.listdir(directory)))
 
 
 class Segment:

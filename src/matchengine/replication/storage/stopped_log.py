@@ -10,7 +10,7 @@ from matchengine.errors import CorruptionError
 from matchengine.replication.raft.types import Entry, Index
 from matchengine.replication.storage.data_dir import DataDir, owner_of
 from matchengine.replication.storage.files import FileSystem, OsFileSystem
-from matchengine.replication.storage.segment import SUFFIX, Segment
+from matchengine.replication.storage.segment import Segment, segment_names
 
 
 class StoppedLog:
@@ -19,7 +19,7 @@ class StoppedLog:
     def __init__(self, fs: FileSystem, directory: Path) -> None:
         self._segments: list[Segment] = []
         self.troubles: list[str] = []
-        for name in sorted(name for name in fs.listdir(directory) if name.endswith(SUFFIX)):
+        for name in segment_names(fs, directory):
             try:
                 segment, damage = Segment.load(fs, directory / name)
             except CorruptionError as error:

@@ -13,10 +13,11 @@ from matchengine.replication.contracts.storage import REJOIN
 from matchengine.replication.raft.ready import Write
 from matchengine.replication.raft.types import Entry, HardState, Index, Restored, SnapshotMeta
 from matchengine.replication.storage.data_dir import DataDir
-from matchengine.replication.storage.files import FileSystem, Fuse, OsFileSystem
+from matchengine.replication.storage.files import FileSystem, Fuse
 from matchengine.replication.storage.log import FRAME_BODY_BYTES, SEGMENT_BYTES, SegmentedLog, is_absent, random_salt
 from matchengine.replication.storage.log_end import LogEnd
 from matchengine.replication.storage.peers_file import PeersFile
+from matchengine.replication.storage.scratch_files import file_system_for
 from matchengine.replication.storage.snapshots import RETAIN, SnapshotFiles
 from matchengine.replication.storage.stable import StableFile
 
@@ -164,7 +165,7 @@ def open_storage(
     Raises DataDirError if the directory does not belong to this node, CorruptionError for damage that a crash cannot
     explain, and StorageError if the disk fails.
     """
-    fs = fs if fs is not None else OsFileSystem()
+    fs = fs if fs is not None else file_system_for(path)
     data_dir = DataDir.open(path, node_id, create=create, fs=fs)
     fuse = Fuse()
     try:

@@ -2,6 +2,7 @@
 
 The past consists of ordinary entries.  The founder runs in this process, as the only member and with a clock that this
 file moves.  Its directory gets its name only when the past is whole, so a start that is interrupted leaves nothing.
+Until then nothing in it is synced.
 """
 
 from __future__ import annotations
@@ -20,12 +21,13 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.server import serve
 from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.storage.scratch_files import keep_scratch
 from matchengine.tools.up.clock import ExchangeTimer, VenueClock
 from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.up.flows import InstrumentFlow
 from matchengine.tools.up.past_writer import PastWriter
 from matchengine.tools.venue_file.model import UpSettings
-from matchengine.util.durable_files import sync_directory
+from matchengine.util.scratch import scratch_path
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.journal.journal import MEMORY_BYTES
@@ -55,7 +57,7 @@ async def found_in_the_past(
     begins_ns = {flow: begin_ns for flow in flows if (begin_ns := flow.plan_past(end_ns)) < end_ns}
     if not begins_ns:
         return
-    unfinished = Path(founder.data_dir).with_suffix(".unfinished")
+    unfinished = scratch_path(Path(founder.data_dir))
     shutil.rmtree(unfinished, ignore_errors=True)
     node = exchange_node(replace(founder, data_dir=unfinished))
     clock = VenueClock(min(begins_ns.values()))
@@ -74,8 +76,7 @@ async def found_in_the_past(
             clock.add(flow)
         await clock.advance_to(end_ns)
         await clock.advance_to(now_ns())  # the time that this has taken
-    unfinished.rename(founder.data_dir)
-    sync_directory(unfinished.parent)
+    keep_scratch(unfinished, Path(founder.data_dir))
 
 
 async def _tell_progress(clock: VenueClock, end_ns: int, on_event: OnEvent) -> None:

@@ -7,6 +7,7 @@ Whatever is not in a whole, readable segment is missing, so there is nothing to 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -45,6 +46,25 @@ _EXCUSED: Final = "excused"
 _CHECKPOINT: Final = ".checkpoint"
 #: Of a segment that cannot be read.  Its owner may still want it: it may be of another journal, or of a newer version.
 _SET_ASIDE: Final = ".damaged"
+_RANGE: Final = "[0-9]{20}-[0-9]{20}"
+#: The whole form of each name that a journal writes.
+_NAME: Final = re.compile(
+    "|".join(
+        (
+            _RANGE + re.escape(segment.SUFFIX),
+            _RANGE + re.escape(segment.SUFFIX + _SET_ASIDE),
+            _RANGE + re.escape(catalog.SUFFIX),
+            "[0-9]{20}" + re.escape(_CHECKPOINT),
+            _DROPPED,
+            _EXCUSED,
+        )
+    )
+)
+
+
+def journal_names(fs: FileSystem, directory: Path) -> set[str]:
+    """The names of the journal's files in ``directory``.  Other programs may have put files there too."""
+    return set(filter(_NAME.fullmatch, fs.listdir(directory)))
 
 
 class Journal:
@@ -277,9 +297,7 @@ class Journal:
                 dropped=until,
                 dropped_time=time,
             )
-            aside = [
-                name for name in self._disk.fs.listdir(self._disk.path) if name.endswith(segment.SUFFIX + _SET_ASIDE)
-            ]
+            aside = [name for name in journal_names(self._disk.fs, self._disk.path) if name.endswith(_SET_ASIDE)]
             self._disk.remove(name for name in aside if name.partition("-")[2][:20] <= f"{until:020}")
 
     def tidy(self, now_ns: int) -> None:
@@ -312,7 +330,7 @@ class Journal:
         return self._directory
 
     def _load(self, directory: JournalDirectory) -> None:
-        names = set(directory.fs.listdir(directory.path))
+        names = journal_names(directory.fs, directory.path)
         witnesses = (segment.SUFFIX, _CHECKPOINT, _DROPPED, _EXCUSED)
         directory.recognize(sorted(name for name in names if name.endswith(witnesses)))
 
@@ -467,7 +485,7 @@ def _checkpoint_name(index: int) -> str:
 
 def _checkpoint_indexes(names: Iterable[str]) -> frozenset[int]:
     stems = (name.removesuffix(_CHECKPOINT) for name in names if name.endswith(_CHECKPOINT))
-    return frozenset(int(stem) for stem in stems if stem.isdecimal())
+    return frozenset(map(int, stems))
 
 
 def _open_checkpoint(directory: JournalDirectory, name: str) -> Checkpoint:

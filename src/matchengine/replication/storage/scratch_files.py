@@ -1,0 +1,60 @@
+"""The file systems for data that is thrown away, and for data that is only looked at."""
+
+from __future__ import annotations
+
+import errno
+from pathlib import Path
+
+from matchengine.replication.storage.files import FileSystem, OsFileSystem
+from matchengine.util.scratch import is_scratch
+
+
+class _UnsyncedFiles(OsFileSystem):
+    def fdatasync(self, handle: int) -> None:
+        """Do nothing."""
+
+    def fsync(self, handle: int) -> None:
+        """Do nothing."""
+
+    def fsync_dir(self, path: Path) -> None:
+        """Do nothing."""
+
+
+class UntouchedFiles(_UnsyncedFiles):
+    """Reads the real file system.  What a reader would tidy up by renaming or removing stays as it is."""
+
+    def create(self, path: Path) -> int:
+        """Raise OSError."""
+        raise OSError(errno.EROFS, "the directory is open for reading only", str(path))
+
+    def rename(self, source: Path, target: Path) -> None:
+        """Do nothing."""
+
+    def unlink(self, path: Path) -> None:
+        """Do nothing."""
+
+
+def file_system_for(directory: Path) -> FileSystem:
+    """The real file system, whose syncs do nothing if ``directory`` is scratch (:mod:`util.scratch`)."""
+    return _UnsyncedFiles() if is_scratch(directory) else OsFileSystem()
+
+
+def keep_scratch(scratch: Path, directory: Path) -> None:
+    """Make all that is in the directory ``scratch`` durable, and only then rename it to ``directory``, durably."""
+    fs = OsFileSystem()
+    _sync_tree(fs, scratch)
+    fs.rename(scratch, directory)
+    fs.fsync_dir(directory.parent)
+
+
+def _sync_tree(fs: FileSystem, directory: Path) -> None:
+    for path in directory.iterdir():
+        if path.is_dir():
+            _sync_tree(fs, path)
+        elif path.is_file():  # HashiCorp Raft's directory also has sockets
+            handle = fs.open(path, writable=True)  # Windows syncs no file that is open only for reading
+            try:
+                fs.fsync(handle)
+            finally:
+                fs.close(handle)
+    fs.fsync_dir(directory)
