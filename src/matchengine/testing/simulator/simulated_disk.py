@@ -16,7 +16,7 @@ from typing import Any, Final, Protocol, TypeVar
 from matchengine.replication.contracts.backend import Failure, Settle
 from matchengine.replication.raft.ready import Write
 from matchengine.replication.storage import frames
-from matchengine.replication.storage.segment import SUFFIX
+from matchengine.replication.storage.segment import SEGMENT_NAME
 from matchengine.replication.storage.storage import Storage
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem, no_fault
 from matchengine.testing.simulator.chance import Chance
@@ -155,7 +155,7 @@ class SimulatedDisk:
             return ""
         for path in paths:
             self.files.poke(path, self.files.peek(path))
-        segments = [path for path in paths if path.suffix == SUFFIX]
+        segments = [path for path in paths if SEGMENT_NAME.fullmatch(path.name)]
         records = [path for path in paths if path.name in ("stable", "log-end")]
         if self.chance.happens(0.4) and segments:
             return self._lose_frames(segments[-1])
