@@ -25,12 +25,14 @@ def venue_file() -> str | Path | None:
 @pytest.fixture
 def venue(venue_file: str | Path | None) -> Iterator[Venue]:
     """A fresh exchange with Binance's API and FIX, whose prices and clock the test controls."""
+    from matchengine.util.extras import MissingExtraError  # noqa: PLC0415 - see the rules of this file
+
     missing = ""
     try:
-        from matchengine.testing import Venue  # noqa: PLC0415 - see the rules of this file
-    except ModuleNotFoundError as error:
+        from matchengine.testing import Venue  # noqa: PLC0415 - as above
+    except MissingExtraError as error:
         missing = str(error)
     if missing:  # outside the handler, so that pytest prints no traceback
-        pytest.fail(f"the fixture venue needs the extra web: install matchengine[web] ({missing})", pytrace=False)
+        pytest.fail(f"the fixture venue cannot open: {missing}", pytrace=False)
     with Venue() if venue_file is None else Venue(venue_file) as opened:
         yield opened

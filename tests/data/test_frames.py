@@ -98,7 +98,7 @@ def test_without_pyarrow_the_error_names_the_command():
     run = subprocess.run(
         [sys.executable, "-c", program], env={"PYTHONPATH": str(SOURCES)}, capture_output=True, text=True, check=False
     )
-    assert "`pip install pyarrow`" in run.stderr
+    assert "the package pyarrow is missing; this installs the extra data: " in run.stderr
 
 
 def test_the_schema_does_not_depend_on_the_rows():

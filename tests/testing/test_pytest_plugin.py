@@ -52,5 +52,5 @@ def test_it(venue):
 
 def test_the_fixture_names_the_extra_that_is_missing(tmp_path):
     output = run_pytest(tmp_path, test_it="import sys\nsys.modules['aiohttp'] = None\ndef test_it(venue): ...")
-    assert "the fixture venue needs the extra web: install matchengine[web]" in output
+    assert "the fixture venue cannot open: the package aiohttp is missing; this installs the extra web: " in output
     assert "Traceback" not in output

@@ -179,7 +179,7 @@ assert not any(name.startswith(("matchengine.gateways", "matchengine.tools")) fo
 from matchengine.testing import Venue
 """
     said = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False).stderr
-    assert said.endswith("Venue needs the extra web: install matchengine[web]\n")
+    assert "the package aiohttp is missing; this installs the extra web: " in said.splitlines()[-1]
 
 
 def test_a_venue_is_open_once():

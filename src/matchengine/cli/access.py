@@ -9,7 +9,7 @@ from typing import Annotated
 from cyclopts import App
 from rich.table import Table
 
-from matchengine.cli.exits import Exit, complain, missing_package
+from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import (
     DEFAULT_ADDRESSES,
@@ -27,6 +27,7 @@ from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
 from matchengine.gateways.web.keys import issue_key, read_keys, remove_key
 from matchengine.gateways.web.signatures import ApiKey, parse_public_key
 from matchengine.replication.client.admin import at_leader
+from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line, printable
 from matchengine.util.user_files import read_text
 from matchengine.v1 import exchange_pb2 as pb
@@ -201,9 +202,8 @@ def list_(trader: str = "", /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls:
 def _public_key_in(path: Path) -> str:
     text = read_text(path)
     try:
-        return parse_public_key(text)
-    except ModuleNotFoundError as error:
-        raise missing_package(error, "web") from error
+        with needs_extra("web"):
+            return parse_public_key(text)
     except ValueError as error:
         raise ValueError(f"--public-key {path}: {error}") from None
 

@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING, Annotated
 
 from cyclopts import Parameter
 
-from matchengine.cli.exits import Exit, announce, complain, missing_package
+from matchengine.cli.exits import Exit, announce, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, ProbesAndMetrics, Tls
 from matchengine.exchange.grants import LAST_ACCOUNT
+from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line
 from matchengine.util.user_files import expand_home
 from matchengine.venue.client.journal_queries import no_longer_kept
@@ -63,11 +64,9 @@ def archive(
         Seconds between writes to a file.
 
     """
-    try:
+    with needs_extra("data"):
         from matchengine.data.archive import ArchiveSettings  # noqa: PLC0415 - its packages are optional
         from matchengine.data.archive import archive as run_archive  # noqa: PLC0415 - as above
-    except ModuleNotFoundError as error:
-        raise missing_package(error, "data") from error
     if not 0 <= every <= 3600:
         complain(f"--every {every:g} is not from 0 to 3600")
         return Exit.USAGE

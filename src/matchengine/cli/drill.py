@@ -12,7 +12,7 @@ from typing import Annotated, Final
 
 from cyclopts import Parameter
 
-from matchengine.cli.exits import Exit, complain, missing_package
+from matchengine.cli.exits import Exit, complain
 from matchengine.cli.kernel_build import require_fresh
 from matchengine.cli.loop import run
 from matchengine.cli.options import Json, whole
@@ -24,6 +24,7 @@ from matchengine.tools.drill.schedule import parse_kinds
 from matchengine.tools.faults.kinds import DrillFaultKind
 from matchengine.tools.venue_file.model import VenueFile
 from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
+from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line
 
 _ALL_FAULTS: Final = ",".join(DrillFaultKind)
@@ -47,7 +48,7 @@ def drill(
 ) -> int:
     """Run a market for an unchanged Binance bot, inject the faults of real venues, and report the bot's mistakes.
 
-    Example: `matchengine drill --seed 7 -- python examples/careful_bot.py`
+    Example: `matchengine drill --seed 7 -- python bot.py`
 
     The drill passes the connection details to the bot in the environment variables MATCHENGINE_URL, MATCHENGINE_WS_URL,
     MATCHENGINE_API_KEY and MATCHENGINE_SECRET. Progress and the bot's output go to stderr.
@@ -84,10 +85,8 @@ def drill(
         Directory for the nodes' temporary data; must be on a disk.
 
     """
-    try:
+    with needs_extra("web"):
         from matchengine.tools.drill.run import DrillSettings, run_drill  # noqa: PLC0415 - its packages are optional
-    except ModuleNotFoundError as error:
-        raise missing_package(error, "web") from error
     # The parser does not tell where "--" was.
     has_file = bool(words) and words[0].endswith(".toml")
     file, command = read_venue(Path(words[0]) if has_file else EXAMPLES["crypto"]), words[has_file:]

@@ -7,7 +7,7 @@ from typing import Annotated, Final, Literal
 
 from cyclopts import Parameter
 
-from matchengine.cli.exits import Exit, complain, missing_package
+from matchengine.cli.exits import Exit, complain
 from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import run, stop_at_eof
 from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Probes, Tls, WebKeys, whole
@@ -17,6 +17,7 @@ from matchengine.gateways.web.limits import CLIENT_SHARE, DEFAULT_LIMITS, WebLim
 from matchengine.gateways.web.strict import StrictRules
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.config import check_address, is_loopback
+from matchengine.util.extras import needs_extra
 from matchengine.venue.client.arguments import ranked_accounts
 
 #: New objects between two collections.  With Python's 700, the requests in flight are visited again and again.  With
@@ -83,11 +84,9 @@ def web(
         Minimum level of the messages logged to stderr.
 
     """
-    try:
+    with needs_extra("web"):
         from matchengine.gateways.web.gateway import Settings  # noqa: PLC0415 - its packages are optional
         from matchengine.gateways.web.server import certificate_in, listen, serve  # noqa: PLC0415 - as above
-    except ModuleNotFoundError as error:
-        raise missing_package(error, "web") from error
     check_address("listen", address)
     nodes = parse_addresses(addresses)
     if ranking_asset and not ranking:

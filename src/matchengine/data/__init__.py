@@ -5,12 +5,10 @@ and times are the exchange's, in UTC.  Functions that read history raise GapErro
 longer kept.  Without a start or id, they warn if older rows are missing, and raise only if no row is left.
 """
 
-try:
+from matchengine.util.extras import needs_extra
+
+with needs_extra("data"):
     import pyarrow as pa  # noqa: F401 - an optional package, which all of this needs
-except ModuleNotFoundError as error:
-    raise ModuleNotFoundError(
-        "the package pyarrow is missing; `pip install pyarrow` installs it", name=error.name
-    ) from error
 
 from matchengine.data.candles import candles
 from matchengine.data.history import daily_statistics, executions, movements, orders, past_candles, statement, trades

@@ -2,6 +2,8 @@
 
 from typing import TYPE_CHECKING, Any
 
+from matchengine.util.extras import needs_extra
+
 if TYPE_CHECKING:
     from matchengine.testing.venue import Venue
 
@@ -12,9 +14,6 @@ def __getattr__(name: str) -> Any:
     """Import the venue only when it is asked for: the simulator needs neither its gateways nor their packages."""
     if name != "Venue":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    try:
+    with needs_extra("web"):
         from matchengine.testing.venue import Venue  # noqa: PLC0415 - see above
-    except ModuleNotFoundError as error:
-        error.add_note("Venue needs the extra web: install matchengine[web]")
-        raise
     return Venue

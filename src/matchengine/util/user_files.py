@@ -21,6 +21,8 @@ from typing import IO, Any, Final
 
 import lz4.frame
 
+from matchengine.util.extras import MissingExtraError, needs_extra
+
 #: Limit on a file in memory; a trading day of a busy stock has about 100 MiB.
 MAX_BYTES = 2 * 1024 * 1024 * 1024
 #: Limit on a file of settings or a key; a million characters fit in every encoding.
@@ -156,7 +158,8 @@ def _from_zip(packed: bytes, limit: int) -> bytes:
 
 def _from_zstd(packed: bytes, limit: int) -> bytes:
     try:
-        import pyarrow as pa  # noqa: PLC0415 - an optional package; Python 3.11 has no Zstandard
-    except ModuleNotFoundError:
-        raise ValueError("is compressed with Zstandard; unpack it, or install the extra data") from None
+        with needs_extra("data"):
+            import pyarrow as pa  # noqa: PLC0415 - an optional package; Python 3.11 has no Zstandard
+    except MissingExtraError as error:
+        raise ValueError(f"is compressed with Zstandard; unpack it, because {error}") from None
     return _bounded(pa.input_stream(pa.py_buffer(packed), compression="zstd"), limit)

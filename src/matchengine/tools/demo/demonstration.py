@@ -24,6 +24,7 @@ from matchengine.replication.client.server_role import MemberRole, role_of
 from matchengine.tools.demo.answer_ledger import AnswerLedger, LedgerLevels, LedgerVerdict, levels_of
 from matchengine.tools.demo.market import CASH, SYMBOL, list_with_assets
 from matchengine.tools.demo.screen import LADDER_LEVELS, Picture, Screen
+from matchengine.util.extras import MissingExtraError, needs_extra
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import fundings
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
@@ -95,9 +96,10 @@ async def run_demo(
 def _page(cluster: LocalCluster, directory: Path) -> AbstractAsyncContextManager[object]:
     """Serve the page during a block, and print its address; nothing without the extra ``web``."""
     try:
-        from matchengine.gateways.web.gateway import Settings  # noqa: PLC0415 - its packages are optional
-        from matchengine.gateways.web.server import listen, serving  # noqa: PLC0415 - as above
-    except ModuleNotFoundError:
+        with needs_extra("web"):
+            from matchengine.gateways.web.gateway import Settings  # noqa: PLC0415 - its packages are optional
+            from matchengine.gateways.web.server import listen, serving  # noqa: PLC0415 - as above
+    except MissingExtraError:
         return nullcontext()
     (address,) = free_addresses(1)
     listening = listen(address)

@@ -42,6 +42,7 @@ from matchengine.tools.venue_file.rehearsal import Rehearsal
 from matchengine.tools.venue_file.roster import read_roster
 from matchengine.tools.venue_file.strictness import read_strict
 from matchengine.tools.venue_file.tables import TomlTable, read_table
+from matchengine.util.extras import MissingExtraError, needs_extra
 from matchengine.util.user_files import expand_home, read_text
 from matchengine.venue.client.arguments import (
     ASSET_OPTIONS,
@@ -319,10 +320,9 @@ def _seconds(table: TomlTable, key: str) -> int:
 def _public_key(table: TomlTable) -> str:
     path = table.file("public_key")
     try:
-        return parse_public_key(read_text(path))
-    except ModuleNotFoundError:
-        raise table.mistake("public_key", "this needs the package cryptography; install the extra web") from None
-    except ValueError as error:
+        with needs_extra("web"):
+            return parse_public_key(read_text(path))
+    except (ValueError, MissingExtraError) as error:
         raise table.mistake("public_key", str(error)) from None
 
 
