@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import shlex
 import shutil
 import signal
 import sys
@@ -45,6 +44,7 @@ from matchengine.replication.storage.files import OsFileSystem
 from matchengine.replication.storage.streamed_files import streamed_files
 from matchengine.util.printable import printable
 from matchengine.util.shielding import shield
+from matchengine.util.system import command_line
 from matchengine.v1.journal_pb2 import JournalStatus
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.exchange_machine import ExchangeStateMachine
@@ -261,7 +261,7 @@ def restore(
     command = ["matchengine", "node", "--id", id, "--address", address, "--data-dir", str(data_dir)]
     if engine != BackendName.MATCHENGINE:
         command += ["--engine", engine]
-    print(printable(f"start it with: {shlex.join(command)}"))
+    print(printable(f"start it with: {command_line(command)}"))
     return Exit.OK
 
 

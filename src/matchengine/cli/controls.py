@@ -27,6 +27,7 @@ from matchengine.tools.venue_file.model import VenueFile
 from matchengine.tools.venue_file.plan import keys_of
 from matchengine.tools.venue_file.reading import read_venue
 from matchengine.util.printable import json_line
+from matchengine.util.system import command_line
 
 app = App(
     name="test",
@@ -81,7 +82,8 @@ def _call(venue: VenueFile, name: str, arguments: Mapping[str, object]) -> dict[
     if not venue.up.test:
         raise RefusedError(f"{venue.path}: {NO_CONTROLS}")
     if (addresses := running_addresses(venue.up.directory)) is None:
-        raise MatchEngineError(f"{venue.path}: the venue is not running; `matchengine up {venue.path}` starts it")
+        start = command_line(["matchengine", "up", str(venue.path)])
+        raise MatchEngineError(f"{venue.path}: the venue is not running; `{start}` starts it")
     key = next((each for each in keys_of(venue, venue.up.keys) if each.operator and each.secret), None)
     if key is None:
         raise ValueError(f"{venue.path}: has no operator with a secret; add [operators.admin], and apply the file")

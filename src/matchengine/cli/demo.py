@@ -7,7 +7,7 @@ from pathlib import Path
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import Whole
-from matchengine.cli.up import run_venue
+from matchengine.cli.up import kill_hint, run_venue
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine
 from matchengine.replication.config import check_address
@@ -90,6 +90,6 @@ def _welcome(venue: DeclaredVenue) -> str:
         f"  to trade there: API key {key.key}",
         f"                  secret  {key.secret}",
         "  to see it survive, kill a node; it is started again:",
-        *(f"    kill -9 {node.pid}  # {node.id}" for node in venue.children[: len(venue.nodes)]),
+        *(f"    {node.id}: {kill_hint(node.pid)}" for node in venue.children[: len(venue.nodes)]),
     ]
     return "\n".join(lines)

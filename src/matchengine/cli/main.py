@@ -30,7 +30,10 @@ def _usage_error(error: CycloptsError) -> object:
 
 app = App(
     name="matchengine",
-    help="A fault-tolerant order-matching engine: order books replicated through a Raft log over gRPC.",
+    help=(
+        "A fault-tolerant order-matching engine: order books replicated through a Raft log over gRPC.\n\n"
+        "Every command has `--help`. Names such as docs/venue.md are pages of the manual in the project's repository."
+    ),
     version=_version,
     help_format="markdown",
     exit_on_error=False,

@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import contextlib
 import os
-import shlex
 import shutil
-import sys
+import sysconfig
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
 from msgspec.structs import replace
 
-from matchengine.cli.exits import Exit, announce, complain, missing_package
+from matchengine.cli.exits import Exit, announce, complain
 from matchengine.cli.kernel_build import require_fresh
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Json
 from matchengine.cluster.local import ClusterEngine
+from matchengine.cluster.processes import PROGRAM
 from matchengine.replication.config import is_loopback
 from matchengine.tools.up.declared import DeclaredVenue
 from matchengine.tools.up.default_file import write_default_file
@@ -27,7 +27,9 @@ from matchengine.tools.up.network import web_urls
 from matchengine.tools.up.running import open_venue
 from matchengine.tools.venue_file.model import UpSettings, VenueFile
 from matchengine.tools.venue_file.reading import ONE_NATIVE_NODE, read_venue
+from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line, printable
+from matchengine.util.system import command_line
 
 #: With more keys, as those of a class, only the operators' are printed.
 _MAX_SHOWN: Final = 5
@@ -66,11 +68,9 @@ def up(file: Path | None = None, /, *, engine: ClusterEngine | None = None, json
 def run_venue(file: VenueFile, welcome: Callable[[DeclaredVenue], str], *, as_json: bool = False) -> None:
     """Print ``welcome`` when the venue is open, and then its events, until Ctrl-C or SIGTERM."""
     require_fresh()
-    try:
+    with needs_extra("web"):
         # For every venue, so that a missing package is named now, and not when the nodes run.
         from matchengine.tools.up.embedded import open_test_venue  # noqa: PLC0415 - its packages are optional
-    except ModuleNotFoundError as error:
-        raise missing_package(error, "web") from error
 
     is_open = False
 
@@ -115,6 +115,29 @@ def _login_note(settings: UpSettings) -> str:
     return "the page cannot log in from other machines until the venue file has https = true"
 
 
+def _program() -> list[str]:
+    """The words that start this program in another shell."""
+    scripts = sysconfig.get_path("scripts")
+    # If that directory is in PATH, it is often for this shell only: by an activated environment, or by uvx.
+    lasting = [directory for directory in os.get_exec_path() if directory != scripts]
+    if shutil.which("matchengine", path=os.pathsep.join(lasting)):
+        return ["matchengine"]
+    script = shutil.which("matchengine", path=scripts)
+    if script is None:  # as after pip install --user
+        return list(PROGRAM)
+    is_below = Path.cwd() in Path(scripts).parents
+    return [os.path.relpath(script) if is_below else script]
+
+
+def _command(*words: str) -> str:
+    return command_line([*_program(), *words])
+
+
+def kill_hint(pid: int) -> str:
+    """How a user kills a process without warning."""
+    return f"kill -9 {pid}  # on Windows: taskkill /F /PID {pid}"
+
+
 def _welcome(venue: DeclaredVenue) -> str:
     file, nodes = venue.file, venue.nodes
     url, *other_urls = web_urls(file.up, venue.web)
@@ -126,7 +149,7 @@ def _welcome(venue: DeclaredVenue) -> str:
         "ranking": file.up.ranking and f"{url}ranking.csv, and on the page",
         "FIX": venue.fix and f"{venue.fix}, to MATCHENGINE from {clients[0]}{' and others' * (len(clients) > 1)}",
         "nodes": ",".join(nodes),
-        "file": f"{file.path}; after a change, run `matchengine apply {shlex.quote(str(file.path))}`",
+        "file": f"{file.path}; after a change, run `{_command('apply', str(file.path))}`",
         "data and logs": str(venue.directory),
         "traders' keys": any(key.trader for key in file.keys) and str(venue.directory / TRADERS_TABLE),
         "operators' keys": any(key.operator for key in file.keys) and str(venue.directory / OPERATORS_TABLE),
@@ -137,13 +160,12 @@ def _welcome(venue: DeclaredVenue) -> str:
             lines += [f"{name}, {'operator' if key.operator else key.owner}:", f"  API key {key.key}"]
             lines += [f"  secret  {key.secret}"] if key.secret else []
     lines.append("In another shell, try:")
-    # `make up` installs nothing into PATH.
-    program = "matchengine" if shutil.which("matchengine") else os.path.relpath(Path(sys.prefix, "bin/matchengine"))
     if venue.first_symbol:
-        target = "" if nodes[0] == DEFAULT_ADDRESSES else f" --addresses {nodes[0]}"
-        lines.append(f"  {shlex.join([program, 'book', venue.first_symbol])}{target}")
+        target = [] if nodes[0] == DEFAULT_ADDRESSES else ["--addresses", nodes[0]]
+        lines.append(f"  {_command('book', venue.first_symbol, *target)}")
     if file.up.test:
-        lines.append(f"  {shlex.join([program, 'test', 'advance', '--hours', '1', '--file', str(file.path)])}")
+        lines.append(f"  {_command('test', 'advance', '--hours', '1', '--file', str(file.path))}")
     if venue.children:
-        lines.append(f"  kill -9 {venue.children[0].pid}  # node1; it is started again, and no order is lost")
+        lines.append("To see it survive, kill node1. It is started again, and no order is lost:")
+        lines.append(f"  {kill_hint(venue.children[0].pid)}")
     return "\n".join(map(printable, lines))

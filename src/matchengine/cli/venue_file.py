@@ -21,6 +21,7 @@ from matchengine.tools.venue_file import plan as planning
 from matchengine.tools.venue_file.model import VenueFile
 from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
 from matchengine.util.printable import json_line, printable
+from matchengine.util.system import command_line
 from matchengine.util.user_files import expand_home
 
 _DEFAULT_FILE: Final = Path("venue.toml")
@@ -50,7 +51,8 @@ def init(
         raise RefusedError(f"{file} exists already; name another file: `matchengine init {example} FILE`") from None
     except OSError as error:
         raise ValueError(f"{file}: cannot be written: {error.strerror}") from None
-    print(json_line({"file": str(file)}) if json else printable(f"wrote {file}; `matchengine up {file}` starts it"))
+    start = command_line(["matchengine", "up", str(file)])
+    print(json_line({"file": str(file)}) if json else printable(f"wrote {file}; `{start}` starts it"))
     return Exit.OK
 
 
@@ -128,7 +130,8 @@ def apply(
 def _addresses_of(venue: VenueFile) -> str:
     """Not the file's ports: the venue of another file may have them, and a deposit is never taken back."""
     if not (running := running_addresses(venue.up.directory)):
-        remedy = f"`matchengine up {venue.path}` starts it, and --addresses names another cluster"
+        start = command_line(["matchengine", "up", str(venue.path)])
+        remedy = f"`{start}` starts it, and --addresses names another cluster"
         if running_addresses(DEFAULT_VENUE.parent):
             remedy += f"; the venue that is running uses {DEFAULT_VENUE}"
         raise ValueError(f"{venue.path}: no venue runs in {venue.up.directory}; {remedy}")
