@@ -18,7 +18,7 @@ from google_crc32c import extend
 from matchengine.replication.raft.types import Entry, HardState, Index
 from matchengine.replication.storage import frames
 from matchengine.replication.storage.frames import encode_frame as encode_newest
-from matchengine.replication.storage.segment import SUFFIX
+from matchengine.replication.storage.segment import SEGMENT_NAME
 from matchengine.replication.storage.stable import encode as encode_state
 
 VERSION: Final = 1
@@ -45,7 +45,7 @@ def as_version_1(path: Path, data: bytes) -> bytes | None:
             return None
         case "stable" if data == encode_state(HardState()):
             return None
-        case _ if path.suffix == SUFFIX:
+        case _ if SEGMENT_NAME.fullmatch(path.name):
             return _segment(data)
         case _:
             return data
