@@ -12,7 +12,13 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[1]
 #: Their commits by version, the oldest first.
-RELEASES = {"0.1.0": "2d6f9aa", "0.2.0": "7f92ef4c", "0.3.0": "263a4f69"}
+RELEASES = {"0.1.0": "2d6f9aa", "0.2.0": "7f92ef4c", "0.3.0": "263a4f69", "0.4.0": "b9d11634"}
+
+
+def releases_since(version):
+    """``version`` and the later versions."""
+    versions = list(RELEASES)
+    return versions[versions.index(version) :]
 
 
 def program_at(commit, tmp_path_factory, name="src"):

@@ -221,6 +221,7 @@ _OTHER_PUBLIC_MODULES: Final = (
     "matchengine.cluster.local",
     "matchengine.data",
     "matchengine.exchange.codec",
+    "matchengine.store",
     "matchengine.sync",
     "matchengine.testing",
     "matchengine.testing.simulator",

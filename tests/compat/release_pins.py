@@ -31,6 +31,7 @@ SECTIONS = {
     "output": lambda: running(output.answers),
     "slow": lambda: running(output.slow_answers),
     "venue": lambda: running(output.venue_answers),
+    "control": lambda: running(output.control_answers),
 }
 
 

@@ -12,7 +12,7 @@ from hashlib import sha256
 from exchange_tools import instrument_batch
 from random_batches import random_batch
 
-from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.contracts.levels import OWNED_KEYS, Levels
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import (
     ENVELOPE,
@@ -28,10 +28,18 @@ from matchengine.replication.sessions import (
     expire_sessions_envelope,
     raise_levels_envelope,
 )
+from matchengine.replication.sessions.keyed import KEY_BYTES, IdempotencyKey, with_key
 from matchengine.replication.sessions.snapshot import _FRAME
 from matchengine.venue.exchange_machine import ExchangeStateMachine
 
-LEVELS = [Levels(), *(Levels(1, machine) for machine in range(7)), Levels(2, 0), Levels(3, 6), Levels(4, 7)]
+LEVELS = [
+    Levels(),
+    *(Levels(1, machine) for machine in range(7)),
+    Levels(2, 0),
+    Levels(3, 6),
+    Levels(4, 7),
+    Levels(5, 8),
+]
 SECOND_NS = 1_000_000_000
 OPEN, COMMAND, CLOSE, KEEP_ALIVE, EXPIRE = range(1, 6)
 #: Kinds of later levels among them, which level 0 does not know.
@@ -141,7 +149,15 @@ class Writer:
         payload = b"\x01" + batch[1:]
         if self.random.random() < 0.2:
             payload = self._damaged(payload, len(payload))
-        return self._envelope(COMMAND, session, sequence, max(0, acknowledged)) + payload
+        command = SessionCommand(session, sequence, max(0, acknowledged), payload)
+        if self.level.library >= OWNED_KEYS and self.random.random() < 0.3:
+            command = with_key(command, self._key())
+        return self._envelope(COMMAND, session, sequence, command.acknowledged) + command.payload
+
+    def _key(self):
+        """There are few keys at a time, so that an account repeats its own and uses those of others."""
+        number = self.commands // 10 + self.random.randrange(3)
+        return IdempotencyKey(number.to_bytes(KEY_BYTES), self.stamp)
 
     def _session(self):
         return self.random.choice([*self.clients, *self.clients, *self.clients, 0, 999_999])

@@ -14,6 +14,7 @@ import tempfile
 import tomllib
 from pathlib import Path
 
+import stored_machines
 import stored_venue
 from exchange_under_test import Exchange, lines_of, must
 from pyarrow import parquet
@@ -171,9 +172,12 @@ def write(folder):
                 keys = [must(exchange.run(f"access key {account} --json")).last for account in (1, 2, 3)]
                 must(exchange.run(f"access revoke-key {keys[2]['apiKey']}"))
         stored_venue.write(folder, engine)
+        stored_machines.write(folder, engine)
+    stored_venue.write_test_venue(folder)
     (folder / "issued.json").write_text(json.dumps(keys))
     (folder / "node.toml").write_text(SETTINGS)
-    (folder / "log").unlink()
+    for log in (folder / "log", *folder.glob("up-*/*.log")):
+        log.unlink()
 
 
 # --- asking ------------------------------------------------------------------------------------
@@ -237,6 +241,7 @@ KINDS = {
     "key file": key_file,
     "settings": settings,
     **stored_venue.KINDS,
+    **stored_machines.KINDS,
 }
 
 

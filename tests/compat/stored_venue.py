@@ -1,4 +1,4 @@
-"""What a release stores of a venue with money: the directory of ``up``, a backup, an archive, and both exports.
+"""What a release stores of a venue with money: directories of ``up``, a backup, an archive, and both exports.
 
 The archive and the exports end in the middle of the journal.  So a later program has to continue them, and what it adds
 is the same on any day.  The phase of STOCK depends on the day, so no question is about it.
@@ -18,7 +18,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from exchange_under_test import TIMEOUT_S, Exchange, lines_of, must
 from pyarrow import parquet
-from surface_of_output import VENUE
+from surface_of_output import TEST_VENUE, VENUE
 
 from fix_client import FixClient
 from java_libraries import libraries
@@ -42,6 +42,7 @@ submit COIN buy --amount 55 --id 1 --account 3
 submit COIN buy 5 9.00 --until 2200-01-01T00:00 --id bid
 submit COIN buy 2 --stop 8.00 --take-profit --id profit --account 3
 bust 1
+account freeze 1
 """
 #: Only the log and the journal have these.  They also change rows that are exported already.
 LATER = """
@@ -50,6 +51,7 @@ withdraw post bank 3
 submit COIN buy 3 10.00 --id 2
 reduce bid 1
 bust 2
+account freeze 2
 """
 PAST = [
     "orders --past --all-accounts",
@@ -58,7 +60,14 @@ PAST = [
     "movements --all-accounts",
     "actions",
 ]
-QUESTIONS = ["balances --all-accounts", "asset status", "book COIN", "orders --once", "account show 1"]
+QUESTIONS = [
+    "balances --all-accounts",
+    "asset status",
+    "book COIN",
+    "orders --once",
+    "account show 1",
+    "account show 2",
+]
 #: They bring out holds, triggers, the numbers of sources and the next ids.
 NEXT = [
     "deposit 3 USD 500 --source bank --number 1",
@@ -68,13 +77,25 @@ NEXT = [
     "submit COIN sell 5 8.00 --id 3 --account 2",
     "bust 3",
 ]
+#: What the stored test venue has beyond ``TEST_VENUE``.  The flow's orders are random, so no question is about SIM.
+ROSTER_AND_FLOW = """
+[instruments.SIM]
+tick = "0.01"
+flow = { price = "50", rate = 1 }
+
+[accounts.student]
+number = 11
+count = 2
+roster = "roster.csv"
+key = true
+"""
 
 
-def start(exchange, engine="matchengine"):
+def start(exchange, name="matchengine"):
     """``up`` keeps the ports of its last start, which may be taken by now; so it is given others."""
-    if (file := exchange.directory / f"up-{engine}-data" / "addresses.json").exists():
+    if (file := exchange.directory / f"up-{name}-data" / "addresses.json").exists():
         file.write_text(re.sub(r"127\.0\.0\.1:\d+", lambda _: free_addresses(1)[0], file.read_text()))
-    return exchange.up(f"up-{engine}.toml")
+    return exchange.up(f"up-{name}.toml")
 
 
 def start_broker(exchange):
@@ -125,8 +146,29 @@ def write(folder, engine):
             must(exchange.call(line))
         if engine == "matchengine":
             must(exchange.call("backup journal.backup --journal"))
-    for log in folder.glob("up-*/*.log"):
-        log.unlink()
+
+
+def write_test_venue(folder):
+    (folder / "up-test.toml").write_text(TEST_VENUE + ROSTER_AND_FLOW)
+    (folder / "roster.csv").write_text("name\nAda Lovelace\nÉmilie du Châtelet\n", encoding="utf-8")
+    with Exchange(folder) as exchange:
+        start(exchange, "test")
+        must(exchange.call("submit COIN buy 50 3.33 --id bid"))
+        fill_a_lot(exchange)
+        must(control(exchange, "advance --minutes 1"))
+        must(exchange.run("raftadmin @ snapshot"))
+        fill_a_lot(exchange)
+        must(control(exchange, "advance --minutes 1"))
+
+
+def control(exchange, line):
+    return exchange.run(f"test {line} --file up-test.toml --json")
+
+
+def fill_a_lot(exchange):
+    """The fee of one lot is a third of a cent, so what it costs depends on the order's running total."""
+    order_id = must(exchange.call("order bid --json")).last["order_id"]
+    must(control(exchange, f"fill {order_id} 1"))
 
 
 def write_exports(exchange):
@@ -171,6 +213,20 @@ def directory_of_up(exchange, engine="matchengine"):
         line = "GET /operator/accounts" if key["name"] == "desk" else "GET myTrades symbol=COIN"
         yield f"{line} of {key['name']}", [*exchange.request(line, {"apiKey": key["key"], "secret": key["secret"]})]
     yield from state(exchange, f"up-{engine}-data/node1")
+
+
+def directory_of_a_test_venue(exchange):
+    """Its clock, its keys and an order's fee continue, and its calendar closes early on Friday."""
+    yield "keys", start(exchange, "test")["keys"]
+    for table in ("keys.csv", "operator-keys.csv"):
+        yield table, (exchange.directory / "up-test-data" / table).read_text(encoding="utf-8")
+    yield "clock", must(control(exchange, "now")).last["time"]
+    for lots in (3, 4):
+        fill_a_lot(exchange)
+        yield f"balances after {lots} lots", lines_of(must(exchange.call("balances --json")))
+    for time in ("10:59", "11:01"):
+        must(control(exchange, f"advance --to 2199-01-04T{time}:00Z"))
+        yield f"phase at {time}", must(exchange.call("instrument status COIN --json")).last["rules"]["phase"]
 
 
 def backup(exchange):
@@ -225,6 +281,7 @@ def kafka(exchange):
 KINDS = {
     "directory of up": directory_of_up,
     "directory of up on hashicorp": lambda exchange: directory_of_up(exchange, "hashicorp"),
+    "directory of a test venue": directory_of_a_test_venue,
     "backup with a journal": backup,
     "archive of the whole exchange": archive,
     "tables in PostgreSQL": postgres,

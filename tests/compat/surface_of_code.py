@@ -34,7 +34,7 @@ PUBLIC = {
     "matchengine.testing",
     "matchengine.testing.simulator",
 }
-#: Classes that public functions take or return, and modules that the documents name.
+#: Classes that public functions take or return, modules that the documents name, and the fixtures for pytest.
 ALSO_PUBLIC = {
     "matchengine.client.exchange:ExchangeClient",
     "matchengine.client.exchange:ExchangeReader",
@@ -46,7 +46,10 @@ ALSO_PUBLIC = {
     "matchengine.exchange.money_codec",
     "matchengine.exchange.movements",
     "matchengine.testing.linearizability",
+    "matchengine.testing.records",
     "matchengine.venue.client.fundings",
+    "pytest_matchengine:venue",
+    "pytest_matchengine:venue_file",
 }
 GENERATED = ("matchengine.v1", "matchengine.wire")
 

@@ -126,6 +126,11 @@ cluster init
 backup all.backup --journal
 audit --node node1
 archive --dir whole --once
+account freeze 2
+withdraw 2 USD 1 --source bank --number 5
+account show 2
+account unfreeze 2
+cluster accept-loss
 """
 #: By whose key, or ``-``.
 VENUE_REQUESTS = """
@@ -153,6 +158,41 @@ desk POST /operator/block account=3&blocked=true
 desk POST /operator/deposit account=1&asset=GOLD&amount=1&number=1
 desk POST /operator/bust tradeId=2
 desk POST /operator/key account=4&name=dora&requestId=0123456789abcdef
+desk POST /operator/name account=4&name=dorothy
+- GET ticker symbol=COIN
+- GET ticker/tradingDay symbol=COIN
+alice GET myFilters symbol=COIN
+alice GET /sapi/v1/account/apiRestrictions
+alice GET /sapi/v1/account/apiTradingStatus
+alice GET /sapi/v1/account/info
+alice GET /sapi/v1/account/status
+alice GET /sapi/v1/asset/assetDetail
+alice GET /sapi/v1/bnbBurn
+alice GET /sapi/v1/capital/config/getall
+alice POST /sapi/v1/asset/get-funding-asset
+alice POST /sapi/v3/asset/getUserAsset
+desk POST /operator/test/now
+"""
+#: For the venue of ``TEST_VENUE``; each gets ``--json``.
+CONTROL_CALLS = """
+test now
+submit COIN buy 5 9.00 --id 1
+test fill 1 2
+test fill 99
+test set-book COIN --bids 9.50 2 --asks 10.50 2
+test move-price COIN 11.00
+test halt COIN
+test resume COIN
+test advance --minutes 1
+test inject dropped-streams
+test recover
+"""
+CONTROL_REQUESTS = """
+- GET exchangeInfo symbol=COIN
+desk POST /operator/test/set-book symbol=COIN&bids=[[9,2]]&asks=[[12,2]]
+desk POST /operator/test/advance seconds=30
+desk POST /operator/test/halt symbol=NONE
+desk POST /operator/revoke apiKey=key-of-alice
 """
 VENUE = """\
 [venue]
@@ -184,6 +224,32 @@ STOCK = { calendar = "NEW_YORK" }
 [accounts]
 alice = { number = 1, funds = { USD = "1000" }, key = true, fix = true, limits = { max_orders = 50 } }
 bob = { number = 2, funds = { COIN = "100" }, key = true }
+
+[operators.desk]
+"""
+#: Its clock stands on a Friday, five minutes before the close.
+TEST_VENUE = """\
+[venue]
+port = 0
+web = "127.0.0.1:0"
+strict = true
+test = true
+clock_start = 2199-01-04T10:55:00Z
+clock_speed = 0
+
+[assets]
+USD = { decimals = 2 }
+COIN = { decimals = 0 }
+
+[calendars.SHORT_FRIDAY]
+time_zone = "UTC"
+phases = ["09:00 continuous", "17:00 closed", "fri: 09:00 continuous, 11:00 closed"]
+
+[instruments]
+COIN = { base = "COIN", quote = "USD", taker_fee = 2500, maker_fee = 1000, calendar = "SHORT_FRIDAY" }
+
+[accounts]
+alice = { number = 1, funds = { USD = "1000" }, key = { api_key = "key-of-alice", secret = "secret-of-alice" } }
 
 [operators.desk]
 """
@@ -304,11 +370,29 @@ def venue_answers(exchange):
     ready = exchange.up("money.toml")
     yield "up", keys(ready)
     yield from printed(exchange, VENUE_CALLS.split("\n"))
+    yield from requested(exchange, ready, VENUE_REQUESTS)
+    yield "drill", fields(msgspec.inspect.type_info(find("matchengine.tools.drill.report:DrillReport")))
+
+
+def control_answers(exchange):
+    """Of a strict test venue, of its controls, and of the metrics port of an archive that follows it."""
+    if not flags_of("test now"):
+        return
+    (exchange.directory / "venue.toml").write_text(TEST_VENUE)
+    ready = exchange.up("venue.toml")
+    archive = exchange.start(f"archive --dir archive --probes {exchange.metrics} --addresses {exchange.address}")
+    yield from printed(exchange, CONTROL_CALLS.split("\n"))
+    yield from requested(exchange, ready, CONTROL_REQUESTS)
+    exchange.until(lambda: get(exchange.metrics, "/readyz")[0] == 200, archive)
+    yield from metrics(get(exchange.metrics, "/metrics")[1])
+
+
+def requested(exchange, ready, lines):
+    """Of the web gateway of ``up``, whose first line is ``ready``."""
     issued = {each["name"]: {"apiKey": each["key"], "secret": each["secret"]} for each in ready["keys"]}
-    for who, line in (each.split(" ", 1) for each in VENUE_REQUESTS.strip().splitlines()):
+    for who, line in (each.split(" ", 1) for each in lines.strip().splitlines()):
         status, body = exchange.request(line, issued.get(who))
         yield line, [f"status {status}", *keys(body)]
-    yield "drill", fields(msgspec.inspect.type_info(find("matchengine.tools.drill.report:DrillReport")))
 
 
 def fields(kind, path=""):

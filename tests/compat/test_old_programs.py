@@ -5,23 +5,26 @@ import subprocess
 import sys
 
 import pytest
-from exchange_under_test import ENVIRONMENT, TIMEOUT_S, Exchange
+from exchange_under_test import ENVIRONMENT, TIMEOUT_S, Exchange, get
 
-from git_history import RELEASES, program_at
+from git_history import RELEASES, program_at, releases_since
 from matchengine.cluster.processes import free_addresses
+from missing import require_packages
+from tiers import nightly_between
 
 pytestmark = pytest.mark.ci
 
 
-@pytest.fixture(scope="module", params=RELEASES)
+@pytest.fixture(scope="module", params=nightly_between(RELEASES))
 def examples(request, tmp_path_factory):
     return program_at(RELEASES[request.param], tmp_path_factory, "examples")
 
 
-def run(program, *words):
-    command, place = [sys.executable, program, *words], {"cwd": program.parent, "env": ENVIRONMENT}
+def run(program, *words, runner=()):
+    command = [sys.executable, *runner, program, *words]
+    place = {"cwd": program.parent, "env": ENVIRONMENT}
     done = subprocess.run(command, **place, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
-    assert done.returncode == 0, done.stderr
+    assert done.returncode == 0, done.stdout + done.stderr
     return done
 
 
@@ -47,3 +50,25 @@ def test_the_word_tracker_and_its_hammer(examples, tmp_path):
     assert tracker.returncode == 0
     told = re.findall(r"(\w+\.py):\d+: DeprecationWarning", (tmp_path / "log").read_text() + hammer.stderr)
     assert set(told) <= {"words.py", "hammer.py"}
+
+
+@pytest.mark.parametrize("examples", nightly_between(releases_since("0.4.0")), indirect=True)
+def test_the_tests_of_the_stop_bot(examples):
+    require_packages("ccxt")
+    assert "10 passed" in run(examples / "test_stop_bot.py", runner=["-m", "pytest"]).stdout
+
+
+@pytest.mark.parametrize("examples", nightly_between(releases_since("0.4.0")), indirect=True)
+def test_the_web_program_with_a_store(examples, tmp_path):
+    web = free_addresses(3)
+    options = f"--ports {ports_of(web)} --node-ports {ports_of(free_addresses(3))}"
+    program = [sys.executable, examples / "fastapi_store.py"]
+    with Exchange(tmp_path) as exchange:
+        first, second = (exchange.start(f"{name} {options}", program=program) for name in "ab")
+        exchange.until(lambda: get(web[0], "/settings/colour?value=red", "PUT")[0] == 200, first)
+        exchange.until(lambda: get(web[1], "/settings/colour") == (200, '"red"'), second)
+        exchange.until(lambda: get(web[1], "/leader")[1] in ('"a"', '"b"'), second)
+
+
+def ports_of(addresses):
+    return " ".join(address.partition(":")[2] for address in addresses)

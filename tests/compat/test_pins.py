@@ -8,12 +8,14 @@ import surface_of_code as code
 import surface_of_output as output
 from release_pins import PINS, SECTIONS, breaks, pinned, surface
 
+import git_history
 import matchengine
 from matchengine import compat
 from matchengine.cli.main import app
 from tiers import ci
 
 RELEASES = sorted(PINS.glob("*.tsv"))
+PAGE = git_history.ROOT / "docs" / "releases.md"
 ACCEPTED = {
     # It is taken among the terms; test_old_spellings.py sends such an order.
     "2d6f9aa: matchengine.client.exchange:ExchangeClient.new_order has lost ioc",
@@ -43,7 +45,7 @@ ACCEPTED = {
         for default in defaults
     ),
 }
-OF_PROCESSES = ("output", "slow", "venue")
+OF_PROCESSES = ("output", "slow", "venue", "control")
 
 
 def offered(section, old):
@@ -60,6 +62,17 @@ def test_nothing_of_a_release_is_gone(section):
     new = offered(section, {name for old in promised.values() for name in old})
     found = {f"{release}: {each}" for release, old in promised.items() for each in breaks(old, new)}
     assert not found - ACCEPTED, "\n".join(sorted(found - ACCEPTED))
+
+
+def test_every_release_is_pinned_and_listed():
+    assert {release.stem for release in RELEASES} == set(git_history.RELEASES.values())
+    assert dict(re.findall(r"^\| ([\d.]+) \| `(\w+)` ", PAGE.read_text(), re.MULTILINE)) == git_history.RELEASES
+
+
+def test_the_lists_of_public_modules_agree():
+    assert {*compat._FACADES, *compat._OTHER_PUBLIC_MODULES} == code.PUBLIC
+    promise = re.search(r"of its modules (.*?);", PAGE.read_text())[1]
+    assert {"matchengine", *(f"matchengine.{name}" for name in re.findall(r"`(.*?)`", promise))} == code.PUBLIC
 
 
 @cache

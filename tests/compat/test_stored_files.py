@@ -10,6 +10,8 @@ from exchange_under_test import Exchange, lines_of, must
 from stored_files import STORED, answers, timeless, unpack
 from stored_venue import NEXT, PAST, QUESTIONS, start
 
+from git_history import RELEASES, releases_since
+
 pytestmark = pytest.mark.ci
 
 
@@ -25,11 +27,15 @@ def as_known_to(old, new):
 
 
 def stored_answers():
-    for release in sorted(STORED.glob("*.tar.xz")):
+    """CI opens the oldest and the newest files."""
+    versions = releases_since("0.2.0")
+    for version in versions:
+        marks = [pytest.mark.nightly] if version in versions[1:-1] else []
+        release = STORED / f"{RELEASES[version]}.tar.xz"
         with tarfile.open(release) as packed:
             file = next(member for member in packed if member.name == "answers.json")
             for kind, given in json.load(packed.extractfile(file)).items():
-                yield pytest.param(release, kind, given, id=f"{release.name.partition('.')[0]}-{kind}")
+                yield pytest.param(release, kind, given, id=f"{RELEASES[version]}-{kind}", marks=marks)
 
 
 @pytest.mark.parametrize(("release", "kind", "given"), [*stored_answers()])

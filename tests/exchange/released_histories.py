@@ -12,23 +12,47 @@ from hashlib import sha256
 from random_histories import Batch, Restore, Rise, events
 from random_money import MoneyMarket
 
-from matchengine.exchange.levels import BALANCES
+from matchengine.exchange.levels import BALANCES, FREEZES
 from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.exchange.money_codec import pack_freeze
 
+#: The number of histories, by their first and last level.
+COUNTS = {
+    (0, 0): 3,
+    (1, 1): 5,
+    (2, 2): 8,
+    (3, 3): 8,
+    (4, 4): 8,
+    (5, 5): 8,
+    (6, 6): 24,
+    (0, 6): 8,
+    (7, 7): 24,
+    (6, 7): 8,
+    (8, 8): 24,
+    (7, 8): 8,
+}
 #: (first level, last level, seed)
 HISTORIES = [
     (first, last, 1000 * first + 100 * last + number)
-    for first, last, count in ((0, 0, 3), (1, 1, 5), (2, 2, 8), (3, 3, 8), (4, 4, 8), (5, 5, 8), (6, 6, 24), (0, 6, 8))
+    for (first, last), count in COUNTS.items()
     for number in range(count)
 ]
-HISTORIES += [(first, 7, 1000 * first + 700 + number) for first, count in ((7, 24), (6, 8)) for number in range(count)]
+
+
+class FreezingMarket(MoneyMarket):
+    """Operators also freeze and unfreeze accounts."""
+
+    def aside(self, engine, time):
+        yield from super().aside(engine, time)
+        if engine.level >= FREEZES and self.chance.random() < 0.2:
+            yield pack_freeze(self.pick(self.accounts), is_frozen=self.chance.random() < 0.7), time
 
 
 def digest(build, first, last, seed):
     """The digest of all answers, notices, book updates, phases, snapshots and state hashes of a history."""
     engine, told = build(level=first, is_recorded=True), sha256()
     recorded = []
-    options = {"market_type": partial(MoneyMarket, recorded=recorded)} if last >= BALANCES else {}
+    options = {"market_type": partial(FreezingMarket, recorded=recorded)} if last >= BALANCES else {}
     for event in events(seed, engine, last, **options):
         if isinstance(event, Rise):
             engine.raise_level(event.level)

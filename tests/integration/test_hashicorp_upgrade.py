@@ -7,13 +7,14 @@ from git_history import RELEASES, program_at
 from go_programs import build
 from matchengine.cluster.local import ClusterEngine
 from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
+from tiers import nightly_between
 
 pytestmark = pytest.mark.ci
 
 ORDERS = 50
 
 
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("release", nightly_between(RELEASES))
 async def test_old_and_new_nodes_lead_each_other(tmp_path, tmp_path_factory, go_programs, release):
     old = program_at(RELEASES[release], tmp_path_factory, ".")
     build(old / "build" / "engine", "./cmd/matchengine-hashicorp", module=old / "engines" / "hashicorp")

@@ -37,7 +37,7 @@ from tiers import nightly
 pytestmark = pytest.mark.ci
 
 NEWEST = newest_levels(ExchangeStateMachine())
-LEVELS = {"0.1.0": Levels(), "0.2.0": Levels(3, 6), "0.3.0": Levels(4, 7)}
+LEVELS = {"0.1.0": Levels(), "0.2.0": Levels(3, 6), "0.3.0": Levels(4, 7), "0.4.0": Levels(5, 8)}
 BATCH = 5
 #: Between two batches: orders come in all the while, and leave the machine to the nodes that start.
 PAUSE_S = 0.02
@@ -513,10 +513,11 @@ async def shut_out(cluster, old_program, before):
 @pytest.mark.parametrize(
     ("release", "order"),
     [
+        ("0.4.0", "leader first"),
         ("0.3.0", "leader first"),
-        ("0.2.0", "leader first"),
         ("0.1.0", "leader last"),
-        *nightly([("0.3.0", "leader last"), ("0.2.0", "leader last"), ("0.1.0", "leader first")]),
+        *nightly([("0.4.0", "leader last"), ("0.3.0", "leader last")]),
+        *nightly([("0.2.0", "leader first"), ("0.2.0", "leader last"), ("0.1.0", "leader first")]),
     ],
 )
 async def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(tmp_path, sources_of, release, order):

@@ -1,0 +1,267 @@
+"""What a release stores for the library's users: the key-value store with leases, and a machine with its classes.
+
+Rules of this file.  The stored directories describe the classes of ``Ledger``, so those classes never change.  A lease
+lasts a year at most, so the store is written and opened at fixed times, whatever the day is.
+"""
+
+import asyncio
+import enum
+import json
+import time
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from datetime import UTC, date, datetime
+from decimal import Decimal
+from functools import partial
+from typing import Annotated, Literal, NamedTuple, TypedDict
+from unittest import mock
+from uuid import UUID
+
+import msgspec
+from exchange_under_test import TIMEOUT_S
+
+from matchengine import Machine, MachineError, Node, NodeConfig, RejectedError, migration, query, store
+from matchengine.cluster.processes import free_addresses
+
+HOUR_MS = 3_600_000
+YEAR_MS = 365 * 24 * HOUR_MS
+STORE_WRITTEN = datetime(2200, 1, 1, tzinfo=UTC)
+STORE_OPENED = datetime(2200, 1, 2, tzinfo=UTC)
+
+
+@asynccontextmanager
+async def running(directory, machine, engine="matchengine"):
+    """The only node of a cluster, and its client."""
+    (address,) = free_addresses(1)
+    config = NodeConfig("a", address, directory, bootstrap=not directory.exists(), engine=engine)
+    async with Node(config, machine) as node, node.client(timeout_s=TIMEOUT_S) as client:
+        yield node, client
+
+
+async def outcome(client, command):
+    try:
+        return await client.apply(command)
+    except RejectedError:
+        return "rejected"
+
+
+def as_json(value):
+    return json.loads(msgspec.json.encode(value))
+
+
+# --- the store ---------------------------------------------------------------------------------
+
+
+def clock_from(start):
+    """During the block, this process's clock runs from ``start``."""
+    real_ns = time.time_ns
+    shift_ns = int(start.timestamp()) * 10**9 - real_ns()
+    return mock.patch("time.time_ns", side_effect=lambda: real_ns() + shift_ns)
+
+
+async def fill_store(client, part):
+    """Every kind of command, for keys and locks whose names begin with ``part``; returns the leases by name."""
+    leases = {
+        "long": await client.apply(store.Grant(YEAR_MS)),
+        "short": await client.apply(store.Grant(HOUR_MS)),
+        "revoked": await client.apply(store.Grant(YEAR_MS)),
+        "first": await client.apply(store.Acquire(f"{part}/lock", HOUR_MS, "host-1", "first")),
+        "released": await client.apply(store.Acquire(f"{part}/lock", YEAR_MS, "host-2", "released")),
+        "second": await client.apply(store.Acquire(f"{part}/lock", YEAR_MS, "host-3", "second")),
+        "third": await client.apply(store.Acquire(f"{part}/lock", YEAR_MS, "host-4", "third")),
+    }
+    commands = [
+        *(store.Put(f"{part}/{name}", name, lease=leases[name]) for name in ("long", "short", "revoked")),
+        store.Put(f"{part}/plain", "old", if_revision=0),
+        store.Put(f"{part}/plain", "Grüße", if_value="old", fence=leases["first"]),
+        store.Put(f"{part}/plain", "not written", if_value="old"),
+        *(store.Put(f"{part}/gone/{number}", "") for number in range(3)),
+        store.Delete(f"{part}/gone/0"),
+        store.DeletePrefix(f"{part}/gone/"),
+        store.KeepAlive(leases["long"]),
+        store.Revoke(leases["revoked"]),
+        store.Release(f"{part}/lock", "released"),
+        store.Expire(),
+    ]
+    for command in commands:
+        await client.apply(command)
+    return leases
+
+
+async def write_store(folder):
+    with clock_from(STORE_WRITTEN):
+        async with running(folder / "store", store.Store()) as (node, client):
+            leases = {"snapshot": await fill_store(client, "snapshot")}
+            await node.snapshot()
+            leases["log"] = await fill_store(client, "log")
+    (folder / "leases.json").write_text(json.dumps(leases))
+
+
+async def ask_store(folder):
+    """A day later, the leases of an hour have expired, and the others still keep their keys and their places."""
+    found = {}
+    with clock_from(STORE_OPENED):
+        async with running(folder / "store", store.Store()) as (_, client):
+            await client.apply(store.Expire())
+            found["keys"] = await client.query(store.Store.get_prefix, "")
+            for part, leases in json.loads((folder / "leases.json").read_text()).items():
+                found[f"holder in the {part}"] = await client.query(store.Store.holder, f"{part}/lock")
+                commands = [
+                    *map(store.KeepAlive, leases.values()),
+                    store.Put(f"{part}/late", "", fence=leases["first"]),
+                    store.Put(f"{part}/fenced", "", fence=leases["second"]),
+                    store.Release(f"{part}/lock", "second"),
+                    store.Revoke(leases["long"]),
+                    store.Grant(YEAR_MS),
+                ]
+                found[f"results in the {part}"] = [await outcome(client, command) for command in commands]
+                found[f"next holder in the {part}"] = await client.query(store.Store.holder, f"{part}/lock")
+            found["then keys"] = await client.query(store.Store.get_prefix, "")
+    return found
+
+
+# --- a user's machine, with many kinds of types --------------------------------------------------
+
+
+class Kind(enum.Enum):
+    ASSET = "asset"
+    DEBT = "debt"
+
+
+class Rate(NamedTuple):
+    since: date
+    percent: float
+
+
+class Contact(TypedDict, total=False):
+    mail: str
+
+
+@dataclass
+class Owner:
+    id: UUID
+    contact: Contact
+
+
+class Account(msgspec.Struct, rename="camel", omit_defaults=True):
+    kind: Kind
+    owner: Owner | None = None
+    interest_rates: tuple[Rate, ...] = ()
+    parts: list["Account"] = []
+
+
+class Line(msgspec.Struct, array_like=True):
+    name: str
+    amount: Decimal
+    receipt: bytes = b""
+
+
+class Open(msgspec.Struct, tag=True):
+    name: Annotated[str, msgspec.Meta(min_length=1, max_length=20)]
+    account: Account
+
+
+class Book(msgspec.Struct, tag="book"):
+    line: Line
+    way: Literal["cash", "bank"] = "bank"
+
+
+class Ledger(Machine[Open | Book, Decimal]):
+    """Answers with the sum of all lines."""
+
+    accounts: dict[str, Account] = {}
+    lines: list[Line] = []
+
+    def execute(self, command):
+        if isinstance(command, Open):
+            self.accounts[command.name] = command.account
+        elif command.line.name in self.accounts:
+            self.lines.append(command.line)
+        else:
+            raise RejectedError("no such account")
+        return sum((line.amount for line in self.lines), Decimal(0))
+
+    @query
+    def contents(self) -> tuple[dict[str, Account], list[Line]]:
+        return self.accounts, self.lines
+
+
+class Post(msgspec.Struct, tag=True):
+    """What a later version of the user's program has in the place of ``Book``."""
+
+    line: Line
+
+
+class LedgerWithoutBook(Machine[Open | Post, Decimal]):
+    """It reads the whole snapshot, so only the stored description shows that it would misread the log."""
+
+    accounts: dict[str, Account] = {}
+    lines: list[Line] = []
+
+    def execute(self, command):
+        return Ledger.execute(self, Book(command.line) if isinstance(command, Post) else command)
+
+    @query
+    def contents(self) -> tuple[dict[str, Account], list[Line]]:
+        return self.accounts, self.lines
+
+
+class MigratedLedger(LedgerWithoutBook):
+    @classmethod
+    @migration
+    def from_book(cls, old: Book) -> Post:
+        return Post(old.line)
+
+
+async def fill_ledger(client, name):
+    owner = Owner(UUID(int=7), {"mail": "zoë@example.org"})
+    account = Account(Kind.ASSET, owner, (Rate(date(2020, 2, 29), 1.5),), [Account(Kind.DEBT)])
+    await client.apply(Open(name, account))
+    await client.apply(Book(Line(name, Decimal("10.50"), b"\x00\xff"), "cash"))
+    await client.apply(Book(Line(name, Decimal("-0.25"))))
+    assert await outcome(client, Book(Line("nobody", Decimal(1)))) == "rejected"
+
+
+async def write_ledger(folder, engine):
+    async with running(folder / f"ledger-{engine}", Ledger(), engine) as (node, client):
+        await fill_ledger(client, "snapshot")
+        await node.snapshot()
+        await fill_ledger(client, "log")
+
+
+async def ask_ledger(folder, engine):
+    """Classes that do not fit are refused; the stored classes, and then others with a migration, read everything."""
+    directory = folder / f"ledger-{engine}"
+    line = Line("log", Decimal(100))
+    found = {}
+    try:
+        async with running(directory, LedgerWithoutBook(), engine):
+            found["without a migration"] = "starts"
+    except MachineError:
+        found["without a migration"] = "refused"
+    for machine, command in (Ledger, Book(line)), (MigratedLedger, Post(line)):
+        async with running(directory, machine(), engine) as (_, client):
+            found[f"contents for {machine.__name__}"] = await client.query(machine.contents)
+            found[f"next sum of {machine.__name__}"] = await client.apply(command)
+    return found
+
+
+# --- both --------------------------------------------------------------------------------------
+
+
+def write(folder, engine):
+    asyncio.run(write_ledger(folder, engine))
+    # HashiCorp Raft stamps entries in its own process, whose clock cannot be set.
+    if engine == "matchengine":
+        asyncio.run(write_store(folder))
+
+
+def ask(questions, exchange, **more):
+    return as_json(asyncio.run(questions(exchange.directory, **more))).items()
+
+
+KINDS = {
+    "store with leases": partial(ask, ask_store),
+    "machine with classes": partial(ask, ask_ledger, engine="matchengine"),
+    "machine with classes on hashicorp": partial(ask, ask_ledger, engine="hashicorp"),
+}
