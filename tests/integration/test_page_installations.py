@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -15,6 +16,7 @@ from pathlib import Path
 import pytest
 from tests.docs.page_blocks import ROOT, run_by
 from tests.integration.conftest import until
+from uv import find_uv_bin
 
 pytestmark = pytest.mark.ci
 
@@ -57,10 +59,39 @@ def content_of(address):
 
 
 def test_the_demonstration_runs(reader):
-    demo, shown = run_by(__file__, "README.md")
+    demo, shown, _ = run_by(__file__, "README.md")
     lines = printed(reader, demo.text)
     assert set(re.findall("[a-z]+", shown.text)) <= set(re.findall("[a-z]+", lines))
     assert lines.splitlines()[-1] == shown.text.splitlines()[-1]
+
+
+def test_an_installation_from_git_starts_an_exchange_in_an_empty_folder(reader, tmp_path):
+    *_, install = run_by(__file__, "README.md")
+    checkout = reader["cwd"]
+    printed(reader, "git init -q && git add . && git -c user.name=reader -c user.email=reader@example.org commit -qm x")
+    # The example's ports may be in use here, and its past would take long without the kernel.
+    smaller = "matchengine init class v.toml && sed -i '/^past/d; s/:8080/:0/; /^.venue.$/a port = 0' v.toml"
+    changes = {
+        "https://HOST/matchengine.git": checkout.as_uri(),
+        "--python 3.13": f"--python {sys.executable}",
+        "matchengine up": f"{smaller}\nexec matchengine up v.toml --json",
+    }
+    tools = tmp_path / "tools"
+    tools.mkdir()
+    (tools / "uv").symlink_to(find_uv_bin())
+    environment = reader["env"] | {
+        "PATH": os.pathsep.join((str(tools), reader["env"]["PATH"])),
+        "UV_TOOL_BIN_DIR": str(tools),
+        "UV_CONSTRAINT": str(checkout / "constraints.txt"),
+    }
+    elsewhere = reader | {"cwd": tmp_path, "env": environment}
+    with subprocess.Popen(["bash", "-euc", install.changed(changes).text], **elsewhere, stdout=subprocess.PIPE) as up:
+        try:
+            ready = json.loads(next(line for line in up.stdout if line.startswith("{")))
+            assert content_of(f"http://{ready['web']}/api/v3/ping") == b"{}"
+        finally:
+            up.terminate()
+    assert up.returncode == 0
 
 
 def test_the_notebook_opens(reader):

@@ -163,12 +163,12 @@ def test_the_commands_of_the_readme_start_the_example_and_a_class(tmp_path, monk
         return subprocess.check_output(dry, cwd=ROOT, text=True).splitlines()[-1].split()
 
     assert last_command(MAKE_UP.text) == [".venv/bin/matchengine", "up"]
-    init, make = CLASS.text.splitlines()
+    init, up = CLASS.text.splitlines()
     monkeypatch.chdir(tmp_path)
     assert run_here(*init.split()[1:]).code == 0
-    *command, file = last_command(make)
+    *command, file = up.split()
     venue = read_venue(file)
-    assert command == [".venv/bin/matchengine", "up"]
+    assert command == ["matchengine", "up"]
     assert (venue.up.ranking, venue.up.directory.name) == ("1-30", "class-data")
     assert sum(bool(account.funds) for account in venue.accounts) == 30
 
