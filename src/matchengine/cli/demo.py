@@ -7,7 +7,7 @@ from pathlib import Path
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import Whole
-from matchengine.cli.up import kill_hint, run_venue
+from matchengine.cli.up import run_venue
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine
 from matchengine.replication.config import check_address
@@ -16,6 +16,7 @@ from matchengine.tools.demo.screen import screen
 from matchengine.tools.up.declared import DeclaredVenue
 from matchengine.tools.venue_file.reading import read_venue
 from matchengine.util.printable import json_line
+from matchengine.util.system import kill_line
 
 _VENUE = """
 venue = {{ port = 0, web = {web}, insecure = true, engine = "{engine}" }}
@@ -90,6 +91,6 @@ def _welcome(venue: DeclaredVenue) -> str:
         f"  to trade there: API key {key.key}",
         f"                  secret  {key.secret}",
         "  to see it survive, kill a node; it is started again:",
-        *(f"    {node.id}: {kill_hint(node.pid)}" for node in venue.children[: len(venue.nodes)]),
+        *(f"    {node.id}: {kill_line(node.pid)}" for node in venue.children[: len(venue.nodes)]),
     ]
     return "\n".join(lines)

@@ -29,7 +29,7 @@ from matchengine.tools.venue_file.model import UpSettings, VenueFile
 from matchengine.tools.venue_file.reading import ONE_NATIVE_NODE, read_venue
 from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line, printable
-from matchengine.util.system import command_line
+from matchengine.util.system import command_line, kill_line
 
 #: With more keys, as those of a class, only the operators' are printed.
 _MAX_SHOWN: Final = 5
@@ -133,11 +133,6 @@ def _command(*words: str) -> str:
     return command_line([*_program(), *words])
 
 
-def kill_hint(pid: int) -> str:
-    """How a user kills a process without warning."""
-    return f"kill -9 {pid}  # on Windows: taskkill /F /PID {pid}"
-
-
 def _welcome(venue: DeclaredVenue) -> str:
     file, nodes = venue.file, venue.nodes
     url, *other_urls = web_urls(file.up, venue.web)
@@ -167,5 +162,5 @@ def _welcome(venue: DeclaredVenue) -> str:
         lines.append(f"  {_command('test', 'advance', '--hours', '1', '--file', str(file.path))}")
     if venue.children:
         lines.append("To see it survive, kill node1. It is started again, and no order is lost:")
-        lines.append(f"  {kill_hint(venue.children[0].pid)}")
+        lines.append(f"  {kill_line(venue.children[0].pid)}")
     return "\n".join(map(printable, lines))

@@ -147,10 +147,10 @@ def node_command(
 
 
 def _environment() -> dict[str, str]:
-    """The environment of this process, with this copy of the package on the import path."""
+    """The environment of this process, with this copy of the package on the import path, and a log in UTF-8."""
     package = Path(__file__).resolve().parent.parent.parent
     path = os.pathsep.join(filter(None, (str(package), os.environ.get("PYTHONPATH", ""))))
-    return {**os.environ, "PYTHONPATH": path}
+    return {**os.environ, "PYTHONPATH": path, "PYTHONIOENCODING": "utf-8"}
 
 
 def free_addresses(number: int) -> list[str]:

@@ -322,6 +322,11 @@ def command_line(words: Sequence[str]) -> str:
     return shlex.join(words)
 
 
+def kill_line(pid: int) -> str:
+    """The command that kills a process without warning."""
+    return f"kill -9 {pid}"
+
+
 def export_line(name: str, value: str) -> str:
     """The command that sets an environment variable in the user's shell."""
     return f"export {name}={shlex.quote(value)}"

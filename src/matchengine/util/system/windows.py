@@ -409,7 +409,14 @@ _PLAIN_WORD: Final = re.compile(r"[\w.:/\\=+-]+")
 
 def command_line(words: Sequence[str]) -> str:
     """Double quotes serve in cmd and in PowerShell."""
-    return " ".join(word if _PLAIN_WORD.fullmatch(word) else f'"{word}"' for word in words)
+    line = " ".join(word if _PLAIN_WORD.fullmatch(word) else f'"{word}"' for word in words)
+    # PowerShell takes a line that begins with a quote for a string, so the quote moves behind the program's drive.
+    return re.sub(r'^"(\w:\\)', r'\1"', line)
+
+
+def kill_line(pid: int) -> str:
+    """With its children, because the python.exe of a virtual environment only starts the real one."""
+    return f"taskkill /F /T /PID {pid}"
 
 
 def export_line(name: str, value: str) -> str:
