@@ -9,14 +9,15 @@ import msgspec
 from cyclopts import App, Parameter
 from rich.table import Table
 
-from matchengine.cli.exits import Exit, missing_package
+from matchengine.cli.exits import Exit
 from matchengine.cli.options import Flag, Json, Tls, whole
 from matchengine.cli.show import console
 from matchengine.errors import RefusedError
-from matchengine.replication.auth.directory import CERTIFICATE, TlsDirectory, day, read_credentials
+from matchengine.replication.auth.directory import CERTIFICATE, TlsDirectory, day, issued_directories, read_credentials
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.auth.probe import probe
 from matchengine.replication.config import check_address
+from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line
 
 if TYPE_CHECKING:
@@ -31,10 +32,8 @@ app = App(name="cert", help="Create and check the certificates for `--tls`.", re
 
 
 def _authority() -> ModuleType:
-    try:
+    with needs_extra("tls"):
         from matchengine.replication.auth import authority  # noqa: PLC0415 - optional
-    except ImportError as error:
-        raise missing_package(error, "tls") from error
     return authority
 
 
@@ -136,14 +135,10 @@ def show(directory: Path = _DIRECTORY, /, *, json: Json = False) -> int:
 
     With `--json`, the command prints one object per line. The exit code is 1 if any certificate is unusable.
     """
-    directories = (
-        [directory]
-        if (directory / CERTIFICATE).exists()
-        else [path.parent for path in directory.glob(f"*/{CERTIFICATE}")]
-    )
+    directories = [directory] if (directory / CERTIFICATE).exists() else issued_directories(directory)
     if not directories:
         raise RefusedError(f"{directory} has no certificate")
-    found = [_inspect(each) for each in sorted(directories)]
+    found = [_inspect(each) for each in directories]
     if json:
         for each in found:
             print(json_line(each))

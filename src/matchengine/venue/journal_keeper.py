@@ -7,6 +7,7 @@ directory that tells another history than the state stops the node, and stays as
 from __future__ import annotations
 
 import logging
+import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from operator import gt
@@ -127,7 +128,7 @@ class JournalKeeper(Keeper):
                 if self._mode or self._fs.exists(directory):
                     self._set_mode(mode_file, _OFF)
                 return
-            open_directory(self._fs, directory)
+            open_directory(self._fs, directory, re.compile(re.escape(_OWNER)))
             self.owner = _claim(self._fs, directory, Owner(node_id, cluster_id()))
             self.journal = Journal.open(
                 self._fs, directory, retention=self.retention, memory_bytes=self._memory_bytes, on_damage=_log_damage

@@ -220,7 +220,7 @@ def _compaction_too_far(patch: pytest.MonkeyPatch) -> None:
 def _start_does_not_sync_names(patch: pytest.MonkeyPatch) -> None:
     """What a killed process left is taken for durable."""
 
-    def open_directory(fs: FileSystem, path: Path) -> None:
+    def open_directory(fs: FileSystem, path: Path, _own_name: object) -> None:
         files.make_directory(fs, path)
         for name in fs.listdir(path):
             if name.endswith(".tmp"):

@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from foreign_files import litter
 from matchengine.cli.main import main
 from matchengine.errors import InputError
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
@@ -235,6 +236,13 @@ def test_files_that_were_renamed_compressed_and_saved_again(tmp_path):
     (tmp_path / "abc_Message (1).CSV.gz").write_bytes(gzip.compress(messages.encode("utf-8-sig")))
     (tmp_path / "order book.txt").write_text(BOOKS.replace("\n", ",\n\n").replace("1000", "1e3"), "utf-16")
     assert load_lobster(tmp_path) == load_lobster(write(tmp_path / "day"))
+
+
+def test_copies_and_files_of_other_programs_are_not_taken_for_the_day(tmp_path):
+    directory = write(tmp_path / "day")
+    before = load_lobster(directory)
+    litter(directory)
+    assert load_lobster(directory) == before
 
 
 def test_two_days_in_one_directory_are_refused(tmp_path):

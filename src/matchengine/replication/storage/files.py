@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import stat
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
@@ -312,15 +313,15 @@ def temporary_path(path: Path) -> Path:
     return path.with_name(path.name + TEMPORARY_SUFFIX)
 
 
-def open_directory(fs: FileSystem, path: Path) -> None:
+def open_directory(fs: FileSystem, path: Path, own_name: re.Pattern[str]) -> None:
     """Create ``path`` if necessary, remove unfinished files, and make the names in it durable.
 
     A killed process may have renamed or removed files without syncing the directory.  New data must not depend on names
-    that a power loss could still revert.
+    that a power loss could still revert.  ``own_name`` matches the finished files; those of other programs stay.
     """
     make_directory(fs, path)
     for name in fs.listdir(path):
-        if name.endswith(TEMPORARY_SUFFIX):
+        if name.endswith(TEMPORARY_SUFFIX) and own_name.fullmatch(name.removesuffix(TEMPORARY_SUFFIX)):
             fs.unlink(path / name)
     fs.fsync_dir(path)
 

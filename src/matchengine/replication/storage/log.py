@@ -20,7 +20,7 @@ from matchengine.replication.raft.types import Entry, Index, Term
 from matchengine.replication.storage import frames
 from matchengine.replication.storage.files import FileSystem, Fuse, open_directory
 from matchengine.replication.storage.log_end import LogEnd
-from matchengine.replication.storage.segment import REMEDY, Segment, segment_names
+from matchengine.replication.storage.segment import REMEDY, SEGMENT_NAME, Segment, segment_names
 from matchengine.util.histogram import Histogram
 
 SEGMENT_BYTES = 16 * 1024 * 1024
@@ -90,7 +90,7 @@ class SegmentedLog:
     # --- opening ---
 
     def _load(self) -> list[Segment]:
-        open_directory(self._fs, self._directory)
+        open_directory(self._fs, self._directory, SEGMENT_NAME)
         names = segment_names(self._fs, self._directory)
         segments: list[Segment] = []
         torn: frames.Damage | None = None

@@ -36,7 +36,7 @@ class SnapshotFiles:
         self._lock = Lock()
         self._verified: dict[str, SnapshotMeta | None] = {}
         with fuse.guard(f"opening the snapshots in {directory}"):
-            open_directory(fs, directory)
+            open_directory(fs, directory, _NAME)
             self._names = sorted((name for name in fs.listdir(directory) if _NAME.fullmatch(name)), reverse=True)
         self._sequence = max((int(name.split("-")[2][:10]) for name in self._names), default=0)
 

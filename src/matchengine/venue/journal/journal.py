@@ -104,7 +104,7 @@ class Journal:
         ``on_damage`` is told of each file that cannot be read, on any thread.  Files of other names are left alone.
         """
         journal = cls(memory_bytes)
-        open_directory(fs, path)
+        open_directory(fs, path, _NAME)
         journal._directory = JournalDirectory(fs, path)
         journal._retention = retention or Retention()
         journal._table_bytes = min(table_bytes, journal._retention.step_bytes)
