@@ -1,6 +1,7 @@
 """Write the files of keys, certificates and settings so that a loss of power undoes nothing that has been reported.
 
-A node writes its data through :mod:`replication.storage.files`, whose file system the simulator can replace.
+A node writes its data through :mod:`replication.storage.files`, whose file system the simulator can replace.  Nothing
+is synced in a scratch directory (:mod:`util.scratch`).
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from matchengine.util import system
+from matchengine.util.scratch import is_scratch
 
 
 def replace_file(path: Path, data: bytes, mode: int = 0o600) -> None:
@@ -19,16 +21,18 @@ def replace_file(path: Path, data: bytes, mode: int = 0o600) -> None:
     handle = system.open_file(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
     try:
         with open(handle, "wb") as file:
-            # If root took the file over, a service that reads it would keep the old content.
-            with suppress(FileNotFoundError, PermissionError):
+            # If root took the file over, a service that reads it would keep the old content.  A file system
+            # without owners refuses the call, with one error or another.
+            with suppress(OSError):
                 system.set_owner(handle, path.stat().st_uid)
             file.write(data)
             file.flush()
-            system.sync_file(handle)
+            if not is_scratch(path.parent):
+                system.sync_file(handle)
         system.rename(temporary, path)
     finally:
         temporary.unlink(missing_ok=True)  # it may contain secrets
-    sync_directory(path.parent)
+    _sync_directory(path.parent)
 
 
 def make_directory(directory: Path, mode: int = 0o700) -> None:
@@ -36,11 +40,13 @@ def make_directory(directory: Path, mode: int = 0o700) -> None:
     missing = [each for each in (directory, *directory.parents) if not each.exists()]
     directory.mkdir(mode, parents=True, exist_ok=True)
     for each in missing:
-        sync_directory(each.parent)
+        _sync_directory(each.parent)
 
 
-def sync_directory(directory: Path) -> None:
+def _sync_directory(directory: Path) -> None:
     """Make the names in a directory durable."""
+    if is_scratch(directory):
+        return
     handle = system.open_file(directory, os.O_RDONLY)
     try:
         system.sync_names(handle)
