@@ -17,6 +17,7 @@ from matchengine.gateways.web.signatures import ApiKey
 from matchengine.tools.up.default_file import DEFAULT_VENUE
 from matchengine.tools.up.directory import running_addresses
 from matchengine.tools.up.key_tables import write_key_tables
+from matchengine.tools.up.secret_files import protect_secrets
 from matchengine.tools.venue_file import plan as planning
 from matchengine.tools.venue_file.model import VenueFile
 from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
@@ -96,6 +97,8 @@ def apply(
         file = DEFAULT_VENUE
     venue = read_venue(file)
     keys = keys or (venue.up.keys if venue.up.directory.is_dir() else DEFAULT_WEB_KEYS)
+    if keys == venue.up.keys:
+        protect_secrets(venue.up)  # without a warning, which `up` has given
     plan = run(planning.plan(venue, addresses or _addresses_of(venue), keys, tls))
     if not json:
         _show(plan)

@@ -12,7 +12,7 @@ from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import run, stop_at_eof
 from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Probes, Tls, WebKeys, whole
 from matchengine.gateways.probes import answering_probes
-from matchengine.gateways.web.keys import KeyFile, read_keys
+from matchengine.gateways.web.keys import KeyFile, accept_any_mode, read_keys
 from matchengine.gateways.web.limits import CLIENT_SHARE, DEFAULT_LIMITS, WebLimits
 from matchengine.gateways.web.strict import StrictRules
 from matchengine.replication.client.leader_finder import parse_addresses
@@ -42,6 +42,8 @@ def web(
     max_client_connections: Annotated[int, whole(1, 1000)] = DEFAULT_LIMITS.max_client_connections,
     probes: Probes = "",
     until_eof: Annotated[bool, Parameter(negative="")] = False,
+    # Only for `up`, which has found that the file system has fixed modes, and has warned of it.
+    keys_of_any_mode: Annotated[bool, Parameter(negative="", show=False)] = False,
     log: LogForm = "text",
     log_level: Literal["debug", "info", "warning", "error"] = "info",
 ) -> int:
@@ -98,6 +100,8 @@ def web(
     rules = _strict_rules(strict) if strict else None
     certificate = certificate_in(https) if https else None
     log_to_stderr(log_level, log)
+    if keys_of_any_mode:
+        accept_any_mode(keys)
     read_keys(keys)
     if until_eof:
         stop_at_eof()

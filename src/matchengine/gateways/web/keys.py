@@ -36,6 +36,8 @@ _KEY: Final = re.compile(r"[!-~]{1,256}")
 _REVOKED: Final = "revoked"
 #: The files beside the key file have no secrets, and a gateway has to read them also if root has made them.
 BESIDE_MODE: Final = 0o644
+#: See :func:`accept_any_mode`.
+_OF_ANY_MODE: Final[set[Path]] = set()
 
 
 class _Head(msgspec.Struct):
@@ -133,7 +135,13 @@ class KeyFile:
             self._version = version
 
 
-def _is_private(status: os.stat_result) -> bool:
+def accept_any_mode(path: Path) -> None:
+    """Let this process read the key file of a venue whose file system has fixed modes.  The user has been warned."""
+    _OF_ANY_MODE.add(path.resolve())
+
+
+def is_private(status: os.stat_result) -> bool:
+    """Whether the mode of a file keeps other users out, on a system that has modes."""
     if not system.HAS_FILE_MODES:
         return True
     # Kubernetes can hand a secret to a user other than root only through a group.
@@ -144,8 +152,11 @@ def read_keys(path: Path) -> list[ApiKey]:
     """All keys of a file, which may be missing.  RefusedError if others may read it, or if it has another form."""
     try:
         with path.open("rb") as file:
-            if not _is_private(os.fstat(file.fileno())):
-                raise RefusedError(f"{path}: others may read the secrets; run chmod 600 {path}")
+            if not is_private(os.fstat(file.fileno())) and path.resolve() not in _OF_ANY_MODE:
+                raise RefusedError(
+                    f"{path}: others may read the secrets; run chmod 600 {path}, "
+                    "or if that changes nothing, move the file to a file system that keeps modes"
+                )
             text = decode_text(file.read())
         version = max((each.version for each in msgspec.json.decode(text, type=list[_Head])), default=1)
         if version > _VERSION:

@@ -20,6 +20,7 @@ from matchengine.tools.up.key_tables import write_key_tables
 from matchengine.tools.up.network import prepare_certificate
 from matchengine.tools.up.past import found_in_the_past
 from matchengine.tools.up.recording import read_recorded_flow
+from matchengine.tools.up.secret_files import protect_secrets
 from matchengine.tools.venue_file.model import CandleFlow, RecordedFlow, SimulatedFlow, VenueFile
 from matchengine.tools.venue_file.plan import apply, keys_of, plan
 from matchengine.v1 import exchange_pb2 as pb
@@ -31,6 +32,13 @@ class DeclaredVenue:
 
     def __init__(self, file: VenueFile, addresses: VenueAddresses, on_event: OnEvent) -> None:
         prepare_certificate(file.up)
+        self._has_private_files = protect_secrets(file.up)
+        if not self._has_private_files:
+            text = (
+                f"{file.up.directory}: other users of this machine may read the API secrets there, because chmod 600 "
+                "has no effect; for keys that matter, choose a directory on a file system that keeps modes"
+            )
+            on_event(VenueEvent("warning", text))
         self.file = file
         self.directory = file.up.directory
         self.nodes, self.web, self.fix = addresses.nodes, addresses.web, addresses.fix

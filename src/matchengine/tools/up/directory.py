@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Final
@@ -22,6 +22,7 @@ from matchengine.util.bind_errors import reserve
 from matchengine.util.durable_files import make_directory, replace_file
 
 _POLL_S: Final = 0.1
+OWN_LOCK: Final = "up.lock"
 _CHILDREN_LOCK: Final = "children.lock"
 _ADDRESSES: Final = "addresses.json"
 
@@ -41,7 +42,7 @@ async def locked(file: VenueFile, on_event: OnEvent) -> AsyncIterator[int]:
     The children of an ``up`` that was killed need a moment to stop.  Until then they hold that second lock.
     """
     make_directory(directory := file.up.directory)
-    with (directory / "up.lock").open("a") as own, (directory / _CHILDREN_LOCK).open("a") as children:
+    with (directory / OWN_LOCK).open("a") as own, (directory / _CHILDREN_LOCK).open("a") as children:
         if not system.try_lock(own.fileno()):
             remedy = f"stop it, or edit {file.path} and run `matchengine apply {file.path}`"
             raise RefusedError(f"{directory}: another `matchengine up` runs there; {remedy}")
@@ -60,7 +61,7 @@ def running_addresses(directory: Path) -> VenueAddresses | None:
     return None
 
 
-def settle_addresses(file: VenueFile, find_free: Callable[[int], list[str]] = free_addresses) -> VenueAddresses:
+def settle_addresses(file: VenueFile) -> VenueAddresses:
     """The addresses of this start, where port 0 is the port of the last one, or a free one.
 
     ValueError if the cluster was founded with other nodes, and RefusedError if an address cannot be bound.
@@ -72,15 +73,15 @@ def settle_addresses(file: VenueFile, find_free: Callable[[int], list[str]] = fr
         before = msgspec.json.decode(path.read_bytes(), type=VenueAddresses)
     nodes = [f"127.0.0.1:{settings.port + number}" for number in range(settings.nodes)]
     if not settings.port:
-        nodes = before.nodes or find_free(settings.nodes)
+        nodes = before.nodes or free_addresses(settings.nodes)
     if before.nodes and (nodes != before.nodes or len(nodes) != settings.nodes):
         raise ValueError(
             f"venue: nodes = {settings.nodes} and port = {settings.port} do not fit the cluster in "
             f"{settings.directory}, which has {', '.join(before.nodes)}; change them back, or remove that directory"
         )
     _check_engine(settings)
-    fix = _with_port(settings.fix, before.fix, find_free) if file.sessions else ""
-    chosen = VenueAddresses(nodes, _with_port(settings.web, before.web, find_free), fix)
+    fix = _with_port(settings.fix, before.fix) if file.sessions else ""
+    chosen = VenueAddresses(nodes, _with_port(settings.web, before.web), fix)
     fields = {f"venue.port (node{number})": address for number, address in enumerate(nodes, 1)}
     fields |= {"venue.web": chosen.web, "venue.fix": chosen.fix}
     try:
@@ -106,7 +107,7 @@ def _check_engine(settings: UpSettings) -> None:
                 )
 
 
-def _with_port(address: str, before: str, find_free: Callable[[int], list[str]]) -> str:
+def _with_port(address: str, before: str) -> str:
     """Port 0 becomes the port of the last start if that is still free, because bots may have it in their settings."""
     host, _, port = address.rpartition(":")
     if port != "0":
@@ -115,4 +116,4 @@ def _with_port(address: str, before: str, find_free: Callable[[int], list[str]])
         same = f"{host}:{before.rpartition(':')[2]}"
         with suppress(OSError), reserve({"": same}):
             return same
-    return f"{host}:{find_free(1)[0].rpartition(':')[2]}"
+    return f"{host}:{free_addresses(1)[0].rpartition(':')[2]}"

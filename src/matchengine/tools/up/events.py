@@ -11,10 +11,10 @@ import msgspec
 class VenueEvent(msgspec.Struct, frozen=True, omit_defaults=True):
     """``starting`` tells how far the start is, and ``flow`` what has become of an order flow.
 
-    ``restarted`` has the name of a ``process`` and its new ``pid``.
+    A ``warning`` comes during the start.  ``restarted`` has the name of a ``process`` and its new ``pid``.
     """
 
-    event: Literal["starting", "restarted", "flow"]
+    event: Literal["starting", "warning", "restarted", "flow"]
     text: str
     process: str = ""
     pid: int = 0

@@ -85,6 +85,8 @@ class RunningVenue(DeclaredVenue):
                 command = [*PROGRAM, name, *(f"--{option}={value}" for option, value in options.items() if value)]
                 # Without a certificate for the nodes, whichever the environment names for another cluster.
                 command += ["--tls", "", "--until-eof", *["--insecure"] * up.insecure]
+                if name == "web" and not self._has_private_files:
+                    command.append("--keys-of-any-mode")
                 yield address, ChildProcess(name, command, self.directory / f"{name}.log")
 
     async def start(self, lock: int) -> None:
