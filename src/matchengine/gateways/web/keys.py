@@ -214,7 +214,7 @@ def remove_key(path: Path, name: str) -> ApiKey:
 def revoked_keys(path: Path) -> list[str]:
     """The API keys that were removed from the key file at ``path``."""
     try:
-        return beside(path, _REVOKED).read_text().split()
+        return beside(path, _REVOKED).read_text(encoding="utf-8").split()
     except FileNotFoundError:
         return []
 

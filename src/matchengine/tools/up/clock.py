@@ -220,7 +220,7 @@ class ExchangeTimer:
 def stored_time_ns(directory: Path) -> int:
     """What :class:`StoredTime` has left in the directory of a venue; 0 if no test venue has its data there."""
     with suppress(FileNotFoundError):
-        return int((directory / _FILE).read_text()) if is_used(directory / "node1") else 0
+        return int((directory / _FILE).read_text(encoding="utf-8")) if is_used(directory / "node1") else 0
     return 0
 
 

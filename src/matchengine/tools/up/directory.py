@@ -42,7 +42,7 @@ async def locked(file: VenueFile, on_event: OnEvent) -> AsyncIterator[int]:
     The children of an ``up`` that was killed need a moment to stop.  Until then they hold that second lock.
     """
     make_directory(directory := file.up.directory)
-    with (directory / OWN_LOCK).open("a") as own, (directory / _CHILDREN_LOCK).open("a") as children:
+    with (directory / OWN_LOCK).open("ab") as own, (directory / _CHILDREN_LOCK).open("ab") as children:
         if not system.try_lock(own.fileno()):
             remedy = f"stop it, or edit {file.path} and run `matchengine apply {file.path}`"
             raise RefusedError(f"{directory}: another `matchengine up` runs there; {remedy}")
@@ -55,7 +55,7 @@ async def locked(file: VenueFile, on_event: OnEvent) -> AsyncIterator[int]:
 
 def running_addresses(directory: Path) -> VenueAddresses | None:
     """Those of the venue that runs in a directory.  When none does, another venue may have its ports."""
-    with suppress(FileNotFoundError), (directory / _CHILDREN_LOCK).open() as children:
+    with suppress(FileNotFoundError), (directory / _CHILDREN_LOCK).open("rb") as children:
         if not system.try_lock(children.fileno()):
             return msgspec.json.decode((directory / _ADDRESSES).read_bytes(), type=VenueAddresses)
     return None
