@@ -58,3 +58,22 @@ def test_the_version_says_how_the_kernel_was_built(is_compiled, text, monkeypatc
     monkeypatch.setattr(kernel_build, "IS_COMPILED", is_compiled)
     main(["--version"])
     assert capsys.readouterr().out.startswith(f"{__version__} (kernel: {text}")
+
+
+REPLAY = "replay no-such-file --format flash --nodes 0"
+
+
+@pytest.mark.parametrize(
+    ("command", "is_compiled", "times"),
+    [
+        (REPLAY, True, 0),
+        (REPLAY, False, 1),
+        pytest.param("demo --seconds 2 --rate 50", False, 1, marks=pytest.mark.ci),
+    ],
+)
+def test_a_command_says_once_that_it_has_the_slow_book(command, is_compiled, times, monkeypatch, capsys):
+    monkeypatch.setattr(kernel_build, "IS_COMPILED", is_compiled)
+    main(command.split())
+    said = capsys.readouterr()
+    assert said.err.count("slow order book") == times
+    assert "slow order book" not in said.out

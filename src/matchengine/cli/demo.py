@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from matchengine.cli.exits import Exit, complain
+from matchengine.cli.kernel_build import check_kernel
 from matchengine.cli.loop import run
 from matchengine.cli.options import Whole
 from matchengine.cli.up import run_venue
@@ -78,6 +79,7 @@ def demo(
             file.write_text(_VENUE.format(web=json_line(web), seed=seed % 2**63, engine=engine), encoding="utf-8")
             run_venue(read_venue(file), _welcome)
         return Exit.OK
+    check_kernel()
     print("starting three nodes ...", flush=True)
     result = run(run_demo(seconds, seed, rate, screen(), work_dir, engine))
     print(result.text(), flush=True)

@@ -13,7 +13,7 @@ from typing import Annotated, Final
 from cyclopts import Parameter
 
 from matchengine.cli.exits import Exit, complain
-from matchengine.cli.kernel_build import require_fresh
+from matchengine.cli.kernel_build import check_kernel
 from matchengine.cli.loop import run
 from matchengine.cli.options import Json, whole
 from matchengine.cluster.processes import free_addresses
@@ -108,7 +108,7 @@ def drill(
         grace_s=grace,
         work_dir=work_dir,
     )
-    require_fresh()
+    check_kernel()
     complain(f"drill with seed {settings.seed}")
     report = run(run_drill(file, settings, complain))
     print(json_line(report) if json else report.text())

@@ -4,11 +4,16 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from matchengine.cli.exits import complain
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.matching_engine import IS_COMPILED
 
 #: Exists in a source checkout only.
 _SETUP = Path(__file__).parents[3] / "setup.py"
+_SLOW_BOOK = (
+    "this installation has no compiled kernel, so it uses the slow order book, which gives the same results;"
+    " for more speed, install a compiled wheel, or install again with gcc or clang and Python's headers"
+)
 
 
 def describe() -> str:
@@ -30,3 +35,13 @@ def require_fresh() -> None:
     """Raise MatchEngineError if :func:`is_stale`."""
     if is_stale():
         raise MatchEngineError("the compiled kernel is older than its source; run make kernel")
+
+
+def check_kernel() -> None:
+    """Refuse a stale kernel, and say if there is none.  Installers hide what the build has said.
+
+    A command that runs an exchange calls this once.  A node has the same fact in its log instead.
+    """
+    require_fresh()
+    if not IS_COMPILED:
+        complain(_SLOW_BOOK)

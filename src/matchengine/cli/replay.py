@@ -8,7 +8,7 @@ from typing import Annotated
 from cyclopts import Parameter
 
 from matchengine.cli.exits import Exit, complain
-from matchengine.cli.kernel_build import require_fresh
+from matchengine.cli.kernel_build import check_kernel
 from matchengine.cli.loop import run
 from matchengine.cli.options import Whole
 from matchengine.cluster.local import ClusterEngine
@@ -74,7 +74,7 @@ def replay(
         Ignore this column of the order table, without an error or a warning. Can be repeated.
 
     """
-    require_fresh()
+    check_kernel()
     path = Path(expand_home(path))
     try:
         kills = _fractions(kill_leader_at)

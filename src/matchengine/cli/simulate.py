@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from matchengine.cli.exits import Exit
-from matchengine.cli.kernel_build import require_fresh
+from matchengine.cli.kernel_build import check_kernel
 from matchengine.cli.options import Json, Whole
 from matchengine.testing.simulator.campaign import Campaign, campaign
 from matchengine.testing.simulator.faults import ALL, Fault
@@ -70,7 +70,7 @@ def simulate(
         Print one JSON object.
 
     """
-    require_fresh()
+    check_kernel()
     if not 0 <= nodes <= 9:
         raise ValueError(f"nodes: {nodes} is not from 0 to 9")
     if not 0 < seconds <= _LONGEST_S:
