@@ -12,7 +12,7 @@ from typing import Annotated, Final
 
 from cyclopts import Parameter
 
-from matchengine.cli.exits import Exit, complain, missing_package
+from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run, stop_at_eof
 from matchengine.cli.options import Json, Whole
 from matchengine.cluster.local import ClusterEngine, require_engine
@@ -23,6 +23,7 @@ from matchengine.tools.chaos.run import Options, run_chaos
 from matchengine.tools.chaos.sandbox import run_inside, what_is_missing
 from matchengine.tools.chaos.schedule import LANES, lanes_named
 from matchengine.util import system
+from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line
 
 _HIDDEN = Parameter(negative="", show=False)
@@ -150,10 +151,8 @@ def _require_kafka(libraries: Path) -> None:
         raise ValueError(f"--kafka {libraries} has no kafka_*.jar; give Apache Kafka's libs directory")
     if shutil.which("java") is None:
         raise ClusterError("--kafka needs Java 17 or newer (Debian: default-jre-headless)")
-    try:
+    with needs_extra("kafka"):
         import_module("confluent_kafka")
-    except ModuleNotFoundError as error:
-        raise missing_package(error, "kafka") from error
 
 
 def _same_command(options: Options, engine: str, faults: str, *, json: bool) -> list[str]:

@@ -9,12 +9,10 @@ from __future__ import annotations
 import contextlib
 import io
 import os
-import shlex
 import sys
 from collections.abc import Callable
 from enum import IntEnum
 from functools import wraps
-from importlib import metadata
 from typing import Final, ParamSpec, TextIO
 
 from matchengine.errors import MatchEngineError, RefusedError
@@ -113,15 +111,6 @@ def announce(text: str) -> None:
     except OSError as error:
         _discard(sys.stdout)
         complain(f"standard output: {error.strerror}; continuing without it")
-
-
-def missing_package(error: ImportError, extra: str) -> MatchEngineError:
-    """The error for an optional package that is missing, with the command that installs its ``extra``."""
-    requirements = (each.partition(";") for each in metadata.requires("matchengine") or ())
-    packages = [package for package, _, marker in requirements if f'"{extra}"' in marker]
-    # With this interpreter, because `make install` and pipx hide theirs from PATH.
-    command = shlex.join([sys.executable, "-m", "pip", "install", *packages])
-    return MatchEngineError(f"the package {error.name} is missing; this installs the extra {extra}: {command}")
 
 
 def _discard(stream: TextIO) -> None:

@@ -57,11 +57,11 @@ class OwnBroker(ChildProcess):
         }
         directory.mkdir()
         file = directory / "server.properties"
-        file.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
+        file.write_text("".join(f"{name}={value}\n" for name, value in settings.items()), encoding="utf-8")
         java = [*_JAVA, f"-Djava.io.tmpdir={directory}", "-cp", f"{libraries}/*"]
         cluster = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
         command = [*java, "kafka.tools.StorageTool", "format", f"--cluster-id={cluster}", f"--config={file}"]
-        made = subprocess.run(command, capture_output=True, text=True, check=False)
+        made = subprocess.run(command, capture_output=True, text=True, check=False, encoding="utf-8", errors="replace")
         if made.returncode:
             raise ClusterError(f"the Kafka in {libraries} cannot format {directory}: {made.stderr.strip()[-2000:]}")
         super().__init__("Kafka", [*_WITH_PARENT, *java, "kafka.Kafka", str(file)], directory / "log")

@@ -48,7 +48,9 @@ class OwnServer(ChildProcess):
         # Unlike the default, this kind of shared memory leaves nothing in /dev/shm.
         settings = ["-c", "dynamic_shared_memory_type=mmap", "-c", "listen_addresses=", "-p", "5432"]
         initdb = [*user, str(programs / "initdb"), *data, *options]
-        made = subprocess.run(initdb, capture_output=True, text=True, check=False, cwd=_DIRECTORY)
+        made = subprocess.run(
+            initdb, capture_output=True, text=True, check=False, cwd=_DIRECTORY, encoding="utf-8", errors="replace"
+        )
         if made.returncode:
             raise ClusterError(f"{programs / 'initdb'}: {made.stderr.strip()}")
         super().__init__("postgres", [*user, str(programs / "postgres"), *data, "-k", str(_DIRECTORY), *settings], log)

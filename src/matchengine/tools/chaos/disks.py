@@ -71,7 +71,7 @@ class SmallDisk:
     def _mount_memory(self) -> str:
         self._image.unlink(missing_ok=True)
         words = ["mount", "-t", "tmpfs", "-o", f"size={SIZE_BYTES}", "mech-disk", str(self.place)]
-        done = subprocess.run(words, capture_output=True, text=True, check=False)
+        done = subprocess.run(words, capture_output=True, text=True, check=False, encoding="utf-8", errors="replace")
         if done.returncode:
             raise ClusterError(f"{' '.join(words)}: {done.stderr.strip()}")
         return "memory (no loop device here)"

@@ -188,6 +188,8 @@ def _batch(namespace: str, lines: Sequence[str]) -> None:
 
 
 def _run(*words: str, text: str = "") -> None:
-    done = subprocess.run(words, input=text, capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        words, input=text, capture_output=True, text=True, check=False, encoding="utf-8", errors="replace"
+    )
     if done.returncode:
         raise ClusterError(f"{' '.join(words)}: {text}{done.stderr.strip()}")

@@ -35,7 +35,13 @@ def what_is_missing() -> str:
     if absent:
         return f"not installed: {', '.join(absent)} (Debian: iproute2, util-linux)"
     probe = subprocess.run(
-        [*_UNSHARE, "sh", "-c", _PROBE], capture_output=True, text=True, timeout=_PROBE_S, check=False
+        [*_UNSHARE, "sh", "-c", _PROBE],
+        capture_output=True,
+        text=True,
+        timeout=_PROBE_S,
+        check=False,
+        encoding="utf-8",
+        errors="replace",
     )
     if probe.returncode:
         return f"namespaces, veth pairs, bridges or TAP devices are not available: {probe.stderr.strip()[:200]}"

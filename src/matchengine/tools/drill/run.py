@@ -31,6 +31,7 @@ from matchengine.tools.faults.traffic import UNDER_WAY_S
 from matchengine.tools.up.running import open_venue
 from matchengine.tools.venue_file.model import VenueFile
 from matchengine.util import system
+from matchengine.util.scratch import scratch_path
 from matchengine.venue.client.exchange import ExchangeReader
 
 _STDERR: Final = 2
@@ -58,7 +59,8 @@ async def run_drill(file: VenueFile, settings: DrillSettings, on_progress: Calla
     interference = Interference(UNDER_WAY_S)
     faults = [FaultOutcome(fault) for fault in plan_faults(settings.seed, settings.kinds)]
     with listen(settings.listen) as listening, work_directory(settings.work_dir) as directory:
-        up = replace(file.up, directory=directory, port=0, web="127.0.0.1:0", fix="", https=None, insecure=False)
+        market = scratch_path(directory / "market")
+        up = replace(file.up, directory=market, port=0, web="127.0.0.1:0", fix="", https=None, insecure=False)
         async with open_venue(replace(file, up=up), lambda event: on_progress(event.text)) as venue:
             key, interrupted = venue.keys[settings.account], _interruption()
             variables = {

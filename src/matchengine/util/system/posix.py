@@ -104,11 +104,6 @@ def remove(path: Path) -> None:
     os.unlink(path)
 
 
-def link(source: Path, target: Path) -> None:
-    """Make the content of ``source`` readable as ``target``.  Renaming or removing ``target`` leaves ``source``."""
-    target.symlink_to(source.resolve())
-
-
 def set_owner(handle: int, user: int) -> None:
     """Give an open file to the user with this id."""
     os.fchown(handle, user, -1)

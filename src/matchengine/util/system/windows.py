@@ -148,14 +148,6 @@ def _when_not_busy(call: Callable[[], object]) -> None:
             return
 
 
-def link(source: Path, target: Path) -> None:
-    """A symbolic link needs a privilege, and a hard link needs both names on one NTFS volume."""
-    try:
-        target.hardlink_to(source)
-    except OSError:
-        shutil.copyfile(source, target)
-
-
 def set_owner(handle: int, user: int) -> None:
     """The directory's access control list decides who may read the file, whoever owns it."""
 
