@@ -52,8 +52,10 @@ def test_the_word_tracker_and_its_hammer(examples, tmp_path):
     assert set(told) <= {"words.py", "hammer.py"}
 
 
-@pytest.mark.parametrize("examples", nightly_between(releases_since("0.4.0")), indirect=True)
+@pytest.mark.nightly
+@pytest.mark.parametrize("examples", releases_since("0.4.0"), indirect=True)
 def test_the_tests_of_the_stop_bot(examples):
+    """CI runs today's version of these tests, in test_pytest_plugin.py."""
     require_packages("ccxt")
     assert "10 passed" in run(examples / "test_stop_bot.py", runner=["-m", "pytest"]).stdout
 
