@@ -6,7 +6,6 @@ Rules of this file.  No message has the URL, or a part of it that could be a pas
 from __future__ import annotations
 
 import asyncio
-import os
 import re
 import socket
 import time
@@ -107,7 +106,7 @@ async def _watch(
                 on_wait(TargetAwayError(f"PostgreSQL: no response for {_SILENCE_S:g} s"))
     except TargetAwayError as error:
         # Cancelling the statement would wait for the server as well.
-        with suppress(OSError, psycopg.Error), socket.socket(fileno=os.dup(connection.fileno())) as duplicate:
+        with suppress(OSError, psycopg.Error), socket.socket(fileno=socket.dup(connection.fileno())) as duplicate:
             duplicate.shutdown(socket.SHUT_RDWR)
         return error
 
