@@ -13,10 +13,6 @@ EXTRAS ?= web
 TESTS ?=
 PARTS ?=
 BESIDE ?=
-# All other versions in PATH that can compile the kernel. A version manager also has commands for those that it does not run.
-PYTHONS ?= $(shell for python in $$(compgen -c python3. | grep -xE 'python3\.(1[1-9]|[2-9][0-9])' | sort -u); do \
-	[[ $$python != "python$$($(BIN)/python -c 'import sysconfig; print(sysconfig.get_python_version())')" ]] \
-	&& $$python -c 'import sysconfig; open(sysconfig.get_path("include") + "/Python.h")' 2>/dev/null && echo $$python || true; done)
 WORKERS ?= $(shell getconf _NPROCESSORS_ONLN)
 SEEDS ?= 2000
 FUZZ_SECONDS ?= 2
@@ -124,9 +120,10 @@ test-ci test-nightly: $(COMPILED)
 	$(PYTEST) -m "$(SELECTION)" --durations=5 $(CHAOS_RUNS) $(TESTS); \
 	exit $${failed:-0}
 
-nightly: $(COMPILED) ## Run fresh seeds, long chaos, more old versions and trading programs; needs root
+nightly: $(COMPILED) ## Run fresh seeds, long chaos, more old versions, trading programs and other platforms; needs root
 	tests/install.sh system
 	tests/install.sh clients go java nginx nautilus hummingbot node-binance xchange
+	tests/install.sh wine qemu
 	$(MAKE) -j1 --keep-going sim test-nightly hostile fuzz chaos
 
 sim: $(COMPILED)
@@ -150,7 +147,9 @@ mutants: $(COMPILED)
 check: $(COMPILED) check-proto ## Check format, lint, types, imports and generated code
 	$(BIN)/ruff format --check
 	$(BIN)/ruff check
-	$(BIN)/mypy
+	$(BIN)/mypy --platform linux
+	$(BIN)/mypy --platform win32 --cache-dir .mypy_cache/win32
+	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
 	$(BIN)/lint-imports
 
 check-proto: $(STAMP)
@@ -191,18 +190,13 @@ bench: $(COMPILED) $(if $(shell command -v go),engine) ## Measure the main figur
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile matplotlib
 	$(BIN)/python -m benchmarks $(PARTS) $(if $(BESIDE),--beside $(BESIDE))
 
-# The compiled wheel has the kernel that is compiled already, for the Python of .venv. Every other Python in PYTHONS
-# compiles it for itself. Where Go is present, these wheels have the program of --engine hashicorp as well.
+# The compiled wheel has the kernel that is compiled already, and where Go is present the program of --engine hashicorp.
 wheel: $(COMPILED)
 	rm -rf dist && mkdir -p build
 	MATCHENGINE_COMPILE=0 $(BIN)/python -c "from setuptools.build_meta import build_sdist; build_sdist('dist')" &>build/sdist.txt
 	MATCHENGINE_COMPILE=0 $(BIN)/python -m pip wheel --quiet --no-build-isolation --no-deps --wheel-dir dist .
 	MATCHENGINE_COMPILE=copy $(BIN)/python -m pip wheel --quiet --no-build-isolation --no-deps --wheel-dir dist .
-	for python in $(PYTHONS); do \
-		MATCHENGINE_COMPILE=1 $(BIN)/python -m pip --python "$$(command -v "$$python")" wheel $(PIP_FLAGS) \
-			--no-deps --wheel-dir dist .; \
-	done
-	PATH="$(subst $() ,,$(addsuffix :,$(filter /%,$(dir $(PYTHONS)))))$$PATH" $(BIN)/python tests/house/try_packages.py dist/*
+	$(BIN)/python tests/house/try_packages.py dist/*
 
 lowest: $(COMPILED)
 	$(BIN)/python tests/house/try_lowest.py

@@ -1,11 +1,13 @@
 """Compiles every ``.pyx`` file with Cython, and the program of the engine ``hashicorp``.
 
-If one cannot be compiled (no C compiler, no Python headers), the build continues, and plain Python runs in its place,
-which is slower.  ``MATCHENGINE_COMPILE=0`` skips the compilation, ``MATCHENGINE_COMPILE=1`` makes a failure end the
-build, and ``MATCHENGINE_COMPILE=copy`` takes the modules that ``make kernel`` has compiled.
+The modules use only the limited API of Python 3.11, so one wheel serves its Python and all newer ones.
 
-The program is built where Go is present, except with ``MATCHENGINE_COMPILE=0`` and for an editable installation.  Every
-wheel has its sources, so that it can be built later.
+Without a compiler that can build them, the build continues, and plain Python runs in their place, which is slower.
+``MATCHENGINE_COMPILE=0`` skips the compilation, ``MATCHENGINE_COMPILE=1`` makes a failure end the build, and
+``MATCHENGINE_COMPILE=copy`` takes the modules that ``make kernel`` has compiled.
+
+The program is built where Go is present, except on Windows, with ``MATCHENGINE_COMPILE=0`` and for an editable
+installation.  Every wheel has its sources, so that it can be built later.
 """
 
 from __future__ import annotations
@@ -17,21 +19,33 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from importlib.util import find_spec
 from pathlib import Path
-from sysconfig import get_config_var
 
 from setuptools import Distribution, Extension, setup
 from setuptools.command.build_ext import build_ext
 from setuptools.command.build_py import build_py
+from setuptools.errors import BaseError, CCompilerError
 
 SOURCES = sorted(Path("src").rglob("*.pyx"))
 COMPILE = os.environ.get("MATCHENGINE_COMPILE", "")
+IS_WINDOWS = sys.platform == "win32"
 USER_FLAGS = shlex.split(os.environ.get("CFLAGS", ""))
 #: Hash codes rely on overflows that wrap around, and records are read through pointers of several types.  The last
 #: flags count, so those of the user are repeated.
 FLAGS = ["-O2", "-g0", "-fwrapv", "-fno-strict-aliasing", "-Wno-unused-function", *USER_FLAGS]
 #: A directive in a ``.pyx`` file does not hold for the ``.pxd`` files that it imports.
 DIRECTIVES = {"language_level": 3, "cdivision": True}
+#: Python 3.11.
+LIMITED_API = "0x030B0000"
+#: None is the compiler that built Python.  On Windows that is MSVC, which cannot compile the kernel.
+COMPILER = "mingw32" if IS_WINDOWS else None
+#: What the modules need: Python's headers and objects, and the extensions to C of gcc and clang on 64-bit machines.
+PROBE = """
+#include <Python.h>
+unsigned __int128 wide;
+PyMODINIT_FUNC PyInit_probe(void) { return __builtin_clzll(wide) ? Py_True : Py_False; }
+"""
 
 ENGINE_MODULE = Path("engines/hashicorp")
 ENGINE = "matchengine-hashicorp"
@@ -45,40 +59,58 @@ The source code of each is available under the licence shown, also where that is
 """
 
 
-def extensions(directory: str) -> list[Extension]:
-    """All modules, translated to C in ``directory``."""
+def extensions() -> list[Extension]:
+    """The modules that this build makes: all or none."""
     if COMPILE == "0":
         return []
-    if COMPILE == "copy":
-        return [Extension(module_name(path), [str(compiled(path))]) for path in SOURCES]
-    try:
-        from Cython.Build import cythonize  # noqa: PLC0415 - it may be missing
-    except ImportError as error:
-        give_up(error)
+    if COMPILE != "copy" and (obstacle := obstacle_to_compiling()):
+        give_up(obstacle)
         return []
-    modules = [
-        Extension(module_name(path), [str(path)], include_dirs=[str(path.parent)], extra_compile_args=FLAGS)
-        for path in SOURCES
-    ]
-    translated = cythonize(
-        modules, include_path=["src"], build_dir=directory, compiler_directives=DIRECTIVES, quiet=True
+    return [extension(module_name(source), source, is_optional=not COMPILE) for source in SOURCES]
+
+
+def extension(name: str, source: Path, *, is_optional: bool) -> Extension:
+    """One module, with the options of its compiler and its linker."""
+    module = Extension(
+        name,
+        [str(source)],
+        include_dirs=[str(source.parent)],
+        define_macros=[("Py_LIMITED_API", LIMITED_API)],
+        extra_compile_args=FLAGS,
+        py_limited_api=True,
+        optional=is_optional,
     )
-    for extension in translated:
-        extension.optional = COMPILE != "1"
-    return translated
+    if IS_WINDOWS:
+        # The headers of Python 3.11 define this for MSVC only.
+        module.define_macros.append(("MS_WIN64", None))
+        # Otherwise MinGW links to the DLL of one version of Python, and to DLLs of its own that users do not have.
+        module.libraries.append("python3")
+        module.extra_link_args.append("-static")
+    return module
+
+
+def obstacle_to_compiling() -> str | None:
+    """Why the modules cannot be compiled here.  A tiny module shows that long before Cython has translated them."""
+    if find_spec("Cython") is None:
+        return "Cython is not installed"
+    with tempfile.TemporaryDirectory(prefix="matchengine-probe-") as directory:
+        source = Path(directory, "probe.c")
+        source.write_text(PROBE, "utf-8")
+        command = build_ext(Distribution({"ext_modules": [extension("probe", source, is_optional=False)]}))
+        command.compiler = COMPILER
+        command.build_lib = directory
+        command.build_temp = directory
+        command.ensure_finalized()
+        try:
+            command.run()
+        except (BaseError, CCompilerError, OSError, subprocess.CalledProcessError) as error:
+            return f"compiling needs gcc or clang (MinGW's gcc on Windows), and Python's headers: {error}"
+    return None
 
 
 def module_name(source: Path) -> str:
     """The name under which a file in ``src`` is imported."""
     return ".".join(source.with_suffix("").parts[1:])
-
-
-def compiled(source: Path) -> Path:
-    """What ``make kernel`` has made of a source for this Python."""
-    module = source.with_suffix(get_config_var("EXT_SUFFIX"))
-    if not module.exists():
-        raise SystemExit(f"matchengine: there is no {module} to copy; run make kernel")
-    return module
 
 
 def give_up(reason: object) -> None:
@@ -92,20 +124,41 @@ class BuildModules(build_ext):
     """Compiles the modules side by side, and says if one is missing."""
 
     def finalize_options(self) -> None:
-        """Use all processors."""
+        """Use all processors, and the compiler that has been probed."""
         super().finalize_options()
         self.parallel = self.parallel or os.cpu_count()
+        self.compiler = COMPILER
 
-    def build_extension(self, ext: Extension) -> None:
-        """Compile or copy one module."""
+    def build_extensions(self) -> None:
+        """Copy the modules, or translate and compile them."""
         if COMPILE == "copy":
-            self.copy_file(ext.sources[0], self.get_ext_fullpath(ext.name))
-        else:
-            super().build_extension(ext)
+            for module in self.extensions:
+                self._copy(module)
+            return
+        # One after the other, because Cython is not thread-safe.
+        for module in self.extensions:
+            self._translate(module)
+        super().build_extensions()
+
+    def _copy(self, module: Extension) -> None:
+        compiled = Path("src", self.get_ext_filename(module.name))
+        if not compiled.exists():
+            raise SystemExit(f"matchengine: there is no {compiled} to copy; run make kernel")
+        place = Path(self.get_ext_fullpath(module.name))
+        place.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(compiled, place)
+
+    def _translate(self, module: Extension) -> None:
+        from Cython.Build import cythonize  # noqa: PLC0415 - it may be missing
+
+        (translated,) = cythonize(
+            module, include_path=["src"], build_dir=self.build_temp, compiler_directives=DIRECTIVES, quiet=True
+        )
+        module.sources = translated.sources
 
     def run(self) -> None:
         """Compile all anew."""
-        places = [Path(self.get_ext_fullpath(extension.name)) for extension in self.extensions]
+        places = [Path(self.get_ext_fullpath(module.name)) for module in self.extensions]
         # Otherwise an old module would pass for one that has failed.
         for place in places:
             place.unlink(missing_ok=True)
@@ -144,8 +197,17 @@ def engine_notices() -> str:
     return "\n".join(parts)
 
 
-#: Known before the build, because the wheel's tag and licence depend on it.
-HAS_ENGINE = COMPILE != "0" and "sdist" not in sys.argv and has_go()
+def wants_engine() -> bool:
+    """Whether this build should have the program.  It needs Unix sockets and inherited file descriptors."""
+    return COMPILE != "0" and "sdist" not in sys.argv and not IS_WINDOWS
+
+
+#: Both are known before the build, because the wheel's tag and licence depend on them.
+MODULES = extensions()
+HAS_ENGINE = wants_engine() and has_go()
+#: The oldest Python that may install the wheel is the one that builds it: newer headers and file names do not always
+#: suit older versions.
+WHEEL_OPTIONS = {"py_limited_api": f"cp3{sys.version_info.minor}"} if MODULES else {}
 
 
 class BuildPackage(build_py):
@@ -183,10 +245,11 @@ class Package(Distribution):
 
 with tempfile.TemporaryDirectory(prefix="matchengine-build-") as scratch:
     setup(
-        ext_modules=extensions(scratch),
+        ext_modules=MODULES,
         license_expression=LICENSE_WITH_ENGINE if HAS_ENGINE else LICENSE,
         distclass=Package,
         cmdclass={"build_ext": BuildModules, "build_py": BuildPackage},
-        # A temporary directory, so that no files of earlier builds get into the wheel.
-        options={"build": {"build_base": scratch}},
+        # A temporary directory, so that no files of earlier builds get into the wheel.  The path of an object file
+        # contains build_temp twice, and Windows allows only 260 characters.
+        options={"build": {"build_base": scratch, "build_temp": scratch}, "bdist_wheel": WHEEL_OPTIONS},
     )

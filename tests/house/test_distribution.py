@@ -95,6 +95,7 @@ PHRASES = {
 @pytest.mark.skipif(not IS_COMPILED, reason="there is no compiled kernel to copy")
 def test_a_wheel_with_the_engine_names_its_platform_and_the_licence_of_each_module(tmp_path, go_programs):
     wheel = build_wheel(tmp_path, "copy")
+    assert f"-cp3{sys.version_info.minor}-abi3-" in wheel.name
     assert not wheel.name.endswith("-any.whl")
     with zipfile.ZipFile(wheel) as packed:
         declared = licences_of(packed)
@@ -108,23 +109,47 @@ def test_a_wheel_with_the_engine_names_its_platform_and_the_licence_of_each_modu
     assert found == declared
 
 
-@pytest.mark.parametrize(("choice", "status"), [("", 0), ("1", 1)])
-def test_a_build_without_a_compiler_goes_on_unless_it_has_to_compile(tmp_path, choice, status):
-    shutil.copy(ROOT / "setup.py", tmp_path)
-    (package := tmp_path / "src" / "small").mkdir(parents=True)
+def build_small_module(directory, source, **variables):
+    shutil.copy(ROOT / "setup.py", directory)
+    package = directory / "src" / "small"
+    package.mkdir(parents=True)
     (package / "__init__.py").touch()
-    (package / "module.pyx").touch()
-    built = subprocess.run(
-        [sys.executable, "setup.py", "--quiet", "build_ext", "--inplace"],
-        cwd=tmp_path,
-        env={**os.environ, "MATCHENGINE_COMPILE": choice, "CC": "no-such-compiler"},
-        capture_output=True,
-        text=True,
-        check=False,
+    (package / "module.pyx").write_text(source)
+    command = [sys.executable, "setup.py", "--quiet", "build_ext", "--inplace"]
+    return subprocess.run(
+        command, cwd=directory, env=os.environ | variables, capture_output=True, text=True, check=False
     )
-    assert built.returncode == status, built.stderr
-    assert ("no-such-compiler" if status else "plain Python will run") in built.stderr
-    assert not list(package.glob("*.so"))
+
+
+UNUSABLE_COMPILERS = {
+    "no compiler": {"CC": "no-such-compiler"},
+    "no headers": {"CFLAGS": "-nostdinc"},
+    "no wide integers": {"CFLAGS": "-D__int128=no_such_type"},
+    "no linker": {"LDSHARED": "false"},
+}
+
+
+@pytest.mark.parametrize("variables", UNUSABLE_COMPILERS.values(), ids=UNUSABLE_COMPILERS)
+def test_a_build_without_a_usable_compiler_continues_and_translates_nothing(tmp_path, variables):
+    built = build_small_module(tmp_path, "Cython would refuse this", MATCHENGINE_COMPILE="", **variables)
+    assert built.returncode == 0, built.stderr
+    assert "plain Python will run" in built.stderr
+    assert "module.pyx" not in built.stderr
+    assert not list(tmp_path.rglob("*.so"))
+
+
+def test_a_build_that_has_to_compile_fails_without_a_compiler(tmp_path):
+    built = build_small_module(tmp_path, "", MATCHENGINE_COMPILE="1", CC="no-such-compiler")
+    assert built.returncode == 1
+    assert "no-such-compiler" in built.stderr
+
+
+def test_a_module_is_compiled_for_the_limited_api(tmp_path):
+    source = 'cdef extern from "Python.h":\n    int Py_LIMITED_API\nprint(hex(Py_LIMITED_API))\n'
+    built = build_small_module(tmp_path, source, MATCHENGINE_COMPILE="1", CFLAGS="-O0")
+    assert built.returncode == 0, built.stderr
+    printed = subprocess.check_output([sys.executable, "-c", "import small.module"], cwd=tmp_path / "src", text=True)
+    assert printed == "0x30b0000\n"
 
 
 def test_every_command_is_installed():

@@ -43,12 +43,6 @@ asyncio.run(trade())
 """
 
 
-def python_of(package: Path) -> str:
-    """The interpreter for which a wheel was compiled, such as python3.12; this one for all other packages."""
-    tag = package.stem.split("-")[2] if package.suffix == ".whl" else ""
-    return f"python{tag[2]}.{tag[3:]}" if tag.startswith("cp") else sys.executable
-
-
 def try_package(package: Path) -> str:
     """What has happened; raises AssertionError if the package is of no use."""
     # The source archive is installed as where no compiler is.  Nothing of this checkout is imported.
@@ -64,12 +58,13 @@ def try_package(package: Path) -> str:
             assert done.returncode == 0, f"{command} ended with {done.returncode}:\n{done.stdout}"
             return done.stdout
 
-        run(python_of(package), "-m", "venv", "--without-pip", "venv")
+        run(sys.executable, "-m", "venv", "--without-pip", "venv")
         commands = Path(directory, "venv", "bin")
         pip = (sys.executable, "-m", "pip", "--quiet", "--disable-pip-version-check", "--python", commands / "python")
         run(*pip, "install", "--no-compile", "-c", ROOT / "constraints.txt", package.resolve())
         version = run(commands / "matchengine", "--version").strip()
-        kernel = "compiled" if "-cp" in package.name else "plain Python"
+        is_compiled = "-abi3-" in package.name
+        kernel = "compiled" if is_compiled else "plain Python"
         assert f"(kernel: {kernel}" in version, f"{package.name}: the kernel of {version} is not {kernel}"
         run(commands / "python", "-c", PROGRAM)
         if package.name.endswith("-any.whl"):
@@ -77,7 +72,7 @@ def try_package(package: Path) -> str:
             environment |= {"PIPX_HOME": f"{directory}/pipx", "PIP_CONSTRAINT": str(ROOT / "constraints.txt")}
             pipx = (commands / "pipx", "run", "--pip-args=--no-compile", "--spec", f"{package.resolve()}[web]")
             assert run(*pipx, "matchengine", "--version").strip() == version
-        if python_of(package) == f"python{sys.version_info.major}.{sys.version_info.minor}":
+        if is_compiled:
             run(*pip, "install", "--no-compile", "-c", ROOT / "constraints.txt", "pyright[nodejs]")
             environment["MATCHENGINE_INSTALLED"] = str(commands / "python")
             run(sys.executable, "-m", "pytest", "-qm", "", "--rootdir", ROOT, ROOT / "tests/docs/test_library_page.py")

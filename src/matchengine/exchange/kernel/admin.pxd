@@ -1,6 +1,6 @@
 # What the engine changes between batches: instruments, the feature level, the time, and money.
 
-from cpython.bytes cimport PyBytes_AS_STRING
+from cpython.bytes cimport PyBytes_AsString
 from libc.stdint cimport INT64_MAX, int64_t, uint32_t
 
 from matchengine.exchange.kernel cimport book, load, names, rules
@@ -97,7 +97,7 @@ cdef inline int set_position(Position* row, position) except -1:
 
 cdef inline Sum _sum(number) except *:
     cdef bytes packed = number.to_bytes(sizeof(Sum), "little", signed=True)
-    return (<const Sum*> PyBytes_AS_STRING(packed))[0]
+    return (<const Sum*> PyBytes_AsString(packed))[0]
 
 
 # --- other units -----------------------------------------------------------------------------

@@ -74,14 +74,16 @@ cdef extern from *:
         *(Lanes*) messages->digests = start ^ v[0] ^ v[8];
     }
 
-    #ifdef __x86_64__
+    /* On Windows, gcc cannot align the stack for vectors of 32 bytes, and may still use instructions that need it. */
+    #if defined(__x86_64__) && !defined(_WIN32)
+    #define BLAKE2B_HAS_AVX2
     static __attribute__((target("avx2"))) void blake2b_avx2(Messages* messages) {
         blake2b_compress(messages, 1);
     }
     #endif
 
     static void blake2b_digest(Messages* messages) {
-    #ifdef __x86_64__
+    #ifdef BLAKE2B_HAS_AVX2
         if (__builtin_cpu_supports("avx2"))
             blake2b_avx2(messages);
         else

@@ -1,6 +1,6 @@
 # Cuts the lists of a snapshot into blocks, each so small that other threads do not wait noticeably.
 
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from cpython.bytes cimport PyBytes_AsString, PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t, uint32_t
 
 from matchengine.exchange.kernel cimport freeze
@@ -25,7 +25,7 @@ cdef struct Cursor:
 cdef inline bytes next_block(const State* state, Cursor* cursor):
     """None after the last one."""
     cdef bytes room = PyBytes_FromStringAndSize(NULL, BLOCK_BYTES if cursor.slot else 1)
-    cdef char* start = PyBytes_AS_STRING(room)
+    cdef char* start = PyBytes_AsString(room)
     cdef Output out[2]
     out[0], out[1] = Output(start, start), Output(start + len(room) * 3 // 4, start + len(room) * 3 // 4)
     cdef uint32_t count = 0

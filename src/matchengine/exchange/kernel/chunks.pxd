@@ -1,6 +1,6 @@
 # Turns the output of a batch into chunks of bytes, so that no buffer has to grow.
 
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from cpython.bytes cimport PyBytes_AsString, PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t, uint32_t
 from libc.string cimport memcpy
 
@@ -42,8 +42,8 @@ cdef inline tuple take_answer(Output* output, list chunks, int64_t time):
     if chunks:
         return ((<char*> &header)[:sizeof(header)], *take(output, chunks))
     cdef bytes answer = PyBytes_FromStringAndSize(NULL, sizeof(header) + size)
-    memcpy(PyBytes_AS_STRING(answer), &header, sizeof(header))
-    memcpy(PyBytes_AS_STRING(answer) + sizeof(header), output.start, size)
+    memcpy(PyBytes_AsString(answer), &header, sizeof(header))
+    memcpy(PyBytes_AsString(answer) + sizeof(header), output.start, size)
     output.end = output.start
     return (answer,)
 

@@ -2,7 +2,7 @@
 """The kernel as Python sees it; :class:`matchengine.exchange.books.Books` says what each method does."""
 
 cimport cython
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from cpython.bytes cimport PyBytes_AsString, PyBytes_FromStringAndSize
 from libc.stdint cimport INT64_MAX, INT64_MIN, int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.exchange.kernel cimport (
@@ -61,7 +61,7 @@ cdef class Kernel:
         if len(batch) % sizeof(Command) != sizeof(BatchHeader):
             raise ValueError(f"batch: {len(batch)} bytes are not a header and whole commands")
         self.batch, self.notices, state.time, state.index = batch, (), time, index
-        state.is_from_operator = (<const BatchHeader*> PyBytes_AS_STRING(batch)).kind == KIND_RULES
+        state.is_from_operator = (<const BatchHeader*> PyBytes_AsString(batch)).kind == KIND_RULES
         commands.begin(state)
         # What has come about by time is not in the answer, because the sender has nothing to do with it.
         state.unread = state.unfetched = _first_command(batch)
@@ -110,9 +110,9 @@ cdef class Kernel:
     def own_reports(self, bytes reports not None, size_t start, granted):
         cdef const Command* command = _first_command(self.batch)
         cdef uint32_t passed = 0
-        cdef const Report* record = <const Report*> (PyBytes_AS_STRING(reports) + start)
+        cdef const Report* record = <const Report*> (PyBytes_AsString(reports) + start)
         cdef bytes own = PyBytes_FromStringAndSize(NULL, len(reports) - start)
-        cdef Output output = Output(PyBytes_AS_STRING(own), PyBytes_AS_STRING(own))
+        cdef Output output = Output(PyBytes_AsString(own), PyBytes_AsString(own))
         for record in record[:len(own) // sizeof(Report)]:
             while command.type == TERMS or passed < record.command:
                 passed, command = passed + (command.type != TERMS), command + 1
@@ -391,7 +391,7 @@ cdef class Kernel:
 
 
 cdef inline const Command* _first_command(bytes batch) noexcept:
-    return <const Command*> (PyBytes_AS_STRING(batch) + sizeof(BatchHeader))
+    return <const Command*> (PyBytes_AsString(batch) + sizeof(BatchHeader))
 
 
 cdef inline const Command* _end_of(bytes batch) noexcept:

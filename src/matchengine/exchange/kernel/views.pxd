@@ -1,6 +1,6 @@
 # Answers queries with Python's values.  A tuple has the fields of a class in matchengine.exchange.queries.
 
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from cpython.bytes cimport PyBytes_AsString, PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
 from matchengine.exchange.kernel cimport auction_price, book, load, names, pegs, report, triggers
@@ -39,7 +39,7 @@ cdef inline bytes queue(const State* state, uint32_t instrument, uint8_t side, u
     if after:
         slot = next_member(&state.pools.ladders, &order_at(state, names.find_order_id(state, after)).place)
     cdef bytes found = PyBytes_FromStringAndSize(NULL, min(most, state.pools.orders.count) * sizeof(BookUpdate))
-    cdef BookUpdate* updates = <BookUpdate*> PyBytes_AS_STRING(found)
+    cdef BookUpdate* updates = <BookUpdate*> PyBytes_AsString(found)
     cdef size_t count = 0
     while slot and count < most:
         updates[count] = report.update_of(order_at(state, slot), ADDED, order_at(state, slot).shown)

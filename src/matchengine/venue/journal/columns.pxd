@@ -3,7 +3,7 @@
 # Rules of this file.  No length is trusted before it is compared with the bytes that are there.  Ids and sequences are
 # compared as signed numbers.
 
-from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
+from cpython.bytes cimport PyBytes_AsString, PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t, uint8_t, uint32_t
 
 from matchengine.exchange.kernel.codes cimport CROSSED, EXEC_TRADE, TRADED, UNSEEN
@@ -29,7 +29,8 @@ cdef packed struct Mark:
 
 
 cdef inline uint8_t* start_of(bytes data) noexcept:
-    return <uint8_t*> PyBytes_AS_STRING(data)
+    """With the limited API this is a call into Python, so loops make it once, before they begin."""
+    return <uint8_t*> PyBytes_AsString(data)
 
 
 cdef inline bytes copy_of(const void* start, Py_ssize_t size):

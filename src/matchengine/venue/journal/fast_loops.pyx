@@ -112,9 +112,10 @@ def select(bytes records not None, match):
 
 def last_before(bytes records not None, Py_ssize_t size):
     cdef Py_ssize_t start = 0, end = 0, total = len(records)
+    cdef Record first = start_of(records)
     while not end or end < min(size, total):
         start = end
-        end += checked_size(start_of(records) + start, start_of(records) + total, REPORTS)
+        end += checked_size(first + start, first + total, REPORTS)
     return start, end
 
 

@@ -55,6 +55,8 @@ cdef inline bytes selected_reports(bytes records, match):
     cdef bytes instruments = <bytes?> match.instruments, out = blank(len(records))
     cdef Py_ssize_t size, found = 0, numbers = len(instruments)
     cdef Record at = start_of(records), end = at + len(records)
+    cdef const uint8_t* is_wanted = start_of(instruments)
+    cdef uint8_t* copies = start_of(out)
     cdef const Report* report
     while at < end:
         size = checked_size(at, end, REPORTS)
@@ -67,13 +69,13 @@ cdef inline bytes selected_reports(bytes records, match):
             and _is_within(&wanted, position_of(at, REPORTS))
             and wanted.first_trade_id <= trade_id_of(at, REPORTS) <= wanted.last_trade_id
             and (account == ANY or account == report.account)
-            and (not numbers or (report.instrument < numbers and start_of(instruments)[report.instrument]))
+            and (not numbers or (report.instrument < numbers and is_wanted[report.instrument]))
             and (not must_move or _moves(at, asset))
         ):
-            memcpy(start_of(out) + found, at, size)
+            memcpy(copies + found, at, size)
             found += size
         at += size
-    return records if found == len(records) else copy_of(start_of(out), found)
+    return records if found == len(records) else copy_of(copies, found)
 
 
 cdef inline Record end_of_books(bytes records) except NULL:
