@@ -83,6 +83,8 @@ def extension(name: str, source: Path, *, is_optional: bool) -> Extension:
     if IS_WINDOWS:
         # The headers of Python 3.11 define this for MSVC only.
         module.define_macros.append(("MS_WIN64", None))
+        # With Microsoft's layout of structs, old versions of gcc pad the packed records of snapshots and reports.
+        module.extra_compile_args = ["-mno-ms-bitfields", *FLAGS]
         # Otherwise MinGW links to the DLL of one version of Python, and to DLLs of its own that users do not have.
         module.libraries.append("python3")
         module.extra_link_args.append("-static")
