@@ -20,6 +20,25 @@ jobs:
       - uses: actions/checkout@v5
       - run: make test
 
+  laptop:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [windows-2025, macos-15]
+        # With the compiled kernel, and as on a machine without a compiler.
+        compile: ["1", "0"]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    env:
+      MATCHENGINE_COMPILE: ${{ matrix.compile }}
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      - run: python -m pip install -c constraints.txt ".[data,web]" ccxt pytest
+      - run: python -m pytest -c tests/platforms/laptop.ini tests/platforms/test_laptop.py
+
   whole:
     name: ${{ github.event_name == 'schedule' && 'nightly' || 'ci' }}
     runs-on: ubuntu-24.04

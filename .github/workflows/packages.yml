@@ -1,0 +1,75 @@
+# This workflow passes actionlint, but has not run on GitHub yet.
+# It only keeps what it builds as artifacts: on PyPI, the name matchengine belongs to another project.
+name: packages
+
+on:
+  push:
+    tags: ["*"]
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  # pyproject.toml has the settings of cibuildwheel. The Windows runner comes with MinGW's gcc.
+  compiled:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15, macos-15-intel, windows-2025]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 40
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.13"
+      # For the program of --engine hashicorp. On Linux, the build runs in a container that installs its own Go.
+      - if: runner.os == 'macOS'
+        uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
+      - run: python -m pip install cibuildwheel==4.4.0
+      - run: python -m cibuildwheel --output-dir dist
+      - uses: actions/upload-artifact@v5
+        with:
+          name: wheel-${{ matrix.runner }}
+          path: dist/*
+          if-no-files-found: error
+
+  pure:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+      - run: pipx run build
+        env:
+          MATCHENGINE_COMPILE: "0"
+      - uses: actions/upload-artifact@v5
+        with:
+          name: pure-wheel-and-source
+          path: dist/*
+          if-no-files-found: error
+
+  image:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    defaults:
+      run:
+        # Naming the shell turns on pipefail.
+        shell: bash
+    steps:
+      - uses: actions/checkout@v5
+      - run: docker build --file ops/Containerfile --tag matchengine .
+      - run: docker run --rm matchengine demo --seconds 2 --rate 200 --work-dir /data
+      - run: docker save matchengine | gzip >matchengine-image.tar.gz
+      - uses: actions/upload-artifact@v5
+        with:
+          name: image-${{ matrix.runner }}
+          path: matchengine-image.tar.gz
+          if-no-files-found: error
