@@ -36,7 +36,7 @@ IS_WINDOWS = sys.platform == "win32"
 MATCHENGINE = Path(sysconfig.get_path("scripts"), "matchengine.exe" if IS_WINDOWS else "matchengine")
 #: It only ends what hangs.
 PATIENCE_S = 600
-#: Under Wine, Python may print this if Ctrl-C comes while a thread wakes the event loop.  Ctrl-C still works.
+#: Python prints this if Wine refuses one of two simultaneous sends to the event loop.  Ctrl-C still works.
 WAKE_UP_WARNING = "Exception ignored when trying to send to the signal wakeup fd:\nTraceback"
 
 #: Prints the help of every command, and of every command below it.
