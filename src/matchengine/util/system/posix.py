@@ -1,28 +1,28 @@
 """The calls of Linux and macOS.  Where the two differ, the presence of a call decides."""
 
-# ruff: noqa: E402 - the assertion comes before the imports that other systems lack
 from __future__ import annotations
-
-import sys
-
-assert sys.platform != "win32"  # the type checker skips the rest for Windows
 
 import asyncio
 import ctypes
 import errno
-import fcntl
 import os
-import resource
 import shlex
 import signal
 import socket
 import struct
 import subprocess
+import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from types import FrameType
 from typing import Final
+
+if sys.platform != "win32":
+    import fcntl
+    import resource
+
+assert sys.platform != "win32"  # the type checker skips the rest for Windows
 
 IS_LINUX: Final[bool] = sys.platform == "linux"
 #: Whether the mode of a file says who may read it.

@@ -3,17 +3,15 @@
 Each function raises OSError if it fails.
 """
 
-# ruff: noqa: E402 - the assertion comes before the imports that other systems lack
 from __future__ import annotations
 
-import sys
-
-assert sys.platform == "win32"  # the type checker skips the rest for other systems
-
 import ctypes
+import sys
 from collections.abc import Callable
 from ctypes.wintypes import BOOL, DWORD, HANDLE, LARGE_INTEGER, LPCWSTR, LPDWORD, LPVOID, UINT
 from typing import Any, Final
+
+assert sys.platform == "win32"  # the type checker skips the rest for other systems
 
 GENERIC_READ: Final = 0x8000_0000
 GENERIC_WRITE: Final = 0x4000_0000

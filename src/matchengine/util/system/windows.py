@@ -1,11 +1,6 @@
 """The calls of Windows.  ``posix.py`` says what each function does; the docstrings here say how Windows differs."""
 
-# ruff: noqa: E402 - the assertion comes before the imports that other systems lack
 from __future__ import annotations
-
-import sys
-
-assert sys.platform == "win32"  # the type checker skips the rest for other systems
 
 import asyncio
 import ctypes
@@ -18,6 +13,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 import threading
 import time
 import weakref
@@ -31,6 +27,8 @@ from typing import Final
 import psutil
 
 from matchengine.util.system import win32_api as api
+
+assert sys.platform == "win32"  # the type checker skips the rest for other systems
 
 IS_LINUX: Final[bool] = False
 #: Access control lists say who may read a file, and a new file has those of its directory.
