@@ -115,7 +115,7 @@ def build_small_module(directory, source, **variables):
     package.mkdir(parents=True)
     (package / "__init__.py").touch()
     (package / "module.pyx").write_text(source)
-    command = [sys.executable, "setup.py", "--quiet", "build_ext", "--inplace"]
+    command = [sys.executable, "setup.py", "--quiet", "build_ext", "--build-lib", "src"]
     return subprocess.run(
         command, cwd=directory, env=os.environ | variables, capture_output=True, text=True, check=False
     )
