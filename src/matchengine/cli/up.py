@@ -13,7 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from matchengine.cli.exits import Exit, announce, complain
-from matchengine.cli.kernel_build import require_fresh
+from matchengine.cli.kernel_build import check_kernel
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Json
 from matchengine.cluster.local import ClusterEngine
@@ -67,7 +67,7 @@ def up(file: Path | None = None, /, *, engine: ClusterEngine | None = None, json
 
 def run_venue(file: VenueFile, welcome: Callable[[DeclaredVenue], str], *, as_json: bool = False) -> None:
     """Print ``welcome`` when the venue is open, and then its events, until Ctrl-C or SIGTERM."""
-    require_fresh()
+    check_kernel()
     with needs_extra("web"):
         # For every venue, so that a missing package is named now, and not when the nodes run.
         from matchengine.tools.up.embedded import open_test_venue  # noqa: PLC0415 - its packages are optional
