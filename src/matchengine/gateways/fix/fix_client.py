@@ -1,7 +1,8 @@
 """A client of the gateway: its session, its orders and, while it is here, its connection.
 
 Rules of this file.  An error in what runs for a client ends the session of this client only: no message may end the
-gateway, whatever it contains.  An error of the cluster ends all sessions.
+gateway, whatever it contains.  So does a read or a feed of the client that no node serves.  Any other
+error of the cluster ends all sessions.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from matchengine.errors import ForbiddenError, MatchEngineError, RefusedError
+from matchengine.errors import ForbiddenError, MatchEngineError, NoLeaderError, RefusedError
 from matchengine.gateways.fix.codec import pack
 from matchengine.gateways.fix.fix_session import SECOND, FixSession, too_low
 from matchengine.gateways.fix.logon import LogonRefusedError, check_logon
@@ -269,6 +270,8 @@ class FixClient:
             self._lose()
         elif isinstance(error, ForbiddenError):
             self.dismiss(str(error))
+        elif isinstance(error, NoLeaderError):
+            self.dismiss(lost_exchange(error))
         elif isinstance(error, MatchEngineError) and not isinstance(error, RefusedError):
             return False  # the cluster does not serve the gateway any more
         else:
@@ -423,6 +426,11 @@ class FixClient:
             link.close()
         elif not self._trader.is_busy:
             link.read_on()
+
+
+def lost_exchange(error: BaseException) -> str:
+    """Text (58) of the Logout for a client that would not hear what happens at the exchange."""
+    return f"the gateway has lost the exchange: {error}"
 
 
 def _is_rejection(kind: str, body: str) -> bool:

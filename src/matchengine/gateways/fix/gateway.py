@@ -2,7 +2,8 @@
 
 Rules of this file.  The gateway has no state that another one would miss: the numbers of its sessions are in the
 exchange's log, and so is what happens to orders.  Everything that a turn of the event loop has to say to a client goes
-out together.
+out together.  A silent session means that nothing has happened: when the feed of reports or a command has had no answer
+for _TIMEOUT_S, all clients are logged out, and the gateway does not listen until the cluster answers again.
 """
 
 from __future__ import annotations
@@ -11,12 +12,12 @@ import asyncio
 import contextlib
 import logging
 import time
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from matchengine.errors import NoLeaderError, RefusedError, SessionExpiredError, UnknownOutcomeError, WrongClusterError
 from matchengine.gateways.fix.codec import Message
-from matchengine.gateways.fix.fix_client import FixClient
+from matchengine.gateways.fix.fix_client import FixClient, lost_exchange
 from matchengine.gateways.fix.link import FixLink
 from matchengine.gateways.fix.logon import LogonRefusedError, logout_for
 from matchengine.gateways.fix.session_log import SessionLog
@@ -29,7 +30,7 @@ from matchengine.replication.client.channel_pool import Channels, ClusterIdentit
 from matchengine.replication.client.cluster_check import successor_of
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.util.bind_errors import bind_failure
-from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeClient, ExchangeReader
+from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES, ExchangeReader
 from matchengine.venue.client.feeds import SharedReports
 from matchengine.venue.client.gateway_client import GatewayClient
 
@@ -40,8 +41,9 @@ _TICK_S: Final = 1.0
 _PAUSE_S: Final = 1.0
 #: How long clients have to answer a Logout when the gateway stops, and the exchange to store their numbers.
 _GOODBYE_S: Final = 3.0
-#: How long commands wait for the exchange.  A command that was given up could still be executed.
-_TIMEOUT_S: Final = 7 * 86_400.0
+#: How long commands, reads and feeds wait for the cluster; a failover takes less.  A command that was given up can be
+#: executed only until its session is claimed again, so the numbers in the log stay right, as after a crash.
+_TIMEOUT_S: Final = 10.0
 #: Connections beyond one for each session: those that have not logged on yet, or never will.
 _MAX_STRANGERS: Final = 100
 
@@ -116,38 +118,39 @@ class FixGateway:
         """Begin with nothing but what is in the log, as a new process does."""
         config = self._config
         self._tasks = asyncio.TaskGroup()
-        try:
-            async with contextlib.AsyncExitStack() as stack:
-                exchange, for_sessions = [await stack.enter_async_context(self._exchange()) for _ in range(2)]
-                log = SessionLog(for_sessions)
-                # Its one stream has the reports of all clients, which are too many for a small window.
-                shared = await stack.enter_async_context(self._reader(1, None))
-                await shared.journal_status(required=True)
-                all_reports = shared.shared_reports(lambda: exchange.session.leader)
-                for comp_id, settings in config.sessions.items():
-                    reader = await stack.enter_async_context(self._reader(settings.account, GATEWAY_UNREAD_BYTES))
-                    self.clients[comp_id] = FixClient(
-                        config.comp_id,
-                        comp_id,
-                        settings,
-                        exchange,
-                        reader,
-                        all_reports,
-                        log,
-                        self._tasks,
-                        self.changed,
-                        config.market_ns,
-                    )
+        async with contextlib.AsyncExitStack() as stack:
+            exchange, for_sessions = [await stack.enter_async_context(self._exchange()) for _ in range(2)]
+            log = SessionLog(for_sessions)
+            # Its one stream has the reports of all clients, which are too many for a small window.
+            shared = await stack.enter_async_context(self._reader(1, None))
+            await shared.journal_status(required=True)
+            all_reports = shared.shared_reports(lambda: exchange.session.leader)
+            for comp_id, settings in config.sessions.items():
+                reader = await stack.enter_async_context(self._reader(settings.account, GATEWAY_UNREAD_BYTES))
+                self.clients[comp_id] = FixClient(
+                    config.comp_id,
+                    comp_id,
+                    settings,
+                    exchange,
+                    reader,
+                    all_reports,
+                    log,
+                    self._tasks,
+                    self.changed,
+                    config.market_ns,
+                )
+            # Clients are told before the stack closes its sessions, which waits for the cluster.
+            try:
                 await self._serve(log, all_reports)
-        except BaseExceptionGroup as group:
-            # The first error has ended the other tasks.
-            error = group.exceptions[0]
-            for client in self.clients.values():
-                client.dismiss(f"the gateway has lost the exchange: {error}")
-            raise error from None
-        finally:
-            for link in [link for link in self.links if link.is_open]:
-                link.abort()
+            except BaseExceptionGroup as group:
+                # The first error has ended the other tasks.
+                error = group.exceptions[0]
+                for client in self.clients.values():
+                    client.dismiss(lost_exchange(error))
+                raise error from None
+            finally:
+                for link in [link for link in self.links if link.is_open]:
+                    link.abort()
 
     def _reader(self, account: int, max_unread_bytes: int | None) -> ExchangeReader:
         return ExchangeReader(
@@ -159,13 +162,11 @@ class FixGateway:
             cluster=self._cluster,
         )
 
-    @contextlib.asynccontextmanager
-    async def _exchange(self) -> AsyncIterator[ExchangeClient]:
-        nodes, tls = self._config.nodes, self._config.tls
-        async with GatewayClient(nodes, name="fix", tls=tls, brief=True, cluster=self._cluster) as exchange:
-            # Only from now on: without a cluster, the log says why every few seconds.
-            exchange.timeout_s = _TIMEOUT_S
-            yield exchange
+    def _exchange(self) -> GatewayClient:
+        config = self._config
+        return GatewayClient(
+            config.nodes, name="fix", timeout_s=_TIMEOUT_S, tls=config.tls, brief=True, cluster=self._cluster
+        )
 
     async def _serve(self, log: SessionLog, all_reports: SharedReports) -> None:
         host, _, port = self._config.address.rpartition(":")
