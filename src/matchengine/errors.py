@@ -19,11 +19,12 @@ class MatchEngineError(Exception):
 class NotLeaderError(MatchEngineError):
     """This node is not the leader; nothing was executed.
 
-    ``leader_id`` and ``leader_address`` name the leader, and are empty if no leader is known.
+    ``leader_id`` and ``leader_address`` name the leader, and are empty if the node can point to none; ``why`` is the
+    reason for that.
     """
 
-    def __init__(self, leader_id: str = "", leader_address: str = "") -> None:
-        hint = f"the leader is {leader_id} at {leader_address}" if leader_address else "no leader is known"
+    def __init__(self, leader_id: str = "", leader_address: str = "", *, why: str = "no leader is known") -> None:
+        hint = f"the leader is {leader_id} at {leader_address}" if leader_address else why
         super().__init__(f"node is not the leader; {hint}")
         self.leader_id = leader_id
         self.leader_address = leader_address
@@ -57,6 +58,10 @@ class FundingError(MatchEngineError):
 
 class BusyError(RefusedError):
     """Too much work is already queued; retry later."""
+
+
+class DeadlineError(RefusedError):
+    """The request did not reach the log within its window.  Nothing of it was executed, and nothing ever will be."""
 
 
 class ForbiddenError(RefusedError):

@@ -470,6 +470,7 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
         brief: bool = False,
         full: bool = False,
         cluster: ClusterIdentity | None = None,
+        recv_window_s: float | None = None,
     ) -> None:
         client = exchange.ExchangeClient(
             addresses,
@@ -482,6 +483,7 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
             brief=brief,
             full=full,
             cluster=cluster,
+            recv_window_s=recv_window_s,
         )
         super().__init__(client)
 

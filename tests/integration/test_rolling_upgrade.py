@@ -180,6 +180,14 @@ async def keys_are_remembered(_cluster, channel):
         return len({(await OrderEntryStub(channel).Submit(request)).index for request in requests}) == 1
 
 
+async def deadlines_are_enforced(_cluster, channel):
+    """Before, the batch is executed, however late it is."""
+    commands = [pb.Command(account=8, cancel=pb.CancelOrder(orig_cl_ord_id=1))]
+    async with session(channel) as first:
+        response = await OrderEntryStub(channel).Submit(pb.SubmitRequest(**first, commands=commands, deadline=1))
+    return not response.reports
+
+
 async def keys_belong_to_accounts(_cluster, channel):
     """Before, only the first of the three batches is executed, or each of them."""
     async with session(channel) as first:
@@ -248,6 +256,7 @@ FEATURES = [
     Feature("the cluster has an identity", Levels(4, 0), identity_is_told),
     Feature("keys are remembered", Levels(4, 0), keys_are_remembered),
     Feature("keys belong to accounts", Levels(5, 0), keys_belong_to_accounts),
+    Feature("deadlines are enforced", Levels(6, 0), deadlines_are_enforced),
     Feature("accounts are followed", Levels(0, 1), accounts_are_followed),
     Feature("all orders of an account are cancelled", Levels(0, 1), all_orders_are_cancelled),
     Feature(

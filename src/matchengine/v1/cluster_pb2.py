@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cmatchengine/v1/cluster.proto\x12\x0ematchengine.v1\"\x12\n\x10ReadIndexRequest\"\"\n\x11ReadIndexResponse\x12\r\n\x05index\x18\x01 \x01(\x04\"\x12\n\x10ReadClockRequest\"\xd5\x01\n\x11ReadClockResponse\x12\x0f\n\x07time_ns\x18\x01 \x01(\x03\x12\n\n\x02id\x18\x02 \x01(\t\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\x43\n\tchecksums\x18\x04 \x03(\x0b\x32\x30.matchengine.v1.ReadClockResponse.ChecksumsEntry\x1aJ\n\x0e\x43hecksumsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\'\n\x05value\x18\x02 \x01(\x0b\x32\x18.matchengine.v1.Checksum:\x02\x38\x01\"%\n\x08\x43hecksum\x12\n\n\x02\x61t\x18\x01 \x01(\x04\x12\r\n\x05value\x18\x02 \x01(\x0c\"4\n\rStatusRequest\x12\x12\n\nstate_hash\x18\x01 \x01(\x08\x12\x0f\n\x07\x63lasses\x18\x02 \x01(\x08\"\xb8\x05\n\x0eStatusResponse\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x0c\n\x04role\x18\x03 \x01(\t\x12\x0c\n\x04term\x18\x04 \x01(\x04\x12\x11\n\tleader_id\x18\x05 \x01(\t\x12\x16\n\x0eleader_address\x18\x06 \x01(\t\x12\x13\n\x0b\x66irst_index\x18\x07 \x01(\x04\x12\x12\n\nlast_index\x18\x08 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\t \x01(\x04\x12\x15\n\rapplied_index\x18\n \x01(\x04\x12\x16\n\x0esnapshot_index\x18\x0b \x01(\x04\x12\x12\n\nstate_hash\x18\x0c \x01(\x0c\x12\x10\n\x08\x66sync_us\x18\r \x01(\x01\x12\x12\n\nterms_seen\x18\x0e \x01(\x04\x12\x16\n\x0eresident_bytes\x18\x0f \x01(\x04\x12\x1c\n\x0flast_contact_ms\x18\x10 \x01(\x04H\x00\x88\x01\x01\x12\x34\n\ractive_levels\x18\x11 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\x34\n\rnewest_levels\x18\x12 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12/\n\x0bserver_role\x18\x13 \x01(\x0e\x32\x1a.matchengine.v1.ServerRole\x12\x13\n\x0border_entry\x18\x14 \x01(\t\x12\x1c\n\x0f\x63lock_offset_ms\x18\x15 \x01(\x01H\x01\x88\x01\x01\x12\x1b\n\x13\x63\x65rtificate_ends_at\x18\x16 \x01(\x03\x12\x19\n\x11\x61uthority_ends_at\x18\x17 \x01(\x03\x12\x12\n\ncluster_id\x18\x18 \x01(\t\x12\x0f\n\x07\x63lasses\x18\x19 \x01(\x0c\x12\x0f\n\x07members\x18\x1a \x03(\tB\x12\n\x10_last_contact_msB\x12\n\x10_clock_offset_ms\"1\n\rFeatureLevels\x12\x0f\n\x07library\x18\x01 \x01(\r\x12\x0f\n\x07machine\x18\x02 \x01(\r\"P\n\x0eUpgradeRequest\x12-\n\x06levels\x18\x01 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\x0f\n\x07\x64ry_run\x18\x02 \x01(\x08\"\xac\x01\n\x0fUpgradeResponse\x12-\n\x06\x62\x65\x66ore\x18\x01 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12,\n\x05\x61\x66ter\x18\x02 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\r\n\x05index\x18\x03 \x01(\x04\x12-\n\x07members\x18\x04 \x03(\x0b\x32\x1c.matchengine.v1.MemberLevels\"\x0f\n\rBackupRequest\"\x1e\n\x0e\x42\x61\x63kupResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\"\x0e\n\x0cTraceRequest\"\x95\x02\n\rTraceResponse\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x11\n\tlogged_us\x18\x03 \x01(\x01\x12\x17\n\ndurable_us\x18\x04 \x01(\x01H\x00\x88\x01\x01\x12J\n\x0f\x61\x63knowledged_us\x18\x05 \x03(\x0b\x32\x31.matchengine.v1.TraceResponse.AcknowledgedUsEntry\x12\x14\n\x0c\x63ommitted_us\x18\x06 \x01(\x01\x12\x13\n\x0b\x65xecuted_us\x18\x07 \x01(\x01\x1a\x35\n\x13\x41\x63knowledgedUsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x42\r\n\x0b_durable_us\"Z\n\x0cMemberLevels\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12-\n\x06newest\x18\x03 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\"\x1b\n\x0bHoldRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x0e\n\x0cHoldResponse*\xaf\x01\n\nServerRole\x12\x1b\n\x17SERVER_ROLE_UNSPECIFIED\x10\x00\x12\x18\n\x14SERVER_ROLE_FOLLOWER\x10\x01\x12\x1d\n\x19SERVER_ROLE_PRE_CANDIDATE\x10\x02\x12\x19\n\x15SERVER_ROLE_CANDIDATE\x10\x03\x12\x16\n\x12SERVER_ROLE_LEADER\x10\x04\x12\x18\n\x14SERVER_ROLE_SHUTDOWN\x10\x05\x32\xae\x01\n\x04Peer\x12R\n\tReadIndex\x12 .matchengine.v1.ReadIndexRequest\x1a!.matchengine.v1.ReadIndexResponse\"\x00\x12R\n\tReadClock\x12 .matchengine.v1.ReadClockRequest\x1a!.matchengine.v1.ReadClockResponse\"\x00\x32S\n\nQuiescence\x12\x45\n\x04Hold\x12\x1b.matchengine.v1.HoldRequest\x1a\x1c.matchengine.v1.HoldResponse\"\x00\x30\x01\x32\xb7\x02\n\x07\x43luster\x12I\n\x06Status\x12\x1d.matchengine.v1.StatusRequest\x1a\x1e.matchengine.v1.StatusResponse\"\x00\x12L\n\x07Upgrade\x12\x1e.matchengine.v1.UpgradeRequest\x1a\x1f.matchengine.v1.UpgradeResponse\"\x00\x12K\n\x06\x42\x61\x63kup\x12\x1d.matchengine.v1.BackupRequest\x1a\x1e.matchengine.v1.BackupResponse\"\x00\x30\x01\x12\x46\n\x05Trace\x12\x1c.matchengine.v1.TraceRequest\x1a\x1d.matchengine.v1.TraceResponse\"\x00\x62\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1cmatchengine/v1/cluster.proto\x12\x0ematchengine.v1\"\x12\n\x10ReadIndexRequest\"\"\n\x11ReadIndexResponse\x12\r\n\x05index\x18\x01 \x01(\x04\"\x12\n\x10ReadClockRequest\"\xd5\x01\n\x11ReadClockResponse\x12\x0f\n\x07time_ns\x18\x01 \x01(\x03\x12\n\n\x02id\x18\x02 \x01(\t\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\x43\n\tchecksums\x18\x04 \x03(\x0b\x32\x30.matchengine.v1.ReadClockResponse.ChecksumsEntry\x1aJ\n\x0e\x43hecksumsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\'\n\x05value\x18\x02 \x01(\x0b\x32\x18.matchengine.v1.Checksum:\x02\x38\x01\"%\n\x08\x43hecksum\x12\n\n\x02\x61t\x18\x01 \x01(\x04\x12\r\n\x05value\x18\x02 \x01(\x0c\"4\n\rStatusRequest\x12\x12\n\nstate_hash\x18\x01 \x01(\x08\x12\x0f\n\x07\x63lasses\x18\x02 \x01(\x08\"\xc6\x05\n\x0eStatusResponse\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12\x0c\n\x04role\x18\x03 \x01(\t\x12\x0c\n\x04term\x18\x04 \x01(\x04\x12\x11\n\tleader_id\x18\x05 \x01(\t\x12\x16\n\x0eleader_address\x18\x06 \x01(\t\x12\x13\n\x0b\x66irst_index\x18\x07 \x01(\x04\x12\x12\n\nlast_index\x18\x08 \x01(\x04\x12\x14\n\x0c\x63ommit_index\x18\t \x01(\x04\x12\x15\n\rapplied_index\x18\n \x01(\x04\x12\x16\n\x0esnapshot_index\x18\x0b \x01(\x04\x12\x12\n\nstate_hash\x18\x0c \x01(\x0c\x12\x10\n\x08\x66sync_us\x18\r \x01(\x01\x12\x12\n\nterms_seen\x18\x0e \x01(\x04\x12\x16\n\x0eresident_bytes\x18\x0f \x01(\x04\x12\x1c\n\x0flast_contact_ms\x18\x10 \x01(\x04H\x00\x88\x01\x01\x12\x34\n\ractive_levels\x18\x11 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\x34\n\rnewest_levels\x18\x12 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12/\n\x0bserver_role\x18\x13 \x01(\x0e\x32\x1a.matchengine.v1.ServerRole\x12\x13\n\x0border_entry\x18\x14 \x01(\t\x12\x1c\n\x0f\x63lock_offset_ms\x18\x15 \x01(\x01H\x01\x88\x01\x01\x12\x1b\n\x13\x63\x65rtificate_ends_at\x18\x16 \x01(\x03\x12\x19\n\x11\x61uthority_ends_at\x18\x17 \x01(\x03\x12\x12\n\ncluster_id\x18\x18 \x01(\t\x12\x0f\n\x07\x63lasses\x18\x19 \x01(\x0c\x12\x0f\n\x07members\x18\x1a \x03(\t\x12\x0c\n\x04time\x18\x1b \x01(\x03\x42\x12\n\x10_last_contact_msB\x12\n\x10_clock_offset_ms\"1\n\rFeatureLevels\x12\x0f\n\x07library\x18\x01 \x01(\r\x12\x0f\n\x07machine\x18\x02 \x01(\r\"P\n\x0eUpgradeRequest\x12-\n\x06levels\x18\x01 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\x0f\n\x07\x64ry_run\x18\x02 \x01(\x08\"\xac\x01\n\x0fUpgradeResponse\x12-\n\x06\x62\x65\x66ore\x18\x01 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12,\n\x05\x61\x66ter\x18\x02 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\x12\r\n\x05index\x18\x03 \x01(\x04\x12-\n\x07members\x18\x04 \x03(\x0b\x32\x1c.matchengine.v1.MemberLevels\"\x0f\n\rBackupRequest\"\x1e\n\x0e\x42\x61\x63kupResponse\x12\x0c\n\x04\x64\x61ta\x18\x01 \x01(\x0c\"\x0e\n\x0cTraceRequest\"\x95\x02\n\rTraceResponse\x12\r\n\x05index\x18\x01 \x01(\x04\x12\x0c\n\x04node\x18\x02 \x01(\t\x12\x11\n\tlogged_us\x18\x03 \x01(\x01\x12\x17\n\ndurable_us\x18\x04 \x01(\x01H\x00\x88\x01\x01\x12J\n\x0f\x61\x63knowledged_us\x18\x05 \x03(\x0b\x32\x31.matchengine.v1.TraceResponse.AcknowledgedUsEntry\x12\x14\n\x0c\x63ommitted_us\x18\x06 \x01(\x01\x12\x13\n\x0b\x65xecuted_us\x18\x07 \x01(\x01\x1a\x35\n\x13\x41\x63knowledgedUsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x01:\x02\x38\x01\x42\r\n\x0b_durable_us\"Z\n\x0cMemberLevels\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0f\n\x07\x61\x64\x64ress\x18\x02 \x01(\t\x12-\n\x06newest\x18\x03 \x01(\x0b\x32\x1d.matchengine.v1.FeatureLevels\"\x1b\n\x0bHoldRequest\x12\x0c\n\x04term\x18\x01 \x01(\x04\"\x0e\n\x0cHoldResponse*\xaf\x01\n\nServerRole\x12\x1b\n\x17SERVER_ROLE_UNSPECIFIED\x10\x00\x12\x18\n\x14SERVER_ROLE_FOLLOWER\x10\x01\x12\x1d\n\x19SERVER_ROLE_PRE_CANDIDATE\x10\x02\x12\x19\n\x15SERVER_ROLE_CANDIDATE\x10\x03\x12\x16\n\x12SERVER_ROLE_LEADER\x10\x04\x12\x18\n\x14SERVER_ROLE_SHUTDOWN\x10\x05\x32\xae\x01\n\x04Peer\x12R\n\tReadIndex\x12 .matchengine.v1.ReadIndexRequest\x1a!.matchengine.v1.ReadIndexResponse\"\x00\x12R\n\tReadClock\x12 .matchengine.v1.ReadClockRequest\x1a!.matchengine.v1.ReadClockResponse\"\x00\x32S\n\nQuiescence\x12\x45\n\x04Hold\x12\x1b.matchengine.v1.HoldRequest\x1a\x1c.matchengine.v1.HoldResponse\"\x00\x30\x01\x32\xb7\x02\n\x07\x43luster\x12I\n\x06Status\x12\x1d.matchengine.v1.StatusRequest\x1a\x1e.matchengine.v1.StatusResponse\"\x00\x12L\n\x07Upgrade\x12\x1e.matchengine.v1.UpgradeRequest\x1a\x1f.matchengine.v1.UpgradeResponse\"\x00\x12K\n\x06\x42\x61\x63kup\x12\x1d.matchengine.v1.BackupRequest\x1a\x1e.matchengine.v1.BackupResponse\"\x00\x30\x01\x12\x46\n\x05Trace\x12\x1c.matchengine.v1.TraceRequest\x1a\x1d.matchengine.v1.TraceResponse\"\x00\x62\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,8 +35,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_READCLOCKRESPONSE_CHECKSUMSENTRY']._serialized_options = b'8\001'
   _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._loaded_options = None
   _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_options = b'8\001'
-  _globals['_SERVERROLE']._serialized_start=1923
-  _globals['_SERVERROLE']._serialized_end=2098
+  _globals['_SERVERROLE']._serialized_start=1937
+  _globals['_SERVERROLE']._serialized_end=2112
   _globals['_READINDEXREQUEST']._serialized_start=48
   _globals['_READINDEXREQUEST']._serialized_end=66
   _globals['_READINDEXRESPONSE']._serialized_start=68
@@ -52,33 +52,33 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_STATUSREQUEST']._serialized_start=379
   _globals['_STATUSREQUEST']._serialized_end=431
   _globals['_STATUSRESPONSE']._serialized_start=434
-  _globals['_STATUSRESPONSE']._serialized_end=1130
-  _globals['_FEATURELEVELS']._serialized_start=1132
-  _globals['_FEATURELEVELS']._serialized_end=1181
-  _globals['_UPGRADEREQUEST']._serialized_start=1183
-  _globals['_UPGRADEREQUEST']._serialized_end=1263
-  _globals['_UPGRADERESPONSE']._serialized_start=1266
-  _globals['_UPGRADERESPONSE']._serialized_end=1438
-  _globals['_BACKUPREQUEST']._serialized_start=1440
-  _globals['_BACKUPREQUEST']._serialized_end=1455
-  _globals['_BACKUPRESPONSE']._serialized_start=1457
-  _globals['_BACKUPRESPONSE']._serialized_end=1487
-  _globals['_TRACEREQUEST']._serialized_start=1489
-  _globals['_TRACEREQUEST']._serialized_end=1503
-  _globals['_TRACERESPONSE']._serialized_start=1506
-  _globals['_TRACERESPONSE']._serialized_end=1783
-  _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_start=1715
-  _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_end=1768
-  _globals['_MEMBERLEVELS']._serialized_start=1785
-  _globals['_MEMBERLEVELS']._serialized_end=1875
-  _globals['_HOLDREQUEST']._serialized_start=1877
-  _globals['_HOLDREQUEST']._serialized_end=1904
-  _globals['_HOLDRESPONSE']._serialized_start=1906
-  _globals['_HOLDRESPONSE']._serialized_end=1920
-  _globals['_PEER']._serialized_start=2101
-  _globals['_PEER']._serialized_end=2275
-  _globals['_QUIESCENCE']._serialized_start=2277
-  _globals['_QUIESCENCE']._serialized_end=2360
-  _globals['_CLUSTER']._serialized_start=2363
-  _globals['_CLUSTER']._serialized_end=2674
+  _globals['_STATUSRESPONSE']._serialized_end=1144
+  _globals['_FEATURELEVELS']._serialized_start=1146
+  _globals['_FEATURELEVELS']._serialized_end=1195
+  _globals['_UPGRADEREQUEST']._serialized_start=1197
+  _globals['_UPGRADEREQUEST']._serialized_end=1277
+  _globals['_UPGRADERESPONSE']._serialized_start=1280
+  _globals['_UPGRADERESPONSE']._serialized_end=1452
+  _globals['_BACKUPREQUEST']._serialized_start=1454
+  _globals['_BACKUPREQUEST']._serialized_end=1469
+  _globals['_BACKUPRESPONSE']._serialized_start=1471
+  _globals['_BACKUPRESPONSE']._serialized_end=1501
+  _globals['_TRACEREQUEST']._serialized_start=1503
+  _globals['_TRACEREQUEST']._serialized_end=1517
+  _globals['_TRACERESPONSE']._serialized_start=1520
+  _globals['_TRACERESPONSE']._serialized_end=1797
+  _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_start=1729
+  _globals['_TRACERESPONSE_ACKNOWLEDGEDUSENTRY']._serialized_end=1782
+  _globals['_MEMBERLEVELS']._serialized_start=1799
+  _globals['_MEMBERLEVELS']._serialized_end=1889
+  _globals['_HOLDREQUEST']._serialized_start=1891
+  _globals['_HOLDREQUEST']._serialized_end=1918
+  _globals['_HOLDRESPONSE']._serialized_start=1920
+  _globals['_HOLDRESPONSE']._serialized_end=1934
+  _globals['_PEER']._serialized_start=2115
+  _globals['_PEER']._serialized_end=2289
+  _globals['_QUIESCENCE']._serialized_start=2291
+  _globals['_QUIESCENCE']._serialized_end=2374
+  _globals['_CLUSTER']._serialized_start=2377
+  _globals['_CLUSTER']._serialized_end=2688
 # @@protoc_insertion_point(module_scope)

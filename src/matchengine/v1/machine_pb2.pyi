@@ -23,6 +23,7 @@ class SessionStatus(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SESSION_STATUS_EXPIRED: _ClassVar[SessionStatus]
     SESSION_STATUS_ENDED_BY_OPERATOR: _ClassVar[SessionStatus]
     SESSION_STATUS_FORGOTTEN: _ClassVar[SessionStatus]
+    SESSION_STATUS_LATE: _ClassVar[SessionStatus]
 SESSION_STATUS_UNSPECIFIED: SessionStatus
 SESSION_STATUS_OK: SessionStatus
 SESSION_STATUS_UNKNOWN_SESSION: SessionStatus
@@ -37,6 +38,7 @@ SESSION_STATUS_EVICTED: SessionStatus
 SESSION_STATUS_EXPIRED: SessionStatus
 SESSION_STATUS_ENDED_BY_OPERATOR: SessionStatus
 SESSION_STATUS_FORGOTTEN: SessionStatus
+SESSION_STATUS_LATE: SessionStatus
 
 class OpenSessionRequest(_message.Message):
     __slots__ = ("client_name",)

@@ -54,10 +54,10 @@ async def test_what_happens_just_before_a_command_counts(route, values, event, c
             await own.new_order("ACME", BUY, "5", "90", cl_ord_id="a")
         send = OrderSession.send
 
-        async def send_after_event(session, batch, deadline_s):
+        async def send_after_event(session, batch, *deadlines):
             if batch.commands:
                 await event(trader.node)
-            return await send(session, batch, deadline_s)
+            return await send(session, batch, *deadlines)
 
         monkeypatch.setattr(OrderSession, "send", send_after_event)
         assert code_of(await sign(trader, route, **values)()) == code

@@ -23,6 +23,7 @@ class Client:
     """Opens when there is a leader, and gets no answers."""
 
     has_leader = asyncio.Event()
+    has_deadlines = True
     sent = 0
     session = SimpleNamespace(driver=SimpleNamespace(is_over=False))
 
@@ -33,7 +34,7 @@ class Client:
         await self.has_leader.wait()
         return self
 
-    async def execute(self, _batch, deadline_s):
+    async def execute(self, _batch, deadline_s, _window_end_ns):
         Client.sent += 1
         async with asyncio.timeout_at(deadline_s):
             await asyncio.Event().wait()
@@ -47,7 +48,7 @@ async def test_no_order_is_sent_after_its_caller_has_given_up(monkeypatch):
     batch = KeyedBatch([pb.Command()], pb.IdempotencyKey())
 
     async def codes():
-        sending = (session.send(batch, inf) for _ in range(3))
+        sending = (session.send(batch, inf, 0) for _ in range(3))
         async with asyncio.timeout(10):
             return [error.code for error in await asyncio.gather(*sending, return_exceptions=True)]
 
@@ -55,8 +56,30 @@ async def test_no_order_is_sent_after_its_caller_has_given_up(monkeypatch):
     Client.has_leader.set()
     assert (await codes(), Client.sent) == ([-1007] * 3, 3)
     with pytest.raises(ApiError, match="unable to process"):
-        await session.send(batch, asyncio.get_running_loop().time() - 1)
+        await session.send(batch, asyncio.get_running_loop().time() - 1, 0)
     assert Client.sent == 3, "its caller has given up while something else was awaited"
+
+
+@pytest.mark.parametrize("has_deadlines", [True, False])
+async def test_a_command_that_has_timed_out_stays_queued_only_if_it_has_a_deadline(has_deadlines, monkeypatch):
+    endings = []
+
+    class Open(Client):
+        session = SimpleNamespace(driver=SimpleNamespace(is_over=False, end=endings.append))
+
+        async def __aenter__(self):
+            self.has_deadlines = has_deadlines
+            return self
+
+        async def execute(self, *_):
+            raise TimeoutError
+
+    monkeypatch.setattr(order_session, "GatewayClient", Open)
+    session = OrderSession(["a:1"], "", ClusterIdentity(), MACHINE_CLOCK)
+    with pytest.raises(ApiError) as caught:
+        await session.send(KeyedBatch([pb.Command()], pb.IdempotencyKey()), inf, 1)
+    assert caught.value.code == -1007
+    assert len(endings) == (0 if has_deadlines else 1)
 
 
 @pytest.mark.parametrize(
@@ -67,7 +90,7 @@ async def test_no_order_is_sent_after_its_caller_has_given_up(monkeypatch):
     ],
 )
 async def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
-    async def send(_batch, _deadline_s):
+    async def send(_batch, *_deadlines):
         return pb.SubmitResponse(reports=reports)
 
     gateway = SimpleNamespace(orders=SimpleNamespace(send=send), note_changes=lambda _reports: None)

@@ -63,6 +63,18 @@ async def test_a_leader_of_our_own():
     assert await read(add_PeerServicer_to_server, Ours()) == 5
 
 
+@pytest.mark.parametrize(
+    ("code", "cause"), [(grpc.StatusCode.DEADLINE_EXCEEDED, "slow"), (grpc.StatusCode.UNAVAILABLE, "out of reach")]
+)
+async def test_a_follower_names_the_leader_that_has_not_confirmed_its_read(code, cause):
+    class Failing(PeerServicer):
+        async def ReadIndex(self, request, context):
+            await context.abort(code, "")
+
+    with pytest.raises(NotLeaderError, match=rf"127\.0\.0\.1:\d+ is {cause}"):
+        await read(add_PeerServicer_to_server, Failing())
+
+
 async def test_a_foreign_leader_is_asked_for_a_barrier():
     foreign = Foreign()
     assert await read(add_RaftAdminServicer_to_server, foreign) == 7

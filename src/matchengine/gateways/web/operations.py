@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from hashlib import blake2b
@@ -21,7 +22,7 @@ from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.order_session import TIMEOUT_S, before_sending
 from matchengine.gateways.web.parameters import Parameters
-from matchengine.gateways.web.signatures import ApiKey, authenticate, require_recent
+from matchengine.gateways.web.signatures import ApiKey, authenticate, require_recent, window_left_ns
 from matchengine.gateways.web.strict import check_parameters
 
 #: The weight of a method that answers with up to 1,000 rows.
@@ -143,18 +144,23 @@ def signed_call(gateway: WebGateway, key: str, payloads: Sequence[str], values: 
     found = authenticate(keys.find(key), payloads, parameters, gateway.clock.signer_ms(parameters))
     signature = parameters.text("signature")
     name = base64.b64decode(signature) if found.public_key else bytes.fromhex(signature)
-    return _call_of(found, parameters, name, keys.is_shared(found))
+    return _call_of(gateway, found, parameters, name, keys.is_shared(found))
 
 
 def logged_on_call(gateway: WebGateway, key: ApiKey, values: Mapping[str, str]) -> Call:
     """A request without a signature, on a connection that has logged on.  Its parameters tell it from others."""
     require_recent(parameters := Parameters(values), gateway.clock.signer_ms(parameters))
-    return _call_of(key, parameters, blake2b(msgspec.json.encode([key.key, values], order="sorted")).digest())
+    return _call_of(gateway, key, parameters, blake2b(msgspec.json.encode([key.key, values], order="sorted")).digest())
 
 
-def _call_of(key: ApiKey, parameters: Parameters, name: bytes, is_name_shared: bool = False) -> Call:
+def _call_of(
+    gateway: WebGateway, key: ApiKey, parameters: Parameters, name: bytes, is_name_shared: bool = False
+) -> Call:
+    now_ns = time.time_ns()  # first, so that a pause between the two readings cannot lengthen the window
+    window_end_ns = now_ns + window_left_ns(parameters, gateway.clock.signer_ms(parameters))
     deadline_s = asyncio.get_running_loop().time() + TIMEOUT_S
-    return Call(parameters, key.account, deadline_s, key.owner, key, name, parameters.flag("explain"), is_name_shared)
+    wants_figures = parameters.flag("explain")
+    return Call(parameters, key.account, deadline_s, key.owner, key, name, wants_figures, is_name_shared, window_end_ns)
 
 
 def require_milliseconds(name: str, unit: str) -> None:

@@ -40,14 +40,16 @@ async def first_answer(
     """The reports of the first answer to a step of the call; there are none if that was to no commands."""
     call.parameters.require_all_read()
     key = call.idempotency_key(step)
-    reports = (await gateway.orders.send(KeyedBatch(commands, key), call.deadline_s)).reports
+    # A batch without commands only asks for an earlier answer, so it cannot be late.
+    window_end_ns = call.window_end_ns if commands else 0
+    reports = (await gateway.orders.send(KeyedBatch(commands, key), call.deadline_s, window_end_ns)).reports
     # The answer to a batch without commands does not say whose it is.
     is_own = any(each.account == call.account for each in reports) if reports else not call.is_name_shared
     if not is_own:
         # An account with the same secret may have used the key first.  The cluster itself tells the two apart only
         # from library level 5 on, and only if both batches have commands.
         second = KeyedBatch(commands, second_key(key, call.account))
-        reports = (await gateway.orders.send(second, call.deadline_s)).reports
+        reports = (await gateway.orders.send(second, call.deadline_s, window_end_ns)).reports
     if commands and not reports and gateway.settings.strict:
         raise rejection("REFUSED_BEFORE", "this request was refused when it first came; sign it with a new timestamp")
     gateway.note_changes(reports)

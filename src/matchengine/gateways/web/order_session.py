@@ -8,13 +8,14 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from typing import Final
 
-from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError, UnknownOutcomeError
+from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError, SessionExpiredError, UnknownOutcomeError
 from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
 from matchengine.gateways.web.clocks import GatewayClock
 from matchengine.gateways.web.limits import IntervalCounts
+from matchengine.gateways.web.signatures import outside_window
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1.machine_pb2 import SESSION_STATUS_FORGOTTEN
+from matchengine.v1.machine_pb2 import SESSION_STATUS_FORGOTTEN, SESSION_STATUS_LATE
 from matchengine.venue.client.exchange import KeyedBatch
 from matchengine.venue.client.gateway_client import GatewayClient
 
@@ -75,11 +76,11 @@ class OrderSession:
         """See :attr:`GatewayClient.level`."""
         return 0 if self._client is None else self._client.level
 
-    async def send(self, batch: KeyedBatch, deadline_s: float) -> pb.SubmitResponse:
+    async def send(self, batch: KeyedBatch, deadline_s: float, window_end_ns: int) -> pb.SubmitResponse:
         """The answer to the first batch with this key, in TIMEOUT_S and before the event loop's ``deadline_s``.
 
-        ApiError -1007 if it does not come: the commands may still take effect, once.  ApiError -1001 if there is no
-        session in time: nothing was sent.
+        ApiError -1007 if it does not come: the commands may still take effect, once, until ``window_end_ns``.
+        ApiError -1021 if they have missed that time.  ApiError -1001 if there is no session in time: nothing was sent.
         """
         # One limit for everything: a command must not be sent after its caller has given up.
         now_s = asyncio.get_running_loop().time()
@@ -97,17 +98,28 @@ class OrderSession:
             if command.WhichOneof("command") in _COUNTED:
                 self.counts.present()[command.account] += 1
         try:
-            answer = await self._execute(client, batch, deadline_s)
+            answer = await self._execute(client, batch, deadline_s, window_end_ns)
         except (TimeoutError, UnknownOutcomeError) as error:
+            self._drop_unguarded()
             raise _unknown("the cluster has not answered in time") from error
+        if answer.status == SESSION_STATUS_LATE:
+            raise outside_window("the window ended before the request reached the log; it was not executed")
         if answer.status == SESSION_STATUS_FORGOTTEN:
             raise _unknown("the request is not executed now, and the cluster does not have an earlier answer any more")
         return answer
 
-    async def _execute(self, client: GatewayClient, batch: KeyedBatch, deadline_s: float) -> pb.SubmitResponse:
+    def _drop_unguarded(self) -> None:
+        """End a session whose commands have no deadlines, because it would send them to the next leader at any time."""
+        client = self._client
+        if client is not None and not client.has_deadlines and not client.session.driver.is_over:
+            client.session.driver.end(SessionExpiredError("the session was given up after a timeout"))
+
+    async def _execute(
+        self, client: GatewayClient, batch: KeyedBatch, deadline_s: float, window_end_ns: int
+    ) -> pb.SubmitResponse:
         may_repeat = has_keys(self._cluster)
         try:
-            return await client.execute(batch, deadline_s)
+            return await client.execute(batch, deadline_s, window_end_ns)
         except (RefusedError, UnknownOutcomeError):
             raise
         except MatchEngineError as error:
@@ -115,7 +127,7 @@ class OrderSession:
                 raise _unknown(str(error)) from error
         # The commands may have been executed before the session ended.  Then the key has their answer.
         try:
-            return await (await self._open(deadline_s)).execute(batch, deadline_s)
+            return await (await self._open(deadline_s)).execute(batch, deadline_s, window_end_ns)
         except MatchEngineError as error:
             raise _unknown(str(error)) from error
 

@@ -135,10 +135,24 @@ def authenticate(key: ApiKey | None, payloads: Sequence[str], parameters: Parame
     return key
 
 
+def window_left_ns(parameters: Parameters, now_ms: int) -> int:
+    """How much is left of the ``recvWindow`` of a request that :func:`require_recent` has accepted."""
+    return parameters.time_ns("timestamp") + int((_window_ms(parameters) - now_ms) * NS_IN_MS)
+
+
+def _window_ms(parameters: Parameters) -> Decimal:
+    return parameters.decimal("recvWindow") if parameters.has("recvWindow") else _DEFAULT_WINDOW_MS
+
+
+def outside_window(detail: str) -> ApiError:
+    """The error for a request that is not executed, because its ``recvWindow`` has ended."""
+    return ApiError(-1021, "Timestamp for this request is outside of the recvWindow.", detail=detail)
+
+
 def require_recent(parameters: Parameters, now_ms: int) -> None:
     """Raise ApiError unless the ``timestamp`` of a request is within its ``recvWindow``."""
     timestamp = Decimal(parameters.time_ns("timestamp")) / NS_IN_MS
-    window = parameters.decimal("recvWindow") if parameters.has("recvWindow") else _DEFAULT_WINDOW_MS
+    window = _window_ms(parameters)
     if window > MAX_WINDOW_MS:
         raise ApiError(-1102, f"'recvWindow' contains unexpected value. Cannot be greater than {MAX_WINDOW_MS}.")
     if not window or window * 1000 % 1:
@@ -148,4 +162,4 @@ def require_recent(parameters: Parameters, now_ms: int) -> None:
         raise ApiError(-1021, "Timestamp for this request was 1000ms ahead of the server's time.", detail=detail)
     if now_ms - timestamp > window:
         detail = f"timestamp {timestamp} is {now_ms - timestamp} ms old, above the recvWindow of {window}"
-        raise ApiError(-1021, "Timestamp for this request is outside of the recvWindow.", detail=detail)
+        raise outside_window(detail)

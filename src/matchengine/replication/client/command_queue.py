@@ -29,7 +29,7 @@ T = TypeVar("T")
 TIMEOUT_S: Final = 5.0
 
 
-_ANSWERED: Final = (SessionStatus.OK, SessionStatus.FORGOTTEN)
+_ANSWERED: Final = (SessionStatus.OK, SessionStatus.FORGOTTEN, SessionStatus.LATE)
 
 
 class MovedError(Exception):

@@ -31,8 +31,10 @@ CLUSTER_IDENTITY: Final = 4
 TIME_REPAIR: Final = 4
 #: An idempotency key belongs to the owner of its command.
 OWNED_KEYS: Final = 5
+#: A command may have a deadline.
+DEADLINES: Final = 6
 #: The highest library level that this version can execute.
-NEWEST_LIBRARY_LEVEL: Final = 5
+NEWEST_LIBRARY_LEVEL: Final = 6
 #: A snapshot has two bytes for a level.
 MAX_LEVEL: Final = 2**16 - 1
 _MAX_DIGITS: Final = 5

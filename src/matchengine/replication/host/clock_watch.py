@@ -72,6 +72,10 @@ class ClockWatch:
             return 0
         return now_ns
 
+    def deadline_in_log(self, deadline_ns: int) -> int:
+        """The latest stamp with which a command meets a deadline of the machine's clock."""
+        return deadline_ns
+
     @property
     def offset_ns(self) -> int | None:
         """How far the clock is ahead of the cluster's time; None before the first comparison."""

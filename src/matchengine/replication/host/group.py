@@ -225,7 +225,10 @@ class Group:
 
     async def confirm_read_index(self) -> Index:
         """Return an index, confirmed by a quorum, from which reads are linearizable.  Only the leader can do this."""
-        return await self._index(lambda done: self.backend.replica.read_index(done))  # noqa: PLW0108 - none before open
+        return await self._index(self._confirm)
+
+    def _confirm(self, done: Done) -> None:
+        self.commands.deadlines.after_overdue(self.clock.read_ns(), lambda: self.backend.replica.read_index(done))
 
     async def ask_read_index(self, leader_address: str) -> Index:
         """Request a read index from the leader at this address, and return it."""
@@ -238,7 +241,7 @@ class Group:
 
     async def snapshot(self) -> Index:
         """Take a snapshot; a caller that is cancelled waits for its end."""
-        return await shield(self._index(lambda done: self.backend.replica.snapshot(done)))  # noqa: PLW0108 - as above
+        return await shield(self._index(lambda done: self.backend.replica.snapshot(done)))  # noqa: PLW0108 - none before open
 
     async def examine(self, look: Callable[[], T]) -> tuple[Index, T]:
         """The applied index and ``look()``, which runs on a thread; a caller that is cancelled waits for its end."""

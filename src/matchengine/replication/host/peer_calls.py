@@ -123,13 +123,20 @@ class LeaderReader:
         try:
             if not self._is_closed:
                 result = await self._ask(self._channel_to(address))
-        except (*BROKEN, NotLeaderError):
+        except (*BROKEN, NotLeaderError) as error:
             raise_if_cancelled()
+            result = Failure(NotLeaderError(why=self._why_unconfirmed(address, error)))
             if address == self._address:
                 # Another member may have the leader's former IP address.  A new channel looks the name up again.
                 self._retire(self._timeout_s)
         finally:
             done(result)  # in any case, or all later reads would wait for it
+
+    def _why_unconfirmed(self, address: str, error: BaseException) -> str:
+        is_slow = isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.DEADLINE_EXCEEDED
+        if is_slow:
+            return f"its leader at {address} is slow or silent, and has not confirmed the read in {self._timeout_s:g} s"
+        return f"its leader at {address} is out of reach, or has ceased to lead"
 
     async def _ask(self, channel: grpc.aio.Channel) -> int:
         try:

@@ -20,6 +20,7 @@ import msgspec
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, refusal_error
 from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GROUPED_COMMANDS
 from matchengine.replication.ingress.group_commit import LARGE_BYTES, GroupCommit, Soon
+from matchengine.replication.ingress.open_deadlines import OpenDeadlines
 from matchengine.replication.raft.proposals import RefusalReason
 from matchengine.replication.raft.types import MAX_ENTRY_BYTES
 from matchengine.replication.sessions import (
@@ -30,6 +31,7 @@ from matchengine.replication.sessions import (
     compressed_envelope,
     split_answers,
 )
+from matchengine.replication.sessions.deadlines import deadline_of
 
 #: See :meth:`matchengine.replication.contracts.backend.LocalReplica.propose`.
 Propose: TypeAlias = Callable[[bytes, Done], None]
@@ -60,6 +62,7 @@ class GroupedCommands:
         soon: Soon,
         limits: GroupLimits = GROUP_LIMITS,
     ) -> None:
+        self.deadlines = OpenDeadlines()
         self._propose = propose
         self._level = level
         self._group_commit = GroupCommit(self.send_waiting, soon)
@@ -79,6 +82,8 @@ class GroupedCommands:
 
     def propose(self, command: SessionCommand, done: Done) -> None:
         """Replicate one command; ``done`` gets the outcome, whose result is the answer to this command alone."""
+        if (deadline_ns := deadline_of(command)) is not None:
+            done = self.deadlines.watch(deadline_ns, done)
         level = self._level()
         if len(command.payload) >= self._limits.large_bytes or level < GROUPED_COMMANDS:
             if any(waiting.session_id == command.session_id for waiting in self._waiting):

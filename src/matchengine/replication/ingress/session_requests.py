@@ -17,7 +17,7 @@ from typing import Final, Protocol
 from matchengine.replication.admission.caller import CALLER, client_name
 from matchengine.replication.auth.identity import owner_of
 from matchengine.replication.contracts.backend import Done, Outcome
-from matchengine.replication.contracts.levels import KEYED_COMMANDS
+from matchengine.replication.contracts.levels import DEADLINES, KEYED_COMMANDS
 from matchengine.replication.ingress.contracts import IngressNode, PendingOutcome
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
 from matchengine.replication.sessions import (
@@ -32,6 +32,7 @@ from matchengine.replication.sessions import (
     keep_alive_envelope,
     open_envelope,
 )
+from matchengine.replication.sessions.deadlines import with_deadline
 from matchengine.replication.sessions.keyed import IdempotencyKey, with_key
 
 #: Random ids that are tried for one session.  A second one is needed less than once in the life of a cluster.
@@ -54,11 +55,12 @@ class SessionRequests:
         self._machine = machine
 
     async def propose(
-        self, request: NumberedRequest, command: bytes, key: IdempotencyKey | None = None
+        self, request: NumberedRequest, command: bytes, key: IdempotencyKey | None = None, deadline_ns: int = 0
     ) -> PendingOutcome:
         """Propose one command of a session; the outcome may be a refusal for which there is no entry.
 
-        A ``key`` has no effect below its feature level.  A new leader must have applied its log to know that.
+        A ``key`` and a deadline have no effect below their feature levels.  A new leader must have applied its log to
+        know those.
         """
         session_id, sequence, acknowledged = request.session_id, request.sequence, request.acknowledged
         status = await self._ownership(session_id)
@@ -73,6 +75,8 @@ class SessionRequests:
         numbered = SessionCommand(session_id, sequence, acknowledged, command)
         if key is not None and self._machine.levels.library >= KEYED_COMMANDS:
             numbered = with_key(numbered, key)
+        if deadline_ns and self._machine.levels.library >= DEADLINES:
+            numbered = with_deadline(numbered, deadline_ns)
         return self._node.propose_command(numbered)
 
     async def open(self, name: str, draw_id: Callable[[], int]) -> SessionAnswer:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
@@ -99,6 +100,7 @@ class ClusterService(ClusterServicer):
             order_entry=self._node.config.order_entry_address,
             cluster_id=self._node.cluster_id,
             members=[server.address for server in status.configuration.servers],
+            time=time.time_ns(),
             classes=announced_classes(self._node.machine) if request.classes else b"",
             clock_offset_ms=None if offset_ns is None else round(offset_ns / 1e6),
             certificate_ends_at=0 if own is None else int(own.ends_at),

@@ -15,6 +15,7 @@ from matchengine.replication.contracts.keeper import keeper_of
 from matchengine.replication.contracts.levels import (
     CLUSTER_IDENTITY,
     COMPRESSED_COMMANDS,
+    DEADLINES,
     GROUPED_COMMANDS,
     KEYED_COMMANDS,
     MAX_LEVEL,
@@ -37,6 +38,7 @@ from matchengine.replication.contracts.state_machine import (
 )
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions.bounded import BoundedTable, Ending
+from matchengine.replication.sessions.deadlines import TIMED, split_deadline
 from matchengine.replication.sessions.envelopes import (
     ENVELOPE,
     LAST_ENTRY,
@@ -341,18 +343,27 @@ class SessionMachine:
         session = self._table.sessions.get(command.session_id)
         if session is None:
             return encode_answer(self._table.missing(command.session_id))
+        is_late = False
+        if command.acknowledged >= TIMED and self.levels.library >= DEADLINES:
+            command, deadline_ns = split_deadline(command)
+            is_late = deadline_ns is not None and (entry.appended_at or self._table.now) > deadline_ns
         key = None
         if command.acknowledged >= KEYED and self.levels.library >= KEYED_COMMANDS:
             command, key = split_key(command)
         admission = self._table.admit(session, entry.index, command.sequence, command.acknowledged)
         if admission is not SESSION_OK:
             return encode_answer(admission) if isinstance(admission, SessionStatus) else admission
-        if key is None:
-            return self._execute(entry, session, command.payload, place)
-        return self._execute_once(entry, session, command.payload, place, key)
+        if key is not None:
+            return self._execute_once(entry, session, command.payload, place, key, is_late=is_late)
+        if is_late:
+            return self._refuse_late(entry, session, place)
+        return self._execute(entry, session, command.payload, place)
+
+    def _refuse_late(self, entry: Entry, session: Session, place: int) -> Answer:
+        return self._table.keep(session, encode_answer(SessionStatus.LATE, entry.index, place=place))
 
     def _execute_once(
-        self, entry: Entry, session: Session, payload: bytes, place: int, key: IdempotencyKey
+        self, entry: Entry, session: Session, payload: bytes, place: int, key: IdempotencyKey, *, is_late: bool
     ) -> Answer | Execution:
         owner = None
         if self._owning is not None and self.levels.library >= OWNED_KEYS:
@@ -361,6 +372,8 @@ class SessionMachine:
         first = self._first_answers.find(key, owner, entry.index, place)
         if first is not None:
             return self._table.keep(session, first)
+        if is_late:
+            return self._refuse_late(entry, session, place)
         remember = partial(self._first_answers.remember, key, owner, self._table.now)
         begun = self._execute(entry, session, payload, place)
         if not isinstance(begun, ANSWER_TYPES):

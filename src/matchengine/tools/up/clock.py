@@ -195,6 +195,10 @@ class _NodeClock(ClockWatch):
         """See :class:`ClockWatch`."""
         return self._clock.now_ns()
 
+    def deadline_in_log(self, deadline_ns: int) -> int:
+        """See :class:`ClockWatch`.  A window is real time, which stamps do not show, so it is judged on arrival."""
+        return MAX_INT64 if time.time_ns() <= deadline_ns else 1
+
     async def keep_comparing(self) -> None:
         """See :class:`ClockWatch`."""
 

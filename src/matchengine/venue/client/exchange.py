@@ -4,15 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
-from contextlib import asynccontextmanager
+import time
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Iterator, Sequence
+from contextlib import aclosing, asynccontextmanager
 from datetime import date
-from typing import Any, Final, Literal, Unpack
+from typing import Any, Final, Literal, Unpack, cast
 
 import grpc
 
 from matchengine import compat
-from matchengine.errors import FundingError, MatchEngineError, RefusedError, UnknownOutcomeError
+from matchengine.errors import (
+    DeadlineError,
+    FundingError,
+    MatchEngineError,
+    NoLeaderError,
+    RefusedError,
+    UnknownOutcomeError,
+)
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
 from matchengine.exchange.layout import MAX_BATCH_BYTES, MAX_COMMANDS
 from matchengine.exchange.levels import KEPT_CHOICES
@@ -20,11 +28,13 @@ from matchengine.exchange.types import Reason
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
+from matchengine.replication.contracts.levels import DEADLINES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import trading_time_pb2
-from matchengine.v1.cluster_pb2 import StatusRequest
+from matchengine.v1.cluster_pb2 import StatusRequest, StatusResponse
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub, OrderEntryStub
+from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.v1.trading_time_pb2_grpc import TradingTimeStub
 from matchengine.venue.client import fundings
 from matchengine.venue.client.arguments import (
@@ -38,11 +48,11 @@ from matchengine.venue.client.arguments import (
 )
 from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
 from matchengine.venue.client.exchange_reads import ExchangeReads
-from matchengine.venue.client.gathering import MAX_GATHERED, Gathering, TakeSlice
+from matchengine.venue.client.gathering import MAX_GATHERED, Gathering, TakeSlice, too_late
 from matchengine.venue.client.journal_queries import JournalQueries
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
 from matchengine.venue.client.order_wire import Batch as Batch  # noqa: PLC0414
-from matchengine.venue.client.order_wire import GatewayBatch, OrderWire
+from matchengine.venue.client.order_wire import GatewayBatch, OrderWire, TimedBatch, timed
 from matchengine.venue.client.order_wire import KeyedBatch as KeyedBatch  # noqa: PLC0414
 from matchengine.venue.client.reader import ExchangeReader as ExchangeReader  # noqa: PLC0414 - programs import it here
 from matchengine.venue.order_attributes import ATTRIBUTES
@@ -55,6 +65,9 @@ logger = logging.getLogger(__name__)
 MAX_TYPED_BYTES: Final = 2048
 #: The ``max_unread_bytes`` of gateways.  It has room for the largest message of packed trades, or 2,700 trades.
 GATEWAY_UNREAD_BYTES: Final = 128 * 1024
+
+#: A day.
+_MAX_RECV_WINDOW_S: Final = 86_400
 
 #: In one request.
 MAX_FUNDINGS: Final = 1000
@@ -88,6 +101,11 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     UnknownOutcomeError, and its command may still take effect once.  Orders are placed for ``account``, and ``cluster``
     is a :class:`matchengine.ClusterIdentity`; see :class:`matchengine.Client` for the other common arguments.
 
+    With ``recv_window_s``, an order, amendment or cancel is executed within that many seconds of its call, or never:
+    then the call raises DeadlineError, and :meth:`submit` and :meth:`slices` return the status ``LATE``.  So after an
+    UnknownOutcomeError, wait until two seconds after the window has ended, and a read will show the final outcome.
+    This needs library level 6, and cannot be combined with ``order_entry``.
+
     With ``order_entry``, the client uses binary order entry (``docs/protocol.md``), which every node must offer.  It is
     faster for single orders but accepts only packed batches: orders with decimal strings raise TypeError.
 
@@ -112,10 +130,14 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         brief: bool = False,
         full: bool = False,
         cluster: ClusterIdentity | None = None,
+        recv_window_s: float | None = None,
     ) -> None:
+        if recv_window_s is not None:
+            _check_recv_window(recv_window_s, order_entry=order_entry)
+        wire = OrderWire(brief=brief, full=full)
         new_stream = OrderEntryStream if order_entry else None
         super().__init__(
-            OrderWire(brief=brief, full=full),
+            wire,
             addresses,
             name=name,
             timeout_s=timeout_s,
@@ -125,22 +147,65 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
             cluster=cluster,
         )
         self.account = account
+        self._recv_window_s = recv_window_s
+        self._leader_clock = wire.leader_clock
         self._is_packed_only = order_entry
         self._has_checked_level = False
         self._gathering = Gathering(self._submit_gathered, is_full=full)
         self._is_full = full
 
+    async def open(self) -> None:
+        """Find the leader and open the session; raises NoLeaderError, SessionRefusedError or WrongClusterError.
+
+        Raises RefusedError for a ``recv_window_s`` that the cluster cannot enforce.
+        """
+        await super().open()
+        if self._recv_window_s is None:
+            return
+        if not await self._read_leader_clock(self.timeout_s):
+            raise NoLeaderError(f"recv_window_s: the leader at {self.session.leader} has not told its time")
+        if not self._leader_clock.is_known:
+            raise RefusedError(
+                f"recv_window_s: this needs feature level {DEADLINES}.0; upgrade the nodes, and run "
+                "`matchengine cluster upgrade`"
+            )
+
+    async def _read_leader_clock(self, timeout_s: float) -> bool:
+        """Learn the leader's clock if the cluster enforces deadlines; returns whether the leader has answered."""
+        sent_ns = time.time_ns()
+        status = await self._leader_status(timeout_s)
+        if status is not None and status.active_levels.library >= DEADLINES:
+            self._leader_clock.observe(sent_ns, status.time, time.time_ns())
+        return status is not None
+
+    def _window_end_ns(self) -> int:
+        """The deadline of a call that begins now; 0 for none."""
+        return 0 if self._recv_window_s is None else time.time_ns() + round(self._recv_window_s * 1e9)
+
+    async def submit(self, command: Batch) -> asyncio.Future[pb.SubmitResponse]:
+        """Wait for room in the window, queue one batch, and return a future for its response."""
+        return await super().submit(timed(command, self._window_end_ns()))
+
+    async def slices(self, command: Batch) -> AsyncIterator[pb.SubmitResponse]:
+        """Send one batch and yield its response in slices; raises UnknownOutcomeError like :meth:`apply`."""
+        responses = cast("AsyncGenerator[pb.SubmitResponse]", super().slices(timed(command, self._window_end_ns())))
+        async with aclosing(responses):
+            async for response in responses:
+                yield response
+
     async def apply(self, command: Batch) -> pb.SubmitResponse:
         """Send one batch and return its response; raises UnknownOutcomeError after ``timeout_s`` of silence."""
-        response = await super().apply(command)
-        if self._is_full and not isinstance(command, bytes | GatewayBatch):
+        response = await super().apply(timed(command, self._window_end_ns()))
+        if response.status == SESSION_STATUS_LATE:
+            raise too_late()
+        if self._is_full and not isinstance(command, bytes | GatewayBatch | TimedBatch):
             add_log_position(response)
             commands = command.commands if isinstance(command, KeyedBatch) else command
             await self._complete(response.reports, commands)
         return response
 
-    async def _submit_gathered(self, commands: Sequence[pb.Command], take: TakeSlice) -> None:
-        await (await self.session.submit(commands, take, keeps=False))
+    async def _submit_gathered(self, commands: Sequence[pb.Command], deadline_ns: int, take: TakeSlice) -> None:
+        await (await self.session.submit(timed(commands, deadline_ns), take, keeps=False))
 
     async def _complete(
         self, reports: Sequence[pb.Report], commands: Sequence[pb.Command], deadline_s: float = 0
@@ -173,6 +238,9 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         (half as many with conditions) is split, and other calls may run between its parts.  Raises RefusedError for an
         oversized command, and UnknownOutcomeError if no report arrives for ``timeout_s``.
         """
+        return await self._send(commands, self._window_end_ns())
+
+    async def _send(self, commands: Sequence[pb.Command], window_end_ns: int) -> list[pb.Report]:
         self._require_packed(commands)
         _check_commands(commands)
         reports: list[pb.Report] = []
@@ -182,9 +250,15 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         try:
             for start in range(0, len(commands), most):
                 self.session.require_open()
-                reports += await self._gathering.add(commands[start : start + most], start, self.timeout_s)
+                part = commands[start : start + most]
+                reports += await self._gathering.add(part, start, self.timeout_s, window_end_ns)
         except TimeoutError:
             raise self._no_answer() from None
+        except DeadlineError as error:
+            if start:
+                text = f"the first {start} commands were executed; the others missed their window, and never will be"
+                raise UnknownOutcomeError(text) from error
+            raise
         await self._complete(reports, commands)
         return reports
 
@@ -353,11 +427,17 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
 
     async def _machine_level(self) -> int | None:
         """That of the cluster, or None if the leader does not answer."""
+        status = await self._leader_status(ATTEMPT_S)
+        return None if status is None else status.active_levels.machine
+
+    async def _leader_status(self, timeout_s: float) -> StatusResponse | None:
+        """None if the leader does not answer."""
+        stub = ClusterStub(self.channels.get(self.session.leader))
         try:
-            stub = ClusterStub(self.channels.get(self.session.leader))
-            return int((await stub.Status(StatusRequest(), timeout=ATTEMPT_S)).active_levels.machine)
+            status: StatusResponse = await stub.Status(StatusRequest(), timeout=timeout_s)
         except grpc.aio.AioRpcError:
             return None
+        return status
 
     # --- instruments -----------------------------------------------------------------------
 
@@ -716,8 +796,18 @@ def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
         order.ord_type = pb.ORD_TYPE_STOP if order.ord_type == pb.ORD_TYPE_MARKET else pb.ORD_TYPE_STOP_LIMIT
 
 
+def _check_recv_window(recv_window_s: float, *, order_entry: bool) -> None:
+    if not 0 < recv_window_s <= _MAX_RECV_WINDOW_S:
+        raise ValueError(f"recv_window_s: {recv_window_s} is not above 0 and at most {_MAX_RECV_WINDOW_S}")
+    if order_entry:
+        raise ValueError(f"recv_window_s: {recv_window_s} cannot be combined with order_entry, which has no deadlines")
+
+
 def _check_batch(command: Batch) -> None:
     """Check before assigning a sequence: a command that cannot be sent would block all later ones."""
+    if isinstance(command, TimedBatch):
+        _check_batch(command.batch)
+        return
     if isinstance(command, GatewayBatch):
         return  # what it was made of has been checked
     if isinstance(command, bytes):

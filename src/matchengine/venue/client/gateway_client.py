@@ -9,17 +9,19 @@ later call may overtake it: who needs an order between two calls waits for the f
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Sequence
 from typing import Any, Final
 
 from matchengine.exchange.instruments import Instrument
+from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.sessions.keyed import second_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import add_log_position
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.gathering import TakeSlice
-from matchengine.venue.client.order_wire import GatewayBatch, KeyedBatch
+from matchengine.venue.client.order_wire import GatewayBatch, KeyedBatch, timed
 from matchengine.venue.typed_commands import pack_commands
 
 #: How long after the deadline of a keyed batch its answer still waits for the journal.
@@ -38,15 +40,36 @@ class GatewayClient(ExchangeClient):
         """The machine level in the leader's last response; 0 before the first one, and below level 7."""
         return self._listing.known.level
 
-    async def execute(self, batch: KeyedBatch, deadline_s: float) -> pb.SubmitResponse:
-        """The first answer to the batch's key.
+    @property
+    def has_deadlines(self) -> bool:
+        """Whether the cluster is known to enforce deadlines."""
+        return self._leader_clock.is_known
+
+    async def open(self) -> None:
+        """See :meth:`ExchangeClient.open`.  A gateway also serves a cluster that enforces no deadlines."""
+        await super().open()
+        await self._read_leader_clock(ATTEMPT_S)
+
+    async def send_by(self, commands: Sequence[pb.Command], deadline_s: float) -> list[pb.Report]:
+        """As :meth:`send`, but DeadlineError unless the commands are executed by the event loop's ``deadline_s``.
+
+        Calls that share a batch share its earliest deadline, so the error can come while there is time to send again.
+        Without :attr:`has_deadlines`, the deadline holds only until the batch is made.
+        """
+        now_ns = time.time_ns()  # first, so that a pause between the two readings cannot lengthen the window
+        left_s = deadline_s - asyncio.get_running_loop().time()
+        return await self._send(commands, now_ns + round(left_s * 1e9))
+
+    async def execute(self, batch: KeyedBatch, deadline_s: float, window_end_ns: int = 0) -> pb.SubmitResponse:
+        """The first answer to the batch's key, or ``LATE`` if there is none by ``window_end_ns`` of the wall clock.
 
         TimeoutError if it has not come by the event loop's ``deadline_s``: the batch may still take effect, once.
         """
         self.check(batch)
         async with asyncio.timeout_at(deadline_s):
             while True:
-                response = await (await self.session.submit(self._listing.pack(batch.commands, batch.key)))
+                packed = self._listing.pack(batch.commands, batch.key)
+                response = await (await self.session.submit(timed(packed, window_end_ns)))
                 self._listing.learn(response)
                 if not response.outdated:
                     break
@@ -54,8 +77,9 @@ class GatewayClient(ExchangeClient):
         await self._complete(response.reports, batch.commands, deadline_s + _LATE_S)
         return response
 
-    async def _submit_gathered(self, commands: Sequence[pb.Command], take: TakeSlice) -> None:
-        self._listing.learn(await (await self.session.submit(self._listing.pack(commands), take, keeps=False)))
+    async def _submit_gathered(self, commands: Sequence[pb.Command], deadline_ns: int, take: TakeSlice) -> None:
+        batch = timed(self._listing.pack(commands), deadline_ns)
+        self._listing.learn(await (await self.session.submit(batch, take, keeps=False)))
 
 
 def second_key(key: pb.IdempotencyKey, account: int) -> pb.IdempotencyKey:

@@ -4,21 +4,24 @@ Rules of this file.  What waits at the end of a turn of the event loop becomes o
 MAX_IN_FLIGHT batches have no answer.  A full batch does not wait for that.  Callers are served in the order of their
 calls.  The commands of one call stay together, so no others are executed between them.  Reports come in the order of
 commands: the first report of a later caller completes all earlier ones.  There is no task and no timer for each caller,
-which would cost more than an order.
+which would cost more than an order.  A batch has the earliest deadline of its callers, so callers without one get a
+batch of their own.
 """
 
 from __future__ import annotations
 
 import asyncio
+import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, TypeAlias
 
-from matchengine.errors import MatchEngineError
+from matchengine.errors import DeadlineError, MatchEngineError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, pack_text
 from matchengine.exchange.codec import COMMAND_BYTES
 from matchengine.exchange.layout import MAX_BATCH_BYTES
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.venue.client.complete_reports import add_log_position
 
 TakeSlice: TypeAlias = Callable[[pb.SubmitResponse], None]
@@ -34,18 +37,32 @@ MAX_IN_FLIGHT: Final = 2
 _MAX_FULL_IN_FLIGHT: Final = 8
 
 
-class _Caller:
-    """A caller that waits for the reports of its ``commands``, which it numbers from ``first``."""
+def too_late() -> DeadlineError:
+    """The error for a call whose window has ended."""
+    return DeadlineError("the request did not reach the log within its window; it was not executed, and never will be")
 
-    __slots__ = ("commands", "deadline_s", "first", "future", "reports", "room", "timeout_s")
+
+class _Caller:
+    """A caller that waits for the reports of its ``commands``, which it numbers from ``first``.
+
+    They must be executed by ``window_end_ns`` of this machine's clock, unless that is 0.
+    """
+
+    __slots__ = ("commands", "deadline_s", "first", "future", "reports", "room", "timeout_s", "window_end_ns")
 
     def __init__(
-        self, commands: Sequence[pb.Command], first: int, timeout_s: float, loop: asyncio.AbstractEventLoop
+        self,
+        commands: Sequence[pb.Command],
+        first: int,
+        timeout_s: float,
+        window_end_ns: int,
+        loop: asyncio.AbstractEventLoop,
     ) -> None:
         self.commands = commands
         self.first = first
         self.future: asyncio.Future[list[pb.Report]] = loop.create_future()
         self.timeout_s = timeout_s
+        self.window_end_ns = window_end_ns
         self.deadline_s = loop.time() + timeout_s
         self.reports: list[pb.Report] = []
         #: How much of a batch it needs, in commands.
@@ -80,6 +97,7 @@ class _Batch:
         self.callers = callers
         self._is_full = is_full
         self.commands = [command for caller in callers for command in caller.commands]
+        self.deadline_ns = min(caller.window_end_ns for caller in callers)
         #: The position of the first caller's first command.
         self._start = 0
         #: Whether nothing was executed, because a gateway has packed it by an earlier listing.
@@ -89,6 +107,10 @@ class _Batch:
         """Take the next slice of the answer, and complete every caller that has all of its reports."""
         if response.outdated:
             self.is_outdated = True
+            return
+        if response.status == SESSION_STATUS_LATE:
+            while self.callers:
+                self.callers.popleft().fail(too_late())
             return
         if self._is_full:
             add_log_position(response)
@@ -117,11 +139,16 @@ class _Batch:
             callers.popleft().complete()
 
 
+def _may_join(caller: _Caller, first: _Caller, room: int) -> bool:
+    """Whether a caller fits into the batch of ``first``, in which so much room is left."""
+    return caller.room <= room and bool(caller.window_end_ns) == bool(first.window_end_ns)
+
+
 class Gathering:
     """Sends the commands of concurrent callers with ``submit``; ``is_full`` if that asks for full reports."""
 
     def __init__(
-        self, submit: Callable[[Sequence[pb.Command], TakeSlice], Awaitable[object]], *, is_full: bool
+        self, submit: Callable[[Sequence[pb.Command], int, TakeSlice], Awaitable[object]], *, is_full: bool
     ) -> None:
         self._submit = submit
         self._is_full = is_full
@@ -133,14 +160,17 @@ class Gathering:
         #: One for all callers.  It exists only while there are any.
         self._timer: asyncio.TimerHandle | None = None
 
-    def add(self, commands: Sequence[pb.Command], first: int, timeout_s: float) -> asyncio.Future[list[pb.Report]]:
+    def add(
+        self, commands: Sequence[pb.Command], first: int, timeout_s: float, window_end_ns: int
+    ) -> asyncio.Future[list[pb.Report]]:
         """Queue 1 to MAX_GATHERED valid commands; the future gets their reports, numbered by command from ``first``.
 
-        It gets TimeoutError when no report has come for ``timeout_s``, and otherwise the error that ended the session.
-        Cancel it to give up: commands that have not been sent yet are dropped.
+        It gets TimeoutError when no report has come for ``timeout_s``, DeadlineError if the commands have missed their
+        window, and otherwise the error that ended the session.  Cancel it to give up: commands that have not been sent
+        yet are dropped.
         """
         loop = asyncio.get_running_loop()
-        caller = _Caller(commands, first, timeout_s, loop)
+        caller = _Caller(commands, first, timeout_s, window_end_ns, loop)
         self._waiting.append(caller)
         self._needed += caller.room
         self._send_soon()
@@ -169,12 +199,14 @@ class Gathering:
             self._timer = None
 
     def _next_callers(self) -> deque[_Caller]:
-        """The callers whose commands fit into one batch, without those that have given up."""
+        """The callers whose commands fit into one batch, without those that have given up or are late."""
         callers: deque[_Caller] = deque()
         room = MAX_GATHERED
-        while self._waiting and (not callers or self._waiting[0].room <= room):
+        while self._waiting and (not callers or _may_join(self._waiting[0], callers[0], room)):
             caller = self._waiting.popleft()
             self._needed -= caller.room
+            if caller.window_end_ns and caller.window_end_ns < time.time_ns():
+                caller.fail(too_late())
             if not caller.future.done():
                 callers.append(caller)
                 room -= caller.room
@@ -182,7 +214,7 @@ class Gathering:
 
     async def _execute(self, batch: _Batch) -> None:
         try:
-            await self._submit(batch.commands, batch.take)
+            await self._submit(batch.commands, batch.deadline_ns, batch.take)
         except MatchEngineError as error:
             for caller in batch.callers:
                 caller.fail(error)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 from operator import attrgetter
@@ -12,6 +13,7 @@ import grpc
 from matchengine.exchange.levels import ATTRIBUTE_FLAGS
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
+from matchengine.venue.client.leader_clock import LeaderClock
 from matchengine.venue.order_attributes import ATTRIBUTES
 
 #: Nodes from before their level would ignore these.
@@ -35,14 +37,28 @@ class GatewayBatch:
     listing: pb.KnownListing
 
 
+@dataclass(frozen=True, slots=True)
+class TimedBatch:
+    """A batch that is executed by ``deadline_ns`` of this machine's clock, or else gets the status ``LATE``."""
+
+    batch: Batch
+    deadline_ns: int
+
+
 #: A packed batch (see docs/layout.md), or commands with decimal strings.
-Batch: TypeAlias = bytes | Sequence[pb.Command] | KeyedBatch | GatewayBatch
+Batch: TypeAlias = bytes | Sequence[pb.Command] | KeyedBatch | GatewayBatch | TimedBatch
+
+
+def timed(batch: Batch, deadline_ns: int) -> Batch:
+    """The batch with a deadline, unless that is 0."""
+    return TimedBatch(batch, deadline_ns) if deadline_ns else batch
 
 
 class OrderWire:
     """Batches over ``OrderEntry.Stream``; the answer has the batch's form, and may be ``brief`` and ``full``."""
 
     def __init__(self, *, brief: bool = False, full: bool = False) -> None:
+        self.leader_clock = LeaderClock()
         self._brief = brief
         self._full = full
 
@@ -54,6 +70,11 @@ class OrderWire:
         self, session_id: int, sequence: int, acknowledged: int, command: Batch, position: int
     ) -> pb.SubmitRequest:
         """See :class:`matchengine.replication.client.session.Wire`."""
+        if isinstance(command, TimedBatch):
+            request = self.request(session_id, sequence, acknowledged, command.batch, position)
+            request.deadline = self.leader_clock.translate(command.deadline_ns)
+            request.sent_time = time.time_ns()
+            return request
         key = listing = None
         if isinstance(command, GatewayBatch):
             key, listing, command = command.key, command.listing, command.orders
@@ -86,6 +107,8 @@ class OrderWire:
 
     def answer(self, response: pb.SubmitResponse) -> pb.SubmitResponse:
         """The response itself, which is decoded only when it is read."""
+        if response.leader_time:
+            self.leader_clock.observe(response.sent_time, response.leader_time, time.time_ns())
         return response
 
     def assembly(self) -> _Responses:

@@ -10,6 +10,7 @@ answer tells every later leader the same.
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -36,6 +37,7 @@ from matchengine.exchange.money_codec import MoneyOutcome, pack_freeze, pack_fun
 from matchengine.exchange.types import ExecType, Listing
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.auth.identity import AccessRole
+from matchengine.replication.contracts.levels import DEADLINES
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.ingress.request_stream import answer
@@ -127,7 +129,13 @@ class _Batches:
         if delay_s > 0:
             await asyncio.sleep(delay_s)  # of a stream, nothing more is read meanwhile
         key = await self._key(request.key) if request.HasField("key") else None
-        return await self._requests.propose(request, packed, key)
+        deadline_ns = await self._deadline(request.deadline) if request.deadline else 0
+        return await self._requests.propose(request, packed, key, deadline_ns)
+
+    async def _deadline(self, deadline_ns: int) -> int:
+        require_positive("deadline", deadline_ns)
+        await self.caught_up()
+        return self._node.group.clock.deadline_in_log(deadline_ns)
 
     async def _key(self, key: pb.IdempotencyKey) -> IdempotencyKey:
         if len(key.name) != KEY_BYTES:
@@ -158,9 +166,20 @@ class _Batches:
         has_more = engine_of(self._node).instrument(known.instruments + 1) is not None
         return has_more or known.level < level_of(self._node)
 
+    def _response(self, request: pb.SubmitRequest, reply: SessionAnswer, **fields: Any) -> pb.SubmitResponse:
+        response = pb.SubmitResponse(
+            sequence=request.sequence, status=wire_status(reply.status), index=reply.value, place=reply.place, **fields
+        )
+        if reply.status is SESSION_OK:
+            response.exchange_time = answer_header(head(reply.payload, ANSWER_HEADER_BYTES)).exchange_time
+        if request.deadline and self._node.feature_levels.library_level >= DEADLINES:
+            response.sent_time = request.sent_time
+            response.leader_time = time.time_ns()
+        return response
+
     def _typed_response(self, request: pb.SubmitRequest, reply: SessionAnswer, **part: Any) -> pb.SubmitResponse:
         """A response without its reports yet, with what its client lacks of the listing."""
-        response, known = _response(request, reply, **part), request.listing
+        response, known = self._response(request, reply, **part), request.listing
         if request.HasField("listing") and self._knows_later_listing(known):
             engine, level = engine_of(self._node), level_of(self._node)
             if level >= PACKING_GATEWAYS:
@@ -184,7 +203,7 @@ class _Batches:
         reply = decode_answer(outcome.result)
         if _wants_packed(request) or reply.status is not SESSION_OK:
             for data, position, more in slices(request, reply):
-                yield _response(request, reply, packed=data, position=position, more=more)
+                yield self._response(request, reply, packed=data, position=position, more=more)
             return
         if _was_outdated(request, reply):
             yield self._typed_response(request, reply, outdated=True)
@@ -205,10 +224,10 @@ class _Batches:
     async def whole(self, request: pb.SubmitRequest, outcome: Outcome, limit: int) -> pb.SubmitResponse:
         reply = decode_answer(outcome.result)
         if reply.status is not SESSION_OK:
-            return _response(request, reply)
+            return self._response(request, reply)
         require_fits(request.sequence, size_of(reply.payload), limit)
         if _wants_packed(request):
-            response = _response(request, reply, packed=whole(reply.payload))
+            response = self._response(request, reply, packed=whole(reply.payload))
         elif _was_outdated(request, reply):
             response = self._typed_response(request, reply, outdated=True)
         else:
@@ -232,15 +251,6 @@ def _wants_packed(request: pb.SubmitRequest) -> bool:
 def _was_outdated(request: pb.SubmitRequest, reply: SessionAnswer) -> bool:
     """Whether this is the answer to _OUTDATED, which this leader or an earlier one has proposed."""
     return request.HasField("listing") and answer_header(head(reply.payload, ANSWER_HEADER_BYTES)).kind == KIND_SESSIONS
-
-
-def _response(request: pb.SubmitRequest, reply: SessionAnswer, **fields: Any) -> pb.SubmitResponse:
-    response = pb.SubmitResponse(
-        sequence=request.sequence, status=wire_status(reply.status), index=reply.value, place=reply.place, **fields
-    )
-    if reply.status is SESSION_OK:
-        response.exchange_time = answer_header(head(reply.payload, ANSWER_HEADER_BYTES)).exchange_time
-    return response
 
 
 class OrderEntryService(OrderEntryServicer):

@@ -1,0 +1,54 @@
+"""Keeps reads from overtaking a command whose deadline has passed.
+
+A command that was stamped in time is executed when its entry is committed, which a slow disk or a pause can delay for
+long.  Meanwhile, a read would not find it, and a client would take that for final because the deadline has passed.
+
+Rules of this file.  A read that begins after a command's deadline waits for the command's outcome.  No other read
+waits.  Only the leader has to do this: a later leader serves no read until it has committed or lost all older entries.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from itertools import count
+
+from matchengine.replication.contracts.backend import Done, Failure, Outcome
+
+
+class OpenDeadlines:
+    """The deadlines of the commands that this node has proposed, and that have no outcome yet."""
+
+    def __init__(self) -> None:
+        self._numbers = count()
+        #: By the numbers of their commands, the oldest first.
+        self._deadlines_ns: dict[int, int] = {}
+        #: Each read waits for the commands up to a number.
+        self._reads: deque[tuple[int, Callable[[], None]]] = deque()
+
+    def watch(self, deadline_ns: int, done: Done) -> Done:
+        """Note a command that is about to be proposed; returns the callback for its outcome in place of ``done``."""
+        number = next(self._numbers)
+        self._deadlines_ns[number] = deadline_ns
+        return partial(self._settle, number, done)
+
+    def after_overdue(self, now_ns: int, read: Callable[[], None]) -> None:
+        """Call ``read()`` as soon as all commands whose deadline is before ``now_ns`` have their outcome."""
+        if min(self._deadlines_ns.values(), default=now_ns) >= now_ns:
+            read()
+            return
+        last_overdue = max(number for number, deadline_ns in self._deadlines_ns.items() if deadline_ns < now_ns)
+        self._reads.append((last_overdue, read))
+
+    def _settle(self, number: int, done: Done, outcome: Outcome | Failure) -> None:
+        del self._deadlines_ns[number]
+        done(outcome)
+        while self._reads and self._are_settled(self._reads[0][0]):
+            _, read = self._reads.popleft()
+            read()
+
+    def _are_settled(self, last: int) -> bool:
+        """Whether all commands up to this number have their outcome."""
+        oldest = next(iter(self._deadlines_ns), None)
+        return oldest is None or oldest > last

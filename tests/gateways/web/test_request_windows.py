@@ -1,0 +1,62 @@
+"""Whatever a signed request changes, it changes by the end of its ``recvWindow``, or never."""
+
+import asyncio
+from types import SimpleNamespace
+from urllib.parse import parse_qs, urlsplit
+
+import pytest
+from running_gateway import acme_trader, signed_request
+
+from matchengine.tools.up import clock
+
+LIMIT = {"symbol": "ACME", "side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": "3", "price": "90.00"}
+PAIR = {"symbol": "ACME", "side": "BUY", "quantity": "1", "belowType": "LIMIT_MAKER", "belowPrice": "80.00",
+        "aboveType": "STOP_LOSS", "aboveStopPrice": "120.00"}  # fmt: skip
+TARGET = {"symbol": "ACME", "origClientOrderId": "first"}
+CHANGES = [
+    ("POST", "order", LIMIT),
+    ("POST", "orderList/oco", PAIR),
+    ("DELETE", "order", TARGET),
+    ("DELETE", "openOrders", {"symbol": "ACME"}),
+    ("PUT", "order/amend/keepPriority", TARGET | {"newQty": "1"}),
+    ("POST", "order/cancelReplace", LIMIT | {"cancelReplaceMode": "ALLOW_FAILURE", "cancelOrigClientOrderId": "first"}),
+    ("POST", "countdownCancelAll", {"countdownTime": "1"}),
+]
+WINDOW_MS = 59_000
+
+
+@pytest.fixture
+def node(monkeypatch):
+    """Has the last deadline that the node has seen.  While it ``is_delayed``, commands arrive after their deadlines."""
+    state = SimpleNamespace(is_delayed=False, deadline_ns=0)
+
+    def deadline_in_log(_self, deadline_ns):
+        state.deadline_ns = deadline_ns
+        return 1 if state.is_delayed else 2**63 - 1
+
+    monkeypatch.setattr(clock._NodeClock, "deadline_in_log", deadline_in_log)
+    return state
+
+
+async def test_a_late_request_changes_nothing_and_a_late_repetition_gets_its_first_response(node):
+    async with acme_trader(rules="") as gateway:
+        key = gateway.key(7)
+
+        def sign(method, path, values):
+            return signed_request(method, f"/api/v3/{path}", key, recvWindow=WINDOW_MS, **values)(gateway.base)
+
+        def send(request):
+            return asyncio.to_thread(gateway.request, request)
+
+        first = sign("POST", "order", LIMIT | {"newClientOrderId": "first"})
+        placed = await send(first)
+        before = await send(sign("GET", "openOrders", {}))
+        node.is_delayed = True
+        for change in CHANGES:
+            request = sign(*change)
+            assert (await send(request))["code"] == -1021, change
+            signed_ms = int(parse_qs(urlsplit(request.full_url).query)["timestamp"][0])
+            assert node.deadline_ns / 1e6 == pytest.approx(signed_ms + WINDOW_MS, abs=2), change
+        assert await send(first) == placed
+        assert await send(sign("GET", "openOrders", {})) == before
+        assert [order["clientOrderId"] for order in before] == ["first"]
