@@ -120,7 +120,7 @@ async def test_subscribers_and_callers_hear_of_the_end_of_their_feed(has_read):
     feed.go.set()
     with pytest.raises(ApiError) as raised:
         await waiting
-    assert (told, raised.value.detail) == (["another cluster"], "feed a has ended")
+    assert (told[-1], raised.value.detail) == ("another cluster", "feed a has ended")
     assert books.get("a") is not feed
     await books.close("")
 

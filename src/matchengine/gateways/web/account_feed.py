@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
+from functools import partial
 from typing import Any
 
 from matchengine.gateways.web.balances import balance_events
@@ -21,7 +22,7 @@ EVENTS = "events"
 
 
 class AllReports(SharedFeed):
-    """The stream that the feeds of all accounts share.  Its subscribers hear only that a node has refused it."""
+    """The stream that the feeds of all accounts share.  Its subscribers hear only of its interruptions."""
 
     def __init__(self, reports: SharedReports) -> None:
         super().__init__()
@@ -71,7 +72,8 @@ class AccountFeed(SharedFeed):
         if self.sequence == NOT_BEGUN:
             self.advance(newest)
         shared, reader = self._all_reports(), self._reader
-        shared.subscribe(EVENTS, self._on_refusal)
+        on_interruption = partial(self._on_interruption, shared)
+        shared.subscribe(EVENTS, on_interruption)
         try:
             async with aclosing(shared.reports.batches(reader.account, self.sequence, reader.trader)) as batches:
                 async for batch in batches:
@@ -80,9 +82,12 @@ class AccountFeed(SharedFeed):
                     self.publish_all(EVENTS, await self._events([*batch.rows()]))
                     self.advance(batch.sequence)
         finally:
-            shared.unsubscribe(EVENTS, self._on_refusal)
+            shared.unsubscribe(EVENTS, on_interruption)
 
-    def _on_refusal(self, _events: StreamEvents) -> None:
+    def _on_interruption(self, shared: AllReports, events: StreamEvents) -> None:
+        # The grant that is missing is probably that of another account.
+        if events.gap != shared.not_granted:
+            self.interrupt(events.gap)
         self.follow_again()
 
     async def _events(self, reports: Sequence[AnyReport]) -> Iterator[dict[str, Any]]:

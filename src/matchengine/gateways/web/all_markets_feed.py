@@ -63,6 +63,11 @@ class AllMarketsFeed(SharedFeed):
         if told := self._told.get(stream):
             subscriber(StreamEvents([[ticker.event for ticker in told.values()]]))
 
+    async def newest(self) -> int:
+        """See :class:`SharedFeed`.  The read keeps a subscription from being confirmed while the cluster is lost."""
+        await self._reader.instruments()
+        return self.sequence
+
     async def follow(self) -> None:
         """See :class:`SharedFeed`."""
         while True:

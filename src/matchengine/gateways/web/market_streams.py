@@ -16,7 +16,7 @@ from matchengine.gateways.web.connection import WebConnection, parse_request
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import KLINE
 from matchengine.gateways.web.outcome import api_error_of
-from matchengine.gateways.web.shared_feed import SharedFeed, StreamEvents, Subscriber
+from matchengine.gateways.web.shared_feed import NO_CLUSTER, SharedFeed, StreamEvents, Subscriber
 from matchengine.gateways.web.stream_names import StreamName, parse_stream
 
 #: Streams of one connection.
@@ -50,7 +50,7 @@ class MarketStreams(WebConnection):
         except (ApiError, MatchEngineError) as error:
             if _may_pass(error):
                 # Clients do not ask again for the streams of an address, but they connect again.
-                self.close(error.text if isinstance(error, ApiError) else "the cluster does not answer")
+                self.close(error.text if isinstance(error, ApiError) else NO_CLUSTER)
             else:
                 self._tell_error(error, None)
 

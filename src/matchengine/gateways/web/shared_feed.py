@@ -1,4 +1,8 @@
-"""Feeds of the exchange that the gateway follows once for all its clients."""
+"""Feeds of the exchange that the gateway follows once for all its clients.
+
+Rules of this file.  Silence means that nothing has happened: whenever a job of a feed fails, the subscribers are told
+why.  A reader moves from node to node by itself, and fails only after its timeout, so a failover interrupts nobody.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ from typing import Final, Generic, ParamSpec, TypeAlias, TypeVar
 
 import msgspec
 
-from matchengine.errors import ForbiddenError, MatchEngineError, WrongClusterError
+from matchengine.errors import ForbiddenError, MatchEngineError, NoLeaderError, RefusedError, WrongClusterError
 from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
 from matchengine.gateways.web.connection import text_frames
 from matchengine.venue.client.journal_queries import no_longer_kept
@@ -33,6 +37,7 @@ _MAX_LINGER_S: Final = 60.0
 #: The sequence of a feed that has yet to learn where the exchange is.
 NOT_BEGUN: Final = -1
 ANOTHER_CLUSTER: Final = "the nodes answer for another cluster"
+NO_CLUSTER: Final = "the cluster does not answer"
 
 
 class StreamEvents:
@@ -89,7 +94,7 @@ class SharedFeed(ABC):
         self._tasks = [asyncio.create_task(self._keep_up(job)) for job in (self._follow_any_node, *self.jobs())]
 
     def jobs(self) -> list[Callable[[], Awaitable[None]]]:
-        """The coroutines that run beside :meth:`follow`; one that fails is started again."""
+        """The coroutines that run beside :meth:`follow`; one that fails interrupts all streams, and starts again."""
         return []
 
     async def stop(self) -> None:
@@ -106,12 +111,33 @@ class SharedFeed(ABC):
             try:
                 await job()
             except (MatchEngineError, ApiError) as error:
+                self.interrupt(self._reason_for(error))
                 # A market that was delisted fails every second from now on.
                 if told != (told := (str(error), self.sequence)):
                     logger.warning("%(feed)s is interrupted: %(why)s", {"feed": self, "why": error})
-            except Exception:
+            except Exception as error:
+                self.interrupt(self._reason_for(error))
                 logger.exception("%(feed)s has failed, and begins again", {"feed": self})
             await asyncio.sleep(_PAUSE_S)
+
+    def _reason_for(self, error: Exception) -> str:
+        """What subscribers are told of a failure."""
+        match error:
+            case ForbiddenError():
+                return self.not_granted
+            case WrongClusterError():
+                return ANOTHER_CLUSTER
+            case NoLeaderError():
+                return NO_CLUSTER
+            case RefusedError():
+                return f"{self} has ended: {error}"
+            case _:
+                return f"{self} has failed"
+
+    @property
+    def not_granted(self) -> str:
+        """The reason that subscribers get if a node refuses the feed for lack of a grant."""
+        return f"{self} is not granted"
 
     async def _follow_any_node(self) -> None:
         """Follow again whenever an attempt is given up; each new stream of a reader begins at the next node."""
@@ -121,12 +147,6 @@ class SharedFeed(ABC):
                     return await self.follow()
             except TimeoutError:
                 logger.info("%(feed)s subscribes again", {"feed": self})
-            except ForbiddenError:
-                self.interrupt(f"{self} is not granted")
-                raise
-            except WrongClusterError:
-                self.interrupt(ANOTHER_CLUSTER)
-                raise
             finally:
                 self._attempt = None
 
