@@ -290,18 +290,17 @@ async def take_behind_the_gap(batches):
     return await take(batches, 1)
 
 
-async def test_a_book_that_has_changed_in_more_levels_than_it_has_comes_as_a_whole(market, monkeypatch):
-    monkeypatch.setattr(price_level_changes, "_FEW", 5)
+async def test_levels_that_came_and_went_are_named_although_the_whole_book_has_fewer(market):
     async with market() as (exchange, reader):
         exchange.send(order(1, Side.SELL, 1, 10_000))
         stream = FeedsStub(reader._channels.get(exchange.nodes[0].served_at)).Book(pb.BookRequest(symbol="ACME"))
         told = [await stream.read()]
-        for count, first in ((5, 10), (6, 20)):
+        for count, first in ((5, 10), (120, 20)):
             names = range(first, first + count)
             exchange.send(*(order(name, Side.SELL, 1, 10_000 + name) for name in names), *map(cancel, names))
             told.append(await stream.read())
         stream.cancel()
-        assert [(each.whole, len(each.asks)) for each in told] == [(True, 1), (False, 5), (True, 1)]
+        assert [(each.whole, len(each.asks)) for each in told] == [(True, 1), (False, 5), (False, 120)]
 
 
 async def test_a_large_book_comes_in_slices(market, monkeypatch):

@@ -2,6 +2,10 @@
 
 Rules of this file.  A request gets the followed book only if that includes everything that the gateway has told its
 clients, and a linearizable read that began at most CONFIRMED_S before the request.  Otherwise it gets such a read.
+
+An event of ``depth`` from ``U`` to ``u`` names every price level that has changed in between, because a client's
+snapshot may be from any of those moments.  A whole book does not tell which levels came and went before it, so no event
+reaches back across one, and the stream is interrupted there.
 """
 
 from __future__ import annotations
@@ -200,9 +204,11 @@ class BookFeed(SharedFeed):
         self._reader = reader
         self._clock = clock
         self._book: LiveBook = reader.follow(symbol)
-        self._bids: dict[int, pb.Level] = {}
-        self._asks: dict[int, pb.Level] = {}
+        #: The levels that have changed after the sequence ``_told``.  By price, because the tick size can change.
+        self._bids: dict[str, pb.Level] = {}
+        self._asks: dict[str, pb.Level] = {}
         self._told = 0
+        self._readings = 0
         self._best: dict[str, Any] = {}
         #: The log index of the newest change of this book that a client has been told of.
         self.due_index = 0
@@ -248,11 +254,21 @@ class BookFeed(SharedFeed):
         """See :class:`SharedFeed`."""
         async with aclosing(aiter(self._book)) as changes:
             async for book in changes:
-                bids, asks = book.changes
-                self._bids |= {level.price_ticks: level for level in bids}
-                self._asks |= {level.price_ticks: level for level in asks}
+                if book.readings == self._readings:
+                    bids, asks = book.changes
+                    self._bids |= {level.price: level for level in bids}
+                    self._asks |= {level.price: level for level in asks}
+                else:
+                    self._begin_depth_again()
                 self._news.set()
                 self.advance(book.sequence)
+
+    def _begin_depth_again(self) -> None:
+        self.interrupt(f"{self} has skipped changes; read the book again", "depth")
+        self._bids.clear()
+        self._asks.clear()
+        self._told = self._book.sequence
+        self._readings = self._book.readings
 
     def subscribe(self, stream: str, subscriber: Subscriber) -> None:
         """See :class:`SharedFeed`.  The best levels are told at once: until they change, it may take hours."""

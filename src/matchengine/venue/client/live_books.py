@@ -44,7 +44,7 @@ class _Live(ABC, Generic[R, L]):
         self._asks: dict[int, L] = {}
 
     async def __aiter__(self) -> AsyncGenerator[Self]:
-        published: int | None = None
+        published: tuple[int, int] | None = None
         while True:
             stream = self._nodes.stream(self._open, lambda: self.sequence if self.is_whole else None)
             async with aclosing(stream) as responses:
@@ -52,8 +52,10 @@ class _Live(ABC, Generic[R, L]):
                     if not self._take(response):
                         break
                     # A node repeats the sequence when nothing happens, to show that it is alive.
-                    if not response.more and self.sequence != published:
-                        published = self.sequence
+                    # A book that was read again may differ at the same sequence.
+                    version = (self.sequence, self.readings)
+                    if not response.more and version != published:
+                        published = version
                         yield self
             await pause()
 
@@ -112,7 +114,11 @@ class LiveBook(_Live[pb.BookResponse, pb.Level]):
 
     @property
     def changes(self) -> tuple[list[pb.Level], list[pb.Level]]:
-        """The bids and asks that the last change has touched; those without orders are gone."""
+        """The bids and asks that the last change has touched; those without orders are gone.
+
+        They always lead from the previous state of this book to the present one.  When ``readings`` has risen, they
+        lack the levels that came and went in between, so do not apply them to a snapshot from elsewhere.
+        """
         return _as_now(self._changed_bids, self._bids), _as_now(self._changed_asks, self._asks)
 
     @property

@@ -22,8 +22,6 @@ if TYPE_CHECKING:
 
 #: Changes of more bytes are not read, because the whole book costs less.
 _MAX_BYTES: Final = 1024 * 1024
-#: So many changed levels are never too many to be sent one by one.
-_FEW: Final = 100
 _LEVELS_PER_SLICE: Final = 1000
 #: The price of an auction, or of a hidden order, need not be one in the book.
 _BESIDE_THE_BOOK: Final = (UpdateAction.CROSSED, UpdateAction.UNSEEN)
@@ -53,11 +51,8 @@ class PriceLevelChanges(BookChanges[BothSides, BothSides, pb.BookResponse]):
         # Levels are sent as they are now, so the steps have to lead there.
         if steps and steps[-1].sequence != engine.book_sequence(instrument.number):
             return None
+        # Also if the whole book has fewer levels: after a whole book, a gateway's clients have to begin again.
         bids, asks = changed_prices(b"".join([step.records for step in steps]))
-        count = len(bids) + len(asks)
-        # Most levels of a busy book come and go: soon more of them have changed than it has.
-        if count > _FEW and self._size(engine.depth(instrument.number, count)) < count:
-            return None
         return self._read(engine, instrument, _levels_at(engine, instrument.number, bids, asks))
 
     def _checksum(self, engine: MatchingEngine, instrument: Instrument) -> int:
