@@ -61,7 +61,7 @@ def build_wheel(directory):
     return wheel
 
 
-def cross_compile(directory, packages, *, compiler, headers, link_with=(), suffix):
+def cross_compile(directory, packages, *, compiler, headers, flags=(), link_with=(), suffix):
     """Have setup.py compile the modules with another compiler, and put them into the installed package."""
     built = directory / "modules"
     run(
@@ -69,7 +69,7 @@ def cross_compile(directory, packages, *, compiler, headers, link_with=(), suffi
         cwd=directory / "source",
         MATCHENGINE_COMPILE="1",
         CC=compiler,
-        CFLAGS=shlex.quote(f"-I{headers}"),
+        CFLAGS=shlex.join([f"-I{headers}", *flags]),
         LDSHARED=shlex.join([compiler, "-shared", *map(str, link_with)]),
     )
     for module in built.rglob("*.so"):
@@ -100,6 +100,8 @@ def windows_python(tmp_path_factory):
         directory / "venv/Lib/site-packages",
         compiler="x86_64-w64-mingw32-gcc",
         headers=WINDOWS_PYTHON / "include",
+        # What setup.py adds when it runs on Windows.
+        flags=["-DMS_WIN64", "-mno-ms-bitfields"],
         link_with=["-static", WINDOWS_PYTHON / "python3.dll"],
         suffix=".pyd",
     )
