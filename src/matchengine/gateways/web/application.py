@@ -17,9 +17,10 @@ from aiohttp import web
 from matchengine.gateways.web.api_errors import NO_CONTROLS, ApiError, unsupported
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.cluster_watch import ClusterStream
-from matchengine.gateways.web.connection import RESTART, WebConnection
+from matchengine.gateways.web.connection import WebConnection
 from matchengine.gateways.web.connection_limits import HttpConnection
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.large_reads import taking_turns
 from matchengine.gateways.web.market_streams import MarketStreams
 from matchengine.gateways.web.operations import (
     COINS,
@@ -95,9 +96,9 @@ class Application:
             self._sockets.remove(answer)
 
     def close_sockets(self) -> None:
-        """Tell all WebSockets that the gateway stops."""
+        """Let each WebSocket close as soon as it has answered the requests that it has begun."""
         for each in self._sockets:
-            each.close("the gateway stops", RESTART)
+            each.stop()
 
 
 def _fits(pattern: str, path: str) -> bool:
@@ -195,7 +196,7 @@ def make_application(gateway: WebGateway, controls: Sequence[ApiOperation] = ())
     routes = page_routes()
     for each in (*OPERATIONS, *PAGE_OPERATIONS, *OPERATOR_OPERATIONS, *controls):
         methods = _GET if each.method == "GET" else (each.method,)
-        routes.append(Route(urljoin("/api/v3/", each.path), methods, partial(_operate, gateway, each)))
+        routes.append(Route(urljoin("/api/v3/", each.path), methods, partial(_operate, gateway, taking_turns(each))))
     # Clients that know Binance's other markets ask for them at their start; there are none.
     routes += [Route(f"/{api}/v1/exchangeInfo", _GET, partial(_constant, {"symbols": []})) for api in ("fapi", "dapi")]
     routes += [Route(f"/sapi/v1/{path}", _GET, partial(_constant, [])) for path in _LISTS]

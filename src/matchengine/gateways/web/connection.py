@@ -4,6 +4,7 @@ aiohttp makes the handshake and reads.  Messages are framed here, once for all s
 without a task, several in one system call.
 
 Rules of this file.  Each write has whole frames only, because aiohttp writes pings and the closing frame between them.
+A gateway that stops answers every request that it has begun: with its result, or when the time is up with an error.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ import asyncio
 import contextlib
 from abc import ABC, abstractmethod
 from collections import Counter, deque
-from collections.abc import Iterable
+from collections.abc import Coroutine, Iterable
 from struct import pack
 from typing import Any, Final
 
@@ -44,6 +45,8 @@ POLICY_VIOLATION: Final = 1008
 _TEXT, _PONG = 0x81, 0x8A
 #: What a closing frame has room for.
 _MAX_REASON_BYTES: Final = 123
+#: For the last answers and the closing frame, when a gateway that stops waits for its requests no longer.
+_LAST_WORDS_S: Final = 0.5
 
 
 def text_frames(texts: Iterable[bytes]) -> bytes:
@@ -96,19 +99,58 @@ class WebConnection(ABC):
         self._has_ended = False
         self._close_code, self._close_reason = TRY_LATER, b""
         self._directions: list[asyncio.Task[None]] = []
+        #: The requests that have begun, and are not answered yet.
+        self._tasks: set[asyncio.Task[None]] = set()
+        #: The reason and the code with which the connection closes after those; no more requests begin then.
+        self._ending: tuple[str, int] | None = None
 
     async def serve(self, request: web.BaseRequest, transport: asyncio.Transport) -> web.WebSocketResponse:
-        """Read and write until the client has gone, or was dropped."""
+        """Read and write until the client has gone, or was dropped.  A gateway that stops cancels this in the end."""
         try:
             await self.enter()
             stream = await self._socket.prepare(request)
             self._transport = transport
             async with asyncio.TaskGroup() as tasks:
                 self._directions = [tasks.create_task(self._read(transport)), tasks.create_task(self._write(stream))]
+                await self._until_ended()
         finally:
             self.drop()
             self.leave()
         return self._socket
+
+    async def _until_ended(self) -> None:
+        try:
+            await asyncio.wait(self._directions)
+        except asyncio.CancelledError:
+            self.stop()
+            for task in self._tasks:
+                task.cancel()
+            await asyncio.wait(self._directions, timeout=_LAST_WORDS_S)
+            raise
+
+    def begin(self, answering: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        """Begin a request.  ``answering`` has to tell an answer, also if it is cancelled."""
+        task = asyncio.create_task(answering)
+        self._tasks.add(task)
+        task.add_done_callback(self._on_answered)
+        return task
+
+    def _on_answered(self, task: asyncio.Task[None]) -> None:
+        self._tasks.discard(task)
+        self._close_if_finished()
+
+    def finish(self, reason: str, code: int = TRY_LATER) -> None:
+        """Begin no more requests, and close when those that have begun are answered."""
+        self._ending = self._ending or (reason, code)
+        self._close_if_finished()
+
+    def stop(self) -> None:
+        """Finish, because the gateway stops."""
+        self.finish("the gateway stops", RESTART)
+
+    def _close_if_finished(self) -> None:
+        if self._ending and not self._tasks:
+            self.close(*self._ending)
 
     def push(self, frames: bytes) -> None:
         """Send the messages of :func:`text_frames` after those that wait."""
@@ -168,7 +210,7 @@ class WebConnection(ABC):
         pong_bytes = 0
         async for message in self._socket:
             if message.type is WSMsgType.TEXT:
-                if not self._has_ended:
+                if not (self._has_ended or self._ending):
                     await self.received(message.data)
             elif message.type is WSMsgType.PING and pong_bytes <= _MAX_PONG_BYTES and self._open_transport():
                 pong_bytes = (pong_bytes if transport.get_write_buffer_size() else 0) + 2 + len(message.data)

@@ -16,9 +16,8 @@ from typing import Final, TypeAlias, cast
 from aiohttp import web
 from aiohttp.http import HttpProcessingError
 
-from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
 from matchengine.gateways.web.limits import client_at
-from matchengine.gateways.web.outcome import BUSY, json_response
+from matchengine.gateways.web.outcome import BUSY, STOPPED, json_response
 from matchengine.replication.auth.handshakes import Handshakes
 
 _OF_CLIENTS: Final = (HttpProcessingError, ConnectionError, web.RequestPayloadError)
@@ -36,7 +35,6 @@ _IDLE_TIMEOUT_S: Final = 620
 _MAX_LINE_BYTES: Final = 16 * 1024
 #: What a client may send before its request begins.  The body can arrive together with the head.
 _MAX_EARLY_BYTES: Final = 96 * 1024
-_STOPPED: Final = ApiError(*TIMEOUT, detail="the gateway has stopped before the cluster has answered")
 
 HttpHandler: TypeAlias = Callable[[web.BaseRequest, "HttpConnection"], Awaitable[web.StreamResponse]]
 
@@ -63,7 +61,7 @@ async def serving_http(
                 request.transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
             return await handle(request, connection)
         except asyncio.CancelledError:
-            return json_response(_STOPPED.body(), _STOPPED.status, must_close=True)
+            return json_response(STOPPED.body(), STOPPED.status, must_close=True)
         finally:
             connection.is_idle = True
             requests.remove(task)

@@ -7,6 +7,7 @@ keeps to the announced limit is never refused for its weight.
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator
@@ -15,6 +16,7 @@ from functools import lru_cache
 from ipaddress import ip_network
 from math import ceil
 from typing import Any, Final, NamedTuple
+from weakref import WeakValueDictionary
 
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.numbers import milliseconds
@@ -22,6 +24,8 @@ from matchengine.gateways.web.numbers import milliseconds
 _MINUTE_S: Final = 60
 #: One client has at most one of so many places for requests.
 CLIENT_SHARE: Final = 8
+#: Large reads of one client that the gateway works on: a node prepares one while the gateway encodes the other.
+_LARGE_AT_ONCE: Final = 2
 
 
 class WebLimits(NamedTuple):
@@ -76,6 +80,11 @@ class RequestLimiter:
         self._max_weight = limits.max_client_weight * _MINUTE_S
         self._weights = IntervalCounts(_MINUTE_S, clock)
         self._in_flight: dict[str, int] = {}
+        self._large_reads = WeakValueDictionary[str, asyncio.Semaphore]()
+
+    def large_reads(self, client: str) -> asyncio.Semaphore:
+        """The places for a client's large reads.  They are forgotten when no request holds or awaits one."""
+        return self._large_reads.setdefault(client, asyncio.Semaphore(_LARGE_AT_ONCE))
 
     def used_weight(self, client: str) -> int:
         """The weight of a client's requests in this minute."""

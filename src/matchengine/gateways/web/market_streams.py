@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from functools import partial
 from http import HTTPStatus
@@ -15,7 +16,7 @@ from matchengine.gateways.web.candles import interval_start
 from matchengine.gateways.web.connection import WebConnection, parse_request
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market_feeds import KLINE
-from matchengine.gateways.web.outcome import api_error_of
+from matchengine.gateways.web.outcome import STOPPED, api_error_of
 from matchengine.gateways.web.shared_feed import NO_CLUSTER, SharedFeed, StreamEvents, Subscriber
 from matchengine.gateways.web.stream_names import StreamName, parse_stream
 
@@ -61,13 +62,16 @@ class MarketStreams(WebConnection):
         except ApiError as error:
             self.tell({"error": {"code": 3, "msg": error.text}})
             return
-        await self._answer(request)
+        await self.begin(self._answer(request))
 
     async def _answer(self, request: dict[str, Any]) -> None:
         try:
             result = await self._execute(str(request.get("method")), request.get("params", []))
         except (ApiError, MatchEngineError) as error:
             self._tell_error(error, request.get("id"))
+        except asyncio.CancelledError:
+            self._tell_error(STOPPED, request.get("id"))
+            raise
         else:
             self.tell({"result": result, "id": request.get("id")})
 

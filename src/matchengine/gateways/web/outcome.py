@@ -12,7 +12,7 @@ import msgspec
 from aiohttp import web
 
 from matchengine.errors import ForbiddenError, GapError, MatchEngineError, RefusedError, WrongClusterError
-from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError
+from matchengine.gateways.web.api_errors import NOT_PERMITTED, TIMEOUT, ApiError
 from matchengine.gateways.web.limits import too_many
 from matchengine.gateways.web.numbers import milliseconds_up
 
@@ -21,6 +21,7 @@ logger = logging.getLogger(__name__)
 BUSY: Final = ApiError(
     -1008, "Server is currently overloaded with other requests. Please try again in a few minutes.", 503
 )
+STOPPED: Final = ApiError(*TIMEOUT, detail="the gateway has stopped before the cluster has answered")
 
 
 def json_response(body: Any, status: int = 200, *, must_close: bool = False) -> web.Response:

@@ -18,13 +18,14 @@ from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError, missing
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.connection import POLICY_VIOLATION, WebConnection, parse_request
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.large_reads import taking_turns
 from matchengine.gateways.web.operations import OPERATIONS, logged_on_call, public_call, signed_call
-from matchengine.gateways.web.outcome import outcome_of
+from matchengine.gateways.web.outcome import STOPPED, outcome_of
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.shared_feed import StreamEvents, Subscriber
 from matchengine.gateways.web.signatures import ApiKey, payloads_of
 
-_OPERATIONS: Final = {operation.name: operation for operation in OPERATIONS if operation.name}
+_OPERATIONS: Final = {operation.name: taking_turns(operation) for operation in OPERATIONS if operation.name}
 #: Requests of one connection that are in flight; further ones are not read meanwhile.
 _AT_ONCE: Final = 32
 _LOGON: Final = "session.logon"
@@ -52,11 +53,8 @@ class RequestConnection(WebConnection):
         self._key: ApiKey | None = None
         self._logged_on_ms = 0
         self._room = asyncio.Semaphore(_AT_ONCE)
-        self._tasks: set[asyncio.Task[None]] = set()
         self._numbers = count()
         self._subscriptions: dict[int, _Subscription] = {}
-        #: The gap of a user data stream.  The connection then begins no more requests.
-        self._gap = ""
         #: The methods that are about the connection itself.
         self._own: dict[str, Callable[[Call], Awaitable[Any]]] = {
             _LOGON: self._log_on,
@@ -81,22 +79,10 @@ class RequestConnection(WebConnection):
     async def received(self, text: str) -> None:
         """See :class:`WebConnection`."""
         await self._room.acquire()
-        if self._gap:
+        if self._ending:
             self._room.release()
             return
-        task = asyncio.create_task(self._answer(text))
-        self._tasks.add(task)
-        task.add_done_callback(self._done)
-
-    def _done(self, task: asyncio.Task[None]) -> None:
-        self._tasks.discard(task)
-        self._room.release()
-        self._close_after_gap()
-
-    def _close_after_gap(self) -> None:
-        """Close once all requests are answered.  In ccxt, ``eventStreamTerminated`` alone wakes no caller."""
-        if self._gap and not self._tasks:
-            self.close(self._gap)
+        self.begin(self._answer(text)).add_done_callback(lambda _task: self._room.release())
 
     async def _answer(self, text: str) -> None:
         name: object = None
@@ -124,7 +110,10 @@ class RequestConnection(WebConnection):
                     call.parameters.require_all_read()
                 return await self._own[method](call)
 
-        status, body = await outcome_of(handle())
+        try:
+            status, body = await outcome_of(handle())
+        except asyncio.CancelledError:
+            status, body = STOPPED.status, STOPPED.body()
         orders = [] if trader is None else self._gateway.unfilled.rate_limits(trader)
         limits = {"rateLimits": orders + self._gateway.limiter.rate_limits(client)} if tells_limits else {}
         self.tell({"id": name, "status": status, "result" if status == 200 else "error": body, **limits})
@@ -192,12 +181,13 @@ class RequestConnection(WebConnection):
         number = next(self._numbers)
 
         def subscriber(events: StreamEvents) -> None:
-            self._gap = self._gap or events.gap
             if events.gap or not self._is_valid(call.key):
                 self._terminate([number])
             else:
                 self._push_events(number, events)
-            self._close_after_gap()
+            if events.gap:
+                # In ccxt, eventStreamTerminated alone wakes no caller.
+                self.finish(events.gap)
 
         # A client that has gone meanwhile cannot end its subscription.
         if not self._has_ended:
