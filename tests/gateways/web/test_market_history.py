@@ -31,6 +31,8 @@ class Market(KeptTrades):
     async def listed(self, symbol):
         return symbol
 
+    ever_listed = listed
+
     async def last_trade(self, symbol):
         return await self.history.last_trade(symbol)
 

@@ -35,6 +35,8 @@ class Gateway:
     async def listed(self, symbol):
         return symbol
 
+    ever_listed = listed
+
     def note_changes(self, _reports):
         pass
 

@@ -71,7 +71,8 @@ async def open_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 async def all_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The orders of the account in a market, from an id or a time on, or the latest."""
     parameters, reader = call.parameters, gateway.reader_of(call)
-    symbol, first = await gateway.listed(parameters.text("symbol")), first_id(parameters, "orderId")
+    symbol = await gateway.ever_listed(parameters.text("symbol"))
+    first = first_id(parameters, "orderId")
     query = partial(reader.past_orders, symbol=symbol, first_order_id=first, packed=True)
     orders = await read_rows(query, page_rows, parameters, first)
     # Only the last one can be a stop whose list ends behind these rows.
@@ -98,7 +99,8 @@ async def amendments(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 async def own_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The fills of the account in a market, from an id or a time on, or the latest."""
     parameters = call.parameters
-    symbol, first = await gateway.listed(parameters.text("symbol")), first_id(parameters, "fromId")
+    symbol = await gateway.ever_listed(parameters.text("symbol"))
+    first = first_id(parameters, "fromId")
     reader, order_id = gateway.reader_of(call), parameters.number("orderId", 0, low=1)
     query = partial(reader.past_reports, symbol=symbol, order_id=order_id, first_trade_id=first, executions=True)
     fills = await read_rows(partial(query, packed=True), page_rows, parameters, first)

@@ -107,6 +107,8 @@ class WebGateway:
         self.turns = defaultdict[int, asyncio.Lock](asyncio.Lock)
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
         self._symbols: list[str] = []
+        #: Those of delisted markets as well.
+        self._ever_listed: set[str] = set()
         self._looked_s = -_LOOK_AGAIN_S
         self._polled_s: dict[str, float] = {}
         self._recent: list[pb.InstrumentStatusResponse] = []
@@ -158,7 +160,9 @@ class WebGateway:
                 # First: in the new cluster, the sequences of feeds and the id of the session mean something else.
                 await self._leave_cluster(ANOTHER_CLUSTER)
                 self._identity.id = successor
-                self._symbols, self._looked_s = [], -_LOOK_AGAIN_S
+                self._symbols = []
+                self._ever_listed = set()
+                self._looked_s = -_LOOK_AGAIN_S
                 self.history.forget()
                 self.unfilled = UnfilledOrders(self.settings.strict, self.clock.limits_s)
 
@@ -209,15 +213,28 @@ class WebGateway:
         listed = await self.reader.instruments()
         self._looked_s = asyncio.get_running_loop().time()
         self._symbols = [each.symbol for each in listed.instruments if not each.delisted]
+        self._ever_listed = {each.symbol for each in listed.instruments}
         return self._symbols
 
     async def listed(self, symbol: str) -> str:
         """The same symbol; ApiError unless a market has it."""
-        if symbol not in self._symbols and asyncio.get_running_loop().time() - self._looked_s >= _LOOK_AGAIN_S:
-            await self.symbols()
+        if symbol not in self._symbols:
+            await self._look_again()
         if symbol not in self._symbols:
             raise not_listed(symbol)
         return symbol
+
+    async def ever_listed(self, symbol: str) -> str:
+        """The same symbol, for a read of the past; ApiError unless a market has it, or had it until its delisting."""
+        if symbol not in self._ever_listed:
+            await self._look_again()
+        if symbol not in self._ever_listed:
+            raise not_listed(symbol)
+        return symbol
+
+    async def _look_again(self) -> None:
+        if asyncio.get_running_loop().time() - self._looked_s >= _LOOK_AGAIN_S:
+            await self.symbols()
 
     async def symbol_of_stream(self, name: str) -> str:
         """The symbol that is ``name``, or else is that in lower case, as streams usually have it."""
@@ -246,7 +263,11 @@ class WebGateway:
         """A sequence of a market that is as current as :meth:`depth`; None unless its book is followed anyway."""
         if (feed := self.books.find(symbol)) is None:
             return None
-        book, trades = await feed.depth(1, self._accounts_reader.read_index), self.trades.find(symbol)
+        try:
+            book = await feed.depth(1, self._accounts_reader.read_index)
+        except RefusedError:  # the feed has outlived its market, whose history is still there
+            return None
+        trades = self.trades.find(symbol)
         # A stream may have sent a trade that has not reached the book yet.
         return max(book.sequence, trades.sequence if trades else 0)
 

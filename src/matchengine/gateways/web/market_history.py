@@ -17,7 +17,7 @@ from functools import partial
 from itertools import pairwise
 from typing import Any, Final, NamedTuple, TypeVar
 
-from matchengine.errors import GapError
+from matchengine.errors import GapError, RefusedError
 from matchengine.gateways.web.candles import (
     DAY_MS,
     INTERVALS,
@@ -121,7 +121,10 @@ class MarketHistory:
         try:
             trades = await self.last_trades(symbol, 1, sequence)
         except GapError as error:
-            price = (await self._reader.instrument_status(symbol)).last_price
+            try:
+                price = (await self._reader.instrument_status(symbol)).last_price
+            except RefusedError:  # a delisted market has no status that could tell whether it has ever traded
+                return LastTrade(symbol, pb.Trade(), error.complete_since)
             return LastTrade(symbol, pb.Trade(price=price), error.complete_since if price else 0)
         return LastTrade(symbol, trades[0] if trades else pb.Trade())
 

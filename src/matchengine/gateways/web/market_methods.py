@@ -168,7 +168,8 @@ async def depth(gateway: WebGateway, call: Call) -> dict[str, Any]:
 async def trades(gateway: WebGateway, call: Call, *, are_aggregates: bool = False) -> list[dict[str, Any]]:
     """Trades of all accounts from an id or a time on, or the latest ones."""
     parameters = call.parameters
-    symbol, first = await gateway.listed(parameters.text("symbol")), first_id(parameters, "fromId")
+    symbol = await gateway.ever_listed(parameters.text("symbol"))
+    first = first_id(parameters, "fromId")
     found: Sequence[pb.Trade]
     if first or parameters.has("startTime") or parameters.has("endTime"):
         query = partial(gateway.reader.past_trades, symbol, first_trade_id=first)
@@ -189,7 +190,7 @@ async def candles(gateway: WebGateway, call: Call) -> list[list[Any]]:
     if (zone := parameters.optional("timeZone")) and not _UTC.fullmatch(zone):
         raise unsupported(wrong("timeZone", zone, "is not 0: candles are those of UTC"))
     limit, (start_ns, end_ns) = parameters.limit(DEFAULT_ROWS, MAX_ROWS), period(parameters)
-    symbol = await gateway.listed(parameters.text("symbol"))
+    symbol = await gateway.ever_listed(parameters.text("symbol"))
     now_ms = gateway.clock.now_ms()
     until = now_ms if end_ns is None else min(milliseconds(end_ns) - 1, now_ms)
     since = start_of_latest(interval, until, limit) if start_ns is None else milliseconds(start_ns)

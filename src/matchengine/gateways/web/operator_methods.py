@@ -110,7 +110,8 @@ async def accounts(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 async def trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The latest trades of a market with their parties: of all accounts or of one, and ``before`` a trade."""
-    symbol, limit = await gateway.listed(call.parameters.text("symbol")), call.parameters.limit(30, _MAX_ROWS)
+    symbol = await gateway.ever_listed(call.parameters.text("symbol"))
+    limit = call.parameters.limit(30, _MAX_ROWS)
     account = _account(call) if call.parameters.has("account") else None
     reader = gateway.reader_of(call)
     traders, names = (await reader.grants()).traders, read_names(gateway.settings.keys.path)
