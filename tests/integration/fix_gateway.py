@@ -12,15 +12,19 @@ from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import PROGRAM, ChildProcess, free_addresses
 from matchengine.venue.client.exchange import ExchangeClient
 
+#: The long window lets orders wait for processes that a busy machine is slow to start.
+SESSIONS = "[sessions]\nALICE = { account = 1, recv_window = 600 }\nBOB = { account = 2, recv_window = 600 }\n"
+
 
 class FixGateway(ChildProcess):
-    """``matchengine fix`` for ALICE with account 1 and BOB with account 2."""
+    """``matchengine fix`` for ALICE with account 1 and BOB with account 2, unless a test rewrites ``settings``."""
 
-    def __init__(self, cluster, directory, name="gateway", options=()):
+    def __init__(self, cluster, directory, name="gateway"):
         (self.address,) = free_addresses(1)
         self.clients = []
-        command = [*PROGRAM, "fix", "--session", "ALICE=1", "--session", "BOB=2"]
-        command += ["--listen", self.address, "--until-eof", *options]
+        self.settings = directory / f"{name}.toml"
+        self.settings.write_text(SESSIONS)
+        command = [*PROGRAM, "fix", "--config", str(self.settings), "--listen", self.address, "--until-eof"]
         command += ["--addresses", ",".join(cluster.addresses)]
         super().__init__(name, command, directory / f"{name}.log")
 

@@ -7,14 +7,14 @@ import socket
 import time
 
 import pytest
-from fix_gateway import fix_gateways, fix_venue
+from fix_gateway import FixGateway, fix_gateways, fix_venue
 from running_nodes import started, until
 from tests.docs.page_blocks import run_by
 from tests.integration.conftest import run_process
 
 from matchengine.cluster.local import LocalCluster
 from matchengine.gateways.fix.times import format_time
-from matchengine.venue.client.exchange import ExchangeClient
+from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 pytestmark = pytest.mark.ci
 
@@ -201,6 +201,29 @@ def knock_without_a_name(address):
     finally:
         for stranger in strangers:
             stranger.close()
+
+
+async def test_an_order_that_waits_at_a_paused_process_beyond_its_window_is_never_executed(tmp_path):
+    async with fix_venue(tmp_path, 1, gateways=0) as (cluster,), ExchangeReader(cluster.addresses) as reader:
+        gateway = FixGateway(cluster, tmp_path)
+        gateway.settings.write_text("[sessions.ALICE]\naccount = 1\nrecv_window = 1\n")
+        gateway.start()
+        try:
+            alice = await gateway.client("ALICE")
+            # The gateway learns the client's clock from a message that has not waited for the claim of the session.
+            alice.send("H", (11, "none"), SYMBOL, (54, 1))
+            await asyncio.to_thread(alice.expect, 1)
+            for paused in (*cluster.nodes, gateway):
+                paused.freeze()
+                alice.order("late", 1, 1, "99")
+                await asyncio.sleep(3)
+                paused.thaw()
+                (answer,) = await asyncio.to_thread(alice.expect, 1)
+                assert answer.get(58).startswith("OUTSIDE_RECV_WINDOW")
+            assert await reader.last_report() == 0
+            alice.disconnect()
+        finally:
+            gateway.kill()
 
 
 async def test_a_client_has_one_connection_at_a_time(tmp_path):

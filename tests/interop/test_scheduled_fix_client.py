@@ -39,7 +39,14 @@ StartTime={reset}
 EndTime={reset}
 TimeZone={zone}
 """
-GATEWAY = "[sessions.CAROL]\naccount = 3\nstart_time = {reset}\nend_time = {reset}\ntime_zone = '{zone}'\n"
+GATEWAY = """
+[sessions.CAROL]
+account = 3
+recv_window = 600
+start_time = {reset}
+end_time = {reset}
+time_zone = '{zone}'
+"""
 
 
 class Blotter:
@@ -89,7 +96,7 @@ async def test_its_view_of_every_order_is_that_of_the_exchange(tmp_path):
 
     async with fix_venue(tmp_path, 3, gateways=0) as (cluster,):
         process = await asyncio.create_subprocess_exec(*command, stdin=PIPE, stdout=PIPE)
-        gateway = FixGateway(cluster, tmp_path, options=["--config", str(tmp_path / "sessions.toml")])
+        gateway = FixGateway(cluster, tmp_path)
         carol = Blotter(process)
         try:
             async with asyncio.timeout(180), ExchangeClient(cluster.addresses, account=2, timeout_s=60) as seller:
@@ -110,7 +117,7 @@ async def test_its_view_of_every_order_is_that_of_the_exchange(tmp_path):
 def start(carol, gateway, directory):
     host, _, port = gateway.address.rpartition(":")
     schedule = {"reset": f"{datetime.now(ZoneInfo(ZONE)) + FIRST_PERIOD:%H:%M:%S}", "zone": ZONE}
-    (directory / "sessions.toml").write_text(GATEWAY.format(**schedule))
+    gateway.settings.write_text(GATEWAY.format(**schedule))
     (directory / "client.cfg").write_text(CLIENT.format(directory=directory, host=host, port=port, **schedule))
     gateway.start()
     carol.say(directory / "client.cfg")

@@ -54,7 +54,9 @@ def venue(trading, exchange_node, monkeypatch):  # noqa: F811
             stack.callback(server.close)
             node = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
             (address,) = free_addresses(1)
-            gateway = FixGateway(GatewayConfig(address, "MATCHENGINE", {"ALICE": SessionSettings(1)}, node))
+            gateway = FixGateway(
+                GatewayConfig(address, "MATCHENGINE", {"ALICE": SessionSettings(1, recv_window_s=0)}, node)
+            )
             running = asyncio.create_task(gateway.run())
             stack.push_async_callback(asyncio.wait, [running])
             stack.callback(running.cancel)

@@ -7,6 +7,7 @@ from itertools import permutations
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+from tests.gateways.fix.fix_desk import desk, exchange_node, gateway  # noqa: F401 - fixtures
 
 from matchengine.gateways.fix.codec import Decoder, Message
 from matchengine.gateways.fix.fix_session import FixSession
@@ -143,3 +144,22 @@ async def test_a_trade_right_after_the_snapshot_is_sent(watcher):
 def test_a_request_for_nothing_is_refused_and_forgotten(watcher, nothing):
     assert watcher.request(1, **nothing) == ["0"]
     assert watcher.request(1) == []
+
+
+async def test_increments_lead_to_the_book_also_when_many_levels_change_at_once(desk):  # noqa: F811
+    """A node then sends the gateway the whole book, and not its changes."""
+    book = set()
+
+    async def follow_until(prices):
+        while book != prices:
+            (message,) = await asyncio.to_thread(here.alice.expect, 1)
+            for action, price in zip(message.all(279), message.all(270), strict=True):
+                {"0": book.add, "2": book.remove}[action](int(price))
+
+    async with desk() as here:
+        here.alice.send("V", (262, "x"), (263, 1), (264, 0), (265, 1), (267, 1), (269, 1), (146, 1), (55, "XYZ"))
+        assert await here.hear(1, (268,)) == ["W: 0"]
+        await asyncio.gather(*(here.sell(1, price) for price in range(100, 220)))
+        await follow_until(set(range(100, 220)))
+        await asyncio.gather(here.exchange.cancel_all("XYZ"), here.sell(1, 300))
+        await follow_until({300})

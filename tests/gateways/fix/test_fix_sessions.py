@@ -50,7 +50,7 @@ class Venue:
         """Start another one, to which all further Logons go."""
         (self.alice.address,) = free_addresses(1)
         gateway = FixGateway(GatewayConfig(self.alice.address, "MATCHENGINE", {"ALICE": self.settings}, self._nodes))
-        running = asyncio.create_task(gateway.run())
+        running = self.running = asyncio.create_task(gateway.run())
         self._stack.push_async_callback(stop, running)
         while not gateway.is_serving:
             if running.done():

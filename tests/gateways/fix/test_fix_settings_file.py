@@ -32,7 +32,9 @@ def test_the_file_of_the_manual(read, encoding):
     schedule = SessionSchedule(time(17), time(17), ZoneInfo("America/New_York"))
     sessions = read(shown.text, encoding)
     assert sessions == {
-        "ALICE": SessionSettings(1, "ACC1", "alice", "correct horse", SelfTrade.CANCEL_OLDEST, schedule=schedule),
+        "ALICE": SessionSettings(
+            1, "ACC1", "alice", "correct horse", SelfTrade.CANCEL_OLDEST, schedule=schedule, recv_window_s=2.5
+        ),
         "AUDIT": SessionSettings(1, is_read_only=True),
     }
     assert "horse" not in repr(sessions)
@@ -51,6 +53,10 @@ def test_the_file_of_the_manual(read, encoding):
         (ALICE + "password = 'secret\xe4'", "sessions.ALICE.password is not a text in quotes"),
         (ALICE + "password = ''", "sessions.ALICE.password is not a text in quotes"),
         (ALICE + "read_only = 'no'", "sessions.ALICE.read_only = 'no' is not true or false"),
+        (ALICE + "recv_window = -1", "sessions.ALICE.recv_window = -1 is not a number of seconds up to 86400, or 0"),
+        (ALICE + "recv_window = nan", "sessions.ALICE.recv_window = nan is not a number of seconds"),
+        (ALICE + "recv_window = true", "sessions.ALICE.recv_window = True is not a number of seconds"),
+        (ALICE + "recv_window = '5s'", "sessions.ALICE.recv_window = '5s' is not a number of seconds"),
         (ALICE + "self_trade = 'no'", "sessions.ALICE.self_trade = 'no' is not one of allowed, cancel-newest"),
         (ALICE + "end_time = '24:00'", "sessions.ALICE.end_time = '24:00' is not a time of day"),
         (ALICE + "end_day = 5", "sessions.ALICE.end_day = 5 is not one of Monday"),

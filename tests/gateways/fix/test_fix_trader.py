@@ -40,9 +40,9 @@ def log():
 async def trader(log):
     """ALICE has logged on with number 5, and has been asked for number 4."""
     session = FixSession("X", "ALICE", DICTIONARY, next_in=5, next_out=70, answered=4)
-    trader = FixTrader(
-        session, None, SimpleNamespace(account=1, trader=""), None, log, log.stored, 3, lambda: None, SessionSettings(1)
-    )
+    reader = SimpleNamespace(account=1, trader="")
+    settings = SessionSettings(1, recv_window_s=0)
+    trader = FixTrader(session, None, reader, None, log, log.stored, 3, lambda: None, settings)
     await trader.store(reserves=True)
     say(trader, "A", 5, (98, 0), (108, 30))
     return trader

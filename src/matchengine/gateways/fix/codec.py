@@ -56,6 +56,8 @@ class Message(msgspec.Struct, eq=False, gc=False):
     is_correct: bool = False
     numbering: int = 0
     is_known: bool = False
+    #: When its sender first sent it, in nanoseconds since the epoch by the clock of this side.
+    first_sent: int = 0
 
     @property
     def fields(self) -> Sequence[tuple[int, str]]:

@@ -3,7 +3,8 @@
 Rules of this file.  Answers say only what the feed of the account does not: rejections, the end of a mass cancellation,
 and how an order is.  Each comes behind the reports of earlier requests, and before those of later ones.  A message that
 was executed before is only answered.  An order that its sender calls a possible repetition is executed only if the
-journal does not have its ClOrdID.  No order is called unknown that may be beyond the retention.
+journal does not have its ClOrdID.  No order is called unknown that may be beyond the retention.  A request that
+misses its window is rejected only when the log counts its number, so that no gateway can execute it afterwards.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import aclosing, suppress
 from typing import Final
 
-from matchengine.errors import ForbiddenError, GapError
+from matchengine.errors import DeadlineError, ForbiddenError, GapError
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.full_reports import REJECTIONS
 from matchengine.exchange.types import MAX_INT64
@@ -48,17 +49,20 @@ _NOT_OPEN: Final = pb.Report(reason=reports.UNKNOWN_ORDER)
 class MessageExecutor:
     """Executes messages for the reader's account, and answers them between the reports of ``feed``.
 
-    ``submit(commands)`` lets the exchange execute commands and returns their reports.
+    ``submit(commands, deadline_ns)`` lets the exchange execute commands and returns their reports, or raises
+    DeadlineError; 0 is no deadline.  ``pass_over()`` stores that the present messages are never to be executed.
     """
 
     def __init__(
         self,
-        submit: Callable[[Sequence[pb.Command]], Awaitable[list[pb.Report]]],
+        submit: Callable[[Sequence[pb.Command], int], Awaitable[list[pb.Report]]],
+        pass_over: Callable[[], Awaitable[None]],
         reader: ExchangeReader,
         feed: ReportFeed,
         settings: SessionSettings,
     ) -> None:
         self._submit = submit
+        self._pass_over = pass_over
         self._reader = reader
         self._feed = feed
         self._settings = settings
@@ -112,8 +116,7 @@ class MessageExecutor:
     async def execute(self, requests: Sequence[FixRequest]) -> None:
         """Execute and answer what :meth:`take_together` has found."""
         feed = self._feed
-        sent = [request for request in requests if not request.reason]
-        answer = await self._submit([each.command for each in sent if each.command]) if sent else []
+        sent, answer = await self._submit_in_time([request for request in requests if not request.reason])
         for report in answer:
             if report.exec_type in REJECTIONS:
                 sent[report.command].reason = _reason(sent[report.command], report)
@@ -126,6 +129,30 @@ class MessageExecutor:
                 feed.send(await self._rejection(request, is_caught_up=is_caught_up))
             else:
                 feed.pending.release(request)
+
+    async def _submit_in_time(self, requests: list[FixRequest]) -> tuple[list[FixRequest], list[pb.Report]]:
+        """The requests that the exchange has executed, and their reports; the others get the reason LATE."""
+        if not requests:
+            return [], []
+        window_ns = round(self._settings.recv_window_s * SECOND)
+        while requests:
+            deadline_ns = min(each.message.first_sent for each in requests) + window_ns if window_ns else 0
+            try:
+                return requests, await self._submit([each.command for each in requests if each.command], deadline_ns)
+            except DeadlineError:
+                # The batch had the earliest deadline of all its requests, perhaps that of another client.
+                requests = self._without_late(requests, time.time_ns() - window_ns)
+        await self._pass_over()
+        return [], []
+
+    def _without_late(self, requests: list[FixRequest], oldest_ns: int) -> list[FixRequest]:
+        """Give the requests that were first sent before a time their reason; returns the others."""
+        window_s = self._settings.recv_window_s
+        for request in requests:
+            if request.message.first_sent < oldest_ns:
+                request.reason = f"{reports.LATE}: not executed within {window_s:g} s of being sent, and never will be"
+                self._feed.pending.remove(request)
+        return [request for request in requests if not request.reason]
 
     async def _rejection(self, request: FixRequest, *, is_caught_up: bool) -> OutgoingMessage:
         """If the client ``is_caught_up`` to the request, the tracker has the orders as the request met them."""
@@ -205,11 +232,17 @@ class MessageExecutor:
         return pb.OrderResponse()
 
     async def _cancel_all(self, request: FixRequest) -> None:
-        assert request.command is not None
-        *_, last = await self._submit([request.command])
-        await self._feed.catch_up([last])
-        reason = last.reason and _reason(request, last)
-        self._feed.send(reports.mass_canceled(request.message, last.canceled_orders, reason))
+        _, answer = await self._submit_in_time([request])
+        if answer:
+            last = answer[-1]
+            await self._feed.catch_up([last])
+            reason = last.reason and _reason(request, last)
+            self._feed.send(reports.mass_canceled(request.message, last.canceled_orders, reason))
+        elif request.message.get(Tag.PossResend) == "Y":
+            # Nothing tells whether it was executed under another number.
+            await self._refuse(request.message, f"{request.reason}; an earlier attempt may have been executed")
+        else:
+            await self.execute([request])
 
     async def _execute_alone(self, request: FixRequest) -> None:
         """Execute a request, unless the order that it is about has ended or has other terms."""

@@ -31,8 +31,9 @@ if TYPE_CHECKING:
     from matchengine.gateways.fix.client_connection import ClientLink
     from matchengine.gateways.fix.codec import Message
     from matchengine.gateways.fix.settings import SessionSettings
-    from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+    from matchengine.venue.client.exchange import ExchangeReader
     from matchengine.venue.client.feeds import SharedReports
+    from matchengine.venue.client.gateway_client import GatewayClient
 
 logger = logging.getLogger(__name__)
 
@@ -54,7 +55,7 @@ class FixClient:
         own_id: str,
         comp_id: str,
         settings: SessionSettings,
-        exchange: ExchangeClient,
+        exchange: GatewayClient,
         reader: ExchangeReader,
         all_reports: SharedReports,
         log: SessionLog,
@@ -310,6 +311,12 @@ class FixClient:
             if self._seat is not None and self._period_at(now) != self._period:
                 self._trader.session.log_out("the period of the session has ended", now, is_orderly=True)
                 self.on_change()
+
+    async def finish(self) -> None:
+        """See :meth:`FixTrader.finish`."""
+        if self._seat is not None and self._trader is not None:
+            with self:
+                await self._trader.finish()
 
     async def log_out(self, text: str) -> None:
         """End the connection, and store the numbers that the session has then."""

@@ -17,6 +17,7 @@ from typing import Final
 
 import msgspec
 
+from matchengine.gateways.fix.client_clock import ClientClock
 from matchengine.gateways.fix.codec import BEGIN, Fields, Message, frame, pack
 from matchengine.gateways.fix.dictionary import COMP_ID, INVALID_TYPE, SENDING_TIME, WRONG_VALUE, Dictionary, Problem
 from matchengine.gateways.fix.fix42 import FIX_42, TYPES_42, from_42, to_42
@@ -144,8 +145,14 @@ class FixSession:
         self._tested = 0
         #: When a Logout was sent that has no answer yet, or 0.
         self._left = 0
-        #: Whether messages still count after that Logout.
-        self._is_orderly = False
+        #: Whether messages count.  Those that do not will be sent again, on the next connection.
+        self._is_counting = True
+        #: Whether the first message of the application ends that.
+        self._is_finishing = False
+        self._clock: ClientClock
+        #: The TestReqID of the last :meth:`ask_whether_read`, and when it was sent.
+        self._question = ""
+        self._questioned = 0
         #: Messages that came too early; None for those that were answered at once.
         self._early: dict[int, Message | None] = {}
         self._asked = 0
@@ -189,6 +196,9 @@ class FixSession:
         self.began = parse_time(logon.get(Tag.SendingTime))
         self._tested = 0
         self._left = self._asked = self._rejections = 0
+        self._is_counting = True
+        self._is_finishing = False
+        self._clock = ClientClock(logon, now)
         self._answer_logon(logon, now)
         return True
 
@@ -248,7 +258,12 @@ class FixSession:
         if self.is_connected and not self._left:
             self.reason = text
             self.send(LOGOUT, [(58, text)] if text else [], now)
-            self._left, self._is_orderly = now, is_orderly
+            self._left = now
+            self._is_counting &= is_orderly
+
+    def finish(self) -> None:
+        """Pass no further message of this connection to the application, which can then answer all that it has."""
+        self._is_finishing = True
 
     def tick(self, now: int, *, is_reading: bool = True) -> None:
         """Send what is due; call this about once a second.
@@ -311,7 +326,9 @@ class FixSession:
 
     def ask_whether_read(self, now: int) -> None:
         """Ask whether the other side has read everything before this message; ``read`` will tell."""
-        self.send(TEST_REQUEST, [(112, self.next_out)], now)
+        self._question = str(self.next_out)
+        self._questioned = now
+        self.send(TEST_REQUEST, [(112, self._question)], now)
 
     def _write(self, kind: str, first: int, sending_time: str, bodies: Sequence[str]) -> None:
         if self.is_connected:
@@ -373,8 +390,9 @@ class FixSession:
         if not (text.isascii() and text.isdigit() and len(text) < 19):
             self.log_out("MsgSeqNum(34) is missing or not a number", now)
             return []
-        # After a Logout of this side, the others are not counted: they will be sent again.
-        if self._left and not self._is_orderly and kind not in _ALWAYS_ANSWERED:
+        if self._is_finishing and kind not in _SESSION_TYPES:
+            self._is_counting = False
+        if not self._is_counting and kind not in _ALWAYS_ANSWERED:
             return []
         number = int(text)
         is_reset = kind in _SESSION_TYPES and _is_reset(message)
@@ -394,6 +412,9 @@ class FixSession:
                 self.log_out("", now)
                 self.reason = problem.reason.text
             return []
+        if message.is_correct:
+            self._clock.observe(message, now)
+            message.first_sent = self._clock.first_sent(message)
         if not (is_next or is_free):
             return self._take_again(message, number, now)
         self.next_in += is_next
@@ -436,7 +457,7 @@ class FixSession:
         """Act on a correct message of the session layer."""
         kind = message.type
         if kind == HEARTBEAT:
-            self._note_read(message.get(Tag.TestReqID))
+            self._note_read(message)
         elif kind == TEST_REQUEST:
             self.send(HEARTBEAT, [(112, message.get(112))], now)
         elif kind == RESEND_REQUEST:
@@ -478,8 +499,11 @@ class FixSession:
             why = " ".join(f"{tag}={value}" for tag in _OF_REJECTIONS if (value := message.get(tag)))
             self.complaints.append(why[:_MAX_LOGGED])
 
-    def _note_read(self, text: str) -> None:
+    def _note_read(self, heartbeat: Message) -> None:
         """The TestReqID of a Heartbeat may answer :meth:`ask_whether_read`."""
+        text = heartbeat.get(Tag.TestReqID)
+        if text and text == self._question:
+            self._clock.observe_answer(heartbeat, self._questioned)
         if text.isascii() and text.isdigit() and len(text) < 19 and int(text) < self.next_out:
             self.read = max(self.read, int(text))
 

@@ -39,7 +39,8 @@ logger = logging.getLogger(__name__)
 _TICK_S: Final = 1.0
 #: Between two attempts to connect with the cluster.
 _PAUSE_S: Final = 1.0
-#: How long clients have to answer a Logout when the gateway stops, and the exchange to store their numbers.
+#: When the gateway stops: how long requests may still take, and then how long clients have to answer the Logout and
+#: the exchange to store their numbers.
 _GOODBYE_S: Final = 3.0
 #: How long commands, reads and feeds wait for the cluster; a failover takes less.  A command that was given up can be
 #: executed only until its session is claimed again, so the numbers in the log stay right, as after a crash.
@@ -192,7 +193,11 @@ class FixGateway:
                     await self._say_goodbye()
 
     async def _say_goodbye(self) -> None:
-        """Log out all clients, and store the numbers that their sessions have then."""
+        """Answer the requests that were begun, log out all clients, and store the numbers of their sessions."""
+        # Before the Logout, because a client reads nothing behind that.
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_GOODBYE_S):
+                await asyncio.gather(*(client.finish() for client in self.clients.values()))
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_GOODBYE_S):
                 await asyncio.gather(*(client.log_out("the gateway stops") for client in self.clients.values()))

@@ -337,7 +337,15 @@ class MarketData:
             before = now
             return request.get(Tag.SubscriptionRequestType) == _ONCE or status.instrument.delisted
 
-        await self._follow_status(symbol, send)
+        try:
+            await self._follow_status(symbol, send)
+        except RefusedError:
+            # Nodes tell of a delisting only those who are subscribed at that moment.
+            named = [each for each in (await self._reader.instruments()).instruments if each.symbol == symbol]
+            if not (named and named[-1].delisted):
+                raise
+            rules = pb.InstrumentRules(phase=pb.PHASE_DELISTED)
+            send(pb.InstrumentStatusResponse(instrument=named[-1], rules=rules))
 
     async def _follow_status(self, symbol: str, send: Callable[[pb.InstrumentStatusResponse], bool]) -> None:
         """``send`` each status until it returns True.  A read can be ahead of the stream, which looks now and then."""

@@ -92,10 +92,16 @@ class Queries:
                         await asyncio.sleep(0)
                         await link.until_read()
                 request = None
+                self._captures.task_done()
         finally:
             waiting = [self._captures.get_nowait()[0] for _ in range(self._captures.qsize())]
             for each in filter(None, (request, *waiting)):
                 send(reports.refusal(each, "the connection has ended before the last trade was sent; ask again"))
+                self._captures.task_done()
+
+    async def until_sent(self) -> None:
+        """Return when :meth:`send_trades` has nothing left to send."""
+        await self._captures.join()
 
     async def answer(self, request: Message, *, is_behind: bool) -> list[OutgoingMessage]:
         """The answers to a checked message of a type in :data:`matchengine.gateways.fix.messages.QUERIES`."""

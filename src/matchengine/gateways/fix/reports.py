@@ -47,6 +47,8 @@ _ABSOLUTE: Final = "3"
 #: Reasons of the exchange.
 DUPLICATE: Final = "DUPLICATE_CL_ORD_ID"
 UNKNOWN_ORDER: Final = "UNKNOWN_ORDER"
+#: The reason for a request that has missed its window.
+LATE: Final = "OUTSIDE_RECV_WINDOW"
 #: OrdRejReason (103) and CxlRejReason (102); 99 is any other.
 _ORDER_REASONS: Final = {
     "UNKNOWN_INSTRUMENT": 1,
@@ -54,6 +56,7 @@ _ORDER_REASONS: Final = {
     "NOT_IN_THIS_PHASE": 2,
     "INSUFFICIENT_FUNDS": 3,
     DUPLICATE: 6,
+    LATE: 8,
 }
 _UNKNOWN_STATUS: Final = 5
 _CANCEL_REASONS: Final = {UNKNOWN_ORDER: 1, DUPLICATE: 6}

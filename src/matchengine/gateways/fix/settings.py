@@ -52,6 +52,7 @@ class SessionSchedule(NamedTuple):
 
 MAX_ACCOUNT: Final = 2**32 - 1
 DEFAULT_COMP_ID: Final = "MATCHENGINE"
+DEFAULT_RECV_WINDOW_S: Final = 10
 
 
 @dataclass(frozen=True)
@@ -70,3 +71,5 @@ class SessionSettings:
     is_read_only: bool = False
     #: The numbers begin again in each of its periods.  Without one, the session is always open.
     schedule: SessionSchedule | None = None
+    #: An order, replacement or cancel is executed so soon after it was first sent, or never; 0 sets no limit.
+    recv_window_s: float = DEFAULT_RECV_WINDOW_S

@@ -11,10 +11,12 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from matchengine.exchange.gateway_sessions import MAX_NAME_BYTES, is_session_name
 from matchengine.exchange.types import SelfTrade
-from matchengine.gateways.fix.settings import DAYS, MAX_ACCOUNT, SessionSchedule, SessionSettings
+from matchengine.gateways.fix.settings import DAYS, DEFAULT_RECV_WINDOW_S, MAX_ACCOUNT, SessionSchedule, SessionSettings
 from matchengine.util.user_files import read_toml
 
 _SELF_TRADES: Final = {each.name.lower().replace("_", "-"): each for each in SelfTrade}
+#: A day.
+_MAX_RECV_WINDOW_S: Final = 86_400
 
 
 def read_sessions(path: str) -> dict[str, SessionSettings]:
@@ -58,6 +60,7 @@ def parse_session(place: str, table: object) -> SessionSettings:
         days = (values.pop("start_day"), values.pop("end_day")) if "start_day" in values else None
         times = values.pop("start_time"), values.pop("end_time")
         values["schedule"] = SessionSchedule(*times, values.pop("time_zone", UTC), days)
+    values["recv_window_s"] = values.pop("recv_window", DEFAULT_RECV_WINDOW_S)
     return SessionSettings(is_read_only=values.pop("read_only", False), **values)
 
 
@@ -77,6 +80,12 @@ def _text(value: object) -> str:
 def _flag(value: object) -> bool:
     if type(value) is not bool:
         raise ValueError("is not true or false")
+    return value
+
+
+def _recv_window(value: object) -> float:
+    if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value <= _MAX_RECV_WINDOW_S:
+        raise ValueError(f"is not a number of seconds up to {_MAX_RECV_WINDOW_S}, or 0 for no window")
     return value
 
 
@@ -112,6 +121,7 @@ _PARSERS: Final[Mapping[str, Callable[[object], object]]] = {
     "password": _text,
     "self_trade": _self_trade,
     "read_only": _flag,
+    "recv_window": _recv_window,
     "start_time": _time,
     "end_time": _time,
     "start_day": _day,

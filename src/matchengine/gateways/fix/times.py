@@ -36,6 +36,11 @@ def parse_time(text: str) -> int:
     return _parse_second(text[:17]) * _SECOND_NS + int(text[18:27].ljust(9, "0"))
 
 
+def resolution_of(text: str) -> int:
+    """By how many nanoseconds a timestamp may have been rounded down."""
+    return _MS_NS if "." in text else _SECOND_NS
+
+
 @lru_cache(maxsize=256)
 def _parse_second(text: str) -> int:
     second = int(text[15:17])

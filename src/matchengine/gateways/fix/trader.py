@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
+from matchengine.errors import DeadlineError
 from matchengine.exchange.types import Reason
 from matchengine.gateways.fix.client_connection import ClientLink
 from matchengine.gateways.fix.codec import Message
@@ -27,8 +28,9 @@ from matchengine.gateways.fix.report_feed import ReportFeed
 from matchengine.gateways.fix.session_log import SessionLog, SessionLostError
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.feeds import SharedReports
+from matchengine.venue.client.gateway_client import GatewayClient
 
 #: Numbers of messages that are reserved before they are needed.
 _RESERVE: Final = 10_000
@@ -63,7 +65,7 @@ class FixTrader:
     def __init__(
         self,
         session: FixSession,
-        exchange: ExchangeClient,
+        exchange: GatewayClient,
         reader: ExchangeReader,
         all_reports: SharedReports,
         log: SessionLog,
@@ -81,10 +83,12 @@ class FixTrader:
         self.feed = ReportFeed(
             session, reader, all_reports, account_of(settings), claimed.reported, last_known, on_change, market_ns
         )
-        self._execution = MessageExecutor(self._submit, reader, self.feed, settings)
+        self._execution = MessageExecutor(self._submit, self._pass_over, reader, self.feed, settings)
         self.queries = Queries(reader, self._execution, settings, market_ns)
         self._waiting: deque[Message] = deque()
         self._has_waiting = asyncio.Event()
+        self._has_answered_all = asyncio.Event()
+        self._has_answered_all.set()
         self._link: ClientLink | None = None
         self._read = _Progress(0, claimed.answered, claimed.reported, session.numbering)
         #: What the client will have when it answers the last question.
@@ -114,6 +118,14 @@ class FixTrader:
         """Take a message of the client."""
         self._waiting.append(message)
         self._has_waiting.set()
+        self._has_answered_all.clear()
+
+    async def finish(self) -> None:
+        """Take no more messages on this connection, and return when all earlier ones are answered."""
+        self.session.finish()
+        await self._has_answered_all.wait()
+        await self.feed.catch_up()
+        await self.queries.until_sent()
 
     # --- the numbers ---------------------------------------------------------------------------
 
@@ -245,11 +257,22 @@ class FixTrader:
             self._executing = 0
             if not self._waiting:
                 self._has_waiting.clear()
+                self._has_answered_all.set()
             if was_busy:
                 self._on_change()
 
-    async def _submit(self, commands: Sequence[pb.Command], *, is_for_messages: bool = True) -> list[pb.Report]:
-        """Execute commands, usually for the messages that :meth:`trade` has taken, and store the numbers with them."""
+    async def _pass_over(self) -> None:
+        """Store the numbers behind the messages that :meth:`trade` has taken, without executing those."""
+        self._executing = self._taken
+        await self.store()
+
+    async def _submit(
+        self, commands: Sequence[pb.Command], deadline_ns: int = 0, *, is_for_messages: bool = True
+    ) -> list[pb.Report]:
+        """Execute commands, usually for the messages that :meth:`trade` has taken, and store the numbers with them.
+
+        DeadlineError if neither has happened by ``deadline_ns``, unless that is 0.
+        """
         async with self._in_order:
             if is_for_messages:
                 # Not before: a change of the numbers that is in progress must not count them.
@@ -261,8 +284,20 @@ class FixTrader:
                 for command in commands:
                     command.trader = trader
             self._reserved, self._is_trading = min(self._reserved, numbers.next_out), True
-            answer = await self._exchange.send(commands)
+            try:
+                answer = await self._send(commands, deadline_ns)
+            except DeadlineError:
+                # Some may be sent again, and a change of the numbers before that must not count them.
+                self._executing = 0
+                raise
             if answer and _NOT_GRANTED in (report.reason for report in answer) and not await self._log.store(numbers):
                 raise SessionLostError
             self._note_stored(numbers, numbering)
             return answer
+
+    async def _send(self, commands: Sequence[pb.Command], deadline_ns: int) -> list[pb.Report]:
+        if not deadline_ns:
+            return await self._exchange.send(commands)
+        now_s = asyncio.get_running_loop().time()  # first, so that a pause before the next line lengthens no window
+        left_s = (deadline_ns - time.time_ns()) / SECOND
+        return await self._exchange.send_by(commands, now_s + left_s)

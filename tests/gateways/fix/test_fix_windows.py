@@ -1,0 +1,130 @@
+"""A request is executed within its window or never, and is rejected only when that is certain."""
+
+# ruff: noqa: F811 - fixtures
+from __future__ import annotations
+
+import asyncio
+import time
+from contextlib import contextmanager
+from unittest.mock import patch
+
+from tests.docs.page_blocks import run_by
+from tests.gateways.fix.test_fix_sessions import exchange_node, venue  # noqa: F401 - fixtures
+
+import fix_client
+from matchengine.errors import DeadlineError
+from matchengine.gateways.fix.fix_session import SECOND
+from matchengine.gateways.fix.times import format_time
+from matchengine.venue.client.gateway_client import GatewayClient
+
+LATE = "OUTSIDE_RECV_WINDOW"
+#: Longer than a busy machine needs for a request.
+WINDOW_S = 40
+DELAY_S = 60
+
+
+@contextmanager
+def delayed():
+    """What the client sends in this block has been on its way for DELAY_S when the gateway reads it."""
+    with patch.object(fix_client, "format_time", lambda now: format_time(now - DELAY_S * SECOND)):
+        yield
+
+
+def cancel_all(client, *header):
+    client.send("q", *header, (11, "all"), (530, 7), (60, format_time(time.time_ns())))
+
+
+async def hear(client, count):
+    """Of each of the next answers: its type, ExecType, ClOrdID and the name of its reason."""
+    answers = await asyncio.to_thread(client.expect, count)
+    return [(each.type, each.get(150), each.get(11), each.get(58).partition(":")[0]) for each in answers]
+
+
+async def test_the_rejection_is_that_of_the_manual(venue):
+    async with venue() as here:
+        await here.log_on()
+        with delayed():
+            here.alice.order("late", 1, "0.1", "1.00")
+        rejection = await here.until("8")
+        assert [rejection.get(58)] == [block.text.strip() for block in run_by(__file__, "docs/fix.md")]
+        assert rejection.get(103) == "8"
+
+
+async def test_late_requests_are_rejected_in_their_order_and_hold_up_no_other(venue):
+    async with venue(recv_window_s=WINDOW_S) as here:
+        alice = here.alice
+        await here.log_on()
+        alice.order("a", 1, "0.1", "1.00")
+        with delayed():
+            alice.order("b", 1, "0.1", "1.00")
+            alice.replace("c", "a", 1, "0.2", "1.00")
+            alice.cancel("d", "a", 1)
+            cancel_all(alice)
+            cancel_all(alice, (97, "Y"))
+        alice.order("e", 1, "0.1", "1.00")
+        assert await hear(alice, 7) == [
+            ("8", "0", "a", ""),
+            ("8", "8", "b", LATE),
+            ("9", "", "c", LATE),
+            ("9", "", "d", LATE),
+            ("r", "", "all", LATE),
+            ("j", "", "", LATE),
+            ("8", "0", "e", ""),
+        ]
+        assert await here.open_orders() == ["a", "e"]
+
+
+async def test_a_session_without_a_window_executes_what_is_late(venue):
+    async with venue(recv_window_s=0) as here:
+        await here.log_on()
+        with delayed():
+            here.alice.order("a", 1, "0.1", "1.00")
+        assert await hear(here.alice, 1) == [("8", "0", "a", "")]
+
+
+async def test_the_log_counts_a_late_request_before_the_client_hears_of_it(venue, monkeypatch):
+    """Otherwise another gateway could execute it when it is sent again."""
+    monkeypatch.setattr("matchengine.gateways.fix.gateway._TICK_S", 3600)
+    async with venue(recv_window_s=WINDOW_S) as here:
+        await here.log_on()
+        with delayed():
+            here.alice.order("late", 1, "0.1", "1.00")
+        await here.until("8")
+        assert (await here.stored()).next_in == 3
+
+
+async def test_of_old_messages_that_are_sent_again_only_the_unexecuted_are_rejected(venue):
+    async with venue(recv_window_s=WINDOW_S) as here:
+        alice = here.alice
+        await here.log_on()
+        alice.order("executed", 1, "0.1", "1.00")
+        while not await here.open_orders():
+            pass
+        alice.disconnect()
+        alice.order("lost", 1, "0.1", "1.00")
+        long_ago = format_time(time.time_ns() - 600 * SECOND)
+        alice.sent = {number: (kind, long_ago, fields) for number, (kind, _, fields) in alice.sent.items()}
+        await here.gateway()
+        await here.log_on()
+        assert await hear(alice, 2) == [("8", "0", "executed", ""), ("8", "8", "lost", LATE)]
+        with delayed():
+            alice.order("executed", 1, "0.1", "1.00")
+            kind, _, fields = alice.sent[alice.next_out - 1]
+            alice.send(kind, (97, "Y"), *fields)
+        assert (await hear(alice, 2))[1] == ("8", "I", "executed", "")
+        assert await here.open_orders() == ["executed"]
+
+
+async def test_a_request_whose_batch_was_late_for_another_client_is_sent_again(venue, monkeypatch):
+    send_by = GatewayClient.send_by
+
+    async def late_once(*_arguments):
+        monkeypatch.setattr(GatewayClient, "send_by", send_by)
+        raise DeadlineError
+
+    monkeypatch.setattr(GatewayClient, "send_by", late_once)
+    async with venue(recv_window_s=WINDOW_S) as here:
+        await here.log_on()
+        here.alice.order("a", 1, "0.1", "1.00")
+        assert await hear(here.alice, 1) == [("8", "0", "a", "")]
+        assert GatewayClient.send_by is send_by
