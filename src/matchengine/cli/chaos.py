@@ -21,13 +21,13 @@ from matchengine.replication.contracts.backend import BackendName
 from matchengine.tools.chaos.nodes import backends_named
 from matchengine.tools.chaos.run import Options, run_chaos
 from matchengine.tools.chaos.sandbox import run_inside, what_is_missing
-from matchengine.tools.chaos.schedule import LANES, lanes_named
+from matchengine.tools.chaos.schedule import GROUPS, lanes_named
 from matchengine.util import system
 from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line
 
 _HIDDEN = Parameter(negative="", show=False)
-_ALL_FAULTS: Final = ",".join(lane.name for lane in LANES)
+_ALL_FAULTS: Final = ",".join(GROUPS)
 
 
 def chaos(
@@ -55,8 +55,8 @@ def chaos(
     disk. Progress is printed to stderr.
 
     The exit code is 0 if no order was lost or executed twice, the history is linearizable, all nodes agree, every
-    interface reports the same executions, and no process exited unexpectedly. It is 1 if one of these checks failed or
-    was inconclusive, and 3 if namespaces are not available.
+    interface reports the same executions, no gateway misled a bot, and no process exited unexpectedly. It is 1 if one
+    of these checks failed or was inconclusive, and 3 if namespaces are not available.
 
     Parameters
     ----------

@@ -8,6 +8,7 @@ import pytest
 from matchengine.exchange.types import CommandType, ExecType, OrdStatus, Rule, Side, TimeInForce
 from matchengine.tools.chaos.balance import balance
 from matchengine.tools.chaos.call_history import BookCommand, CommandReply, Lapse, OrderLeft, Record, Setting, Submit
+from matchengine.v1 import exchange_pb2 as pb
 
 BUY, SELL = int(Side.BUY), int(Side.SELL)
 ORDER = BookCommand(CommandType.NEW, 1, time_in_force=TimeInForce.GTC)
@@ -130,3 +131,10 @@ def test_answers_may_have_one_side_of_a_trade_in_anonymous_instruments() -> None
     one = acknowledged("A", 11, (told(ExecType.TRADE, BUY, 2, last_qty=3, cum=3), 1, 1))
     assert balance([Record("A", 0, Setting(Rule.ANONYMOUS, 1)), rest(1, BUY, 5, 10), one], LEFT, 2, 2).good
     assert not balance([Record("B", 0, Setting(Rule.ANONYMOUS, 1)), rest(1, BUY, 5, 10), one], LEFT, 2, 2).good
+
+
+def test_only_the_record_of_the_bots_explains_further_ids() -> None:
+    of_bots = [pb.Report(order_id=3), pb.Report(order_id=3, trade_id=2), pb.Report(order_id=5, trade_id=4)]
+    assert balance(GOOD, LEFT, 4, 3, of_bots).good
+    assert balance(GOOD, LEFT, 4, 3).doubled == 2
+    assert balance(GOOD, LEFT, 5, 4, of_bots).doubled == 2

@@ -18,7 +18,7 @@ from matchengine.cli.main import main
 from matchengine.tools.chaos import network, sandbox
 from matchengine.tools.chaos.network import HostNetwork, Shape
 from matchengine.tools.chaos.relay import Relay
-from matchengine.tools.chaos.schedule import LANES, FaultKind
+from matchengine.tools.chaos.schedule import LANES, FaultKind, lanes_named
 
 
 def test_a_schedule_comes_from_its_seed() -> None:
@@ -30,6 +30,11 @@ def test_a_schedule_comes_from_its_seed() -> None:
         assert all(lane.pause_s[0] <= fault.pause_s <= lane.pause_s[1] for fault in first)
         assert all(lane.hold_s[0] <= fault.hold_s <= lane.hold_s[1] for fault in first)
     assert {kind for lane in LANES for kind in lane.deck} == set(FaultKind)
+
+
+def test_the_faults_of_gateways_come_with_those_of_clients() -> None:
+    assert [lane.name for lane in lanes_named(["network", "clients"])] == ["network", "clients", "gateways"]
+    assert [lane.name for lane in lanes_named(["processes"])] == ["processes"]
 
 
 HOSTS = {"10.77.0.1": "02:00:00:00:00:01", "10.77.0.11": "02:00:00:00:00:0b"}

@@ -62,6 +62,7 @@ def test_everything_holds_with_both_exporters(engine, seed, go_programs, tmp_pat
     assert report["nonvoters"] == 1 and "query at n4-1" in executions["equal"]
     assert {"feed", "FIX session", "FIX trade capture", "REST", "Parquet"} <= set(executions["equal"])
     assert all(report["money"].values())
+    assert report["beliefs"]["streams"] >= 5
     assert list(tmp_path.iterdir()) == []
     assert report["engines"] == [engine]
     assert {"PostgreSQL", "Kafka"} <= set(executions["equal"]) and not executions["not_compared"]

@@ -19,6 +19,7 @@ from matchengine.tools.chaos.call_history import (
     Setting,
     Submit,
 )
+from matchengine.v1 import exchange_pb2 as pb
 
 
 class Conservation(msgspec.Struct, frozen=True):
@@ -56,11 +57,16 @@ class _Order(msgspec.Struct):
 
 
 def balance(
-    records: Sequence[Record], open_orders: Iterable[OrderLeft], next_order_id: int, next_trade_id: int
+    records: Sequence[Record],
+    open_orders: Iterable[OrderLeft],
+    next_order_id: int,
+    next_trade_id: int,
+    of_bots: Sequence[pb.Report] = (),
 ) -> Conservation:
     """Add up all acknowledged batches.
 
-    ``open_orders`` are those of all accounts in the end, and the ids are those of the next order and trade.
+    ``open_orders`` are those of all accounts in the end, and the ids are those of the next order and trade.  The
+    reports ``of_bots`` explain the ids that were used in the bots' market.
     """
     calls = [(record.symbol, record.operation.call) for record in records]
     lapsed = {(symbol, call.account) for symbol, call in calls if isinstance(call, Lapse)}
@@ -74,7 +80,11 @@ def balance(
             ledger.unanswered(record.operation.call)
     for symbol, answer in sorted(answers, key=lambda each: (each[1].index, each[1].place)):
         ledger.take(symbol, answer)
-    return ledger.judge(open_orders, next_order_id, next_trade_id)
+    other_orders = {report.order_id for report in of_bots if 0 < report.order_id < next_order_id}
+    other_trades = {report.trade_id for report in of_bots if 0 < report.trade_id < next_trade_id}
+    ledger.check_numbers("order", next_order_id, len(other_orders))
+    ledger.check_numbers("trade", next_trade_id, len(other_trades))
+    return ledger.judge(open_orders)
 
 
 def _uncertain(records: Iterable[Record]) -> set[str]:
@@ -149,9 +159,8 @@ class _Ledger:
 
     # --- judging ---------------------------------------------------------------------------
 
-    def judge(self, open_orders: Iterable[OrderLeft], next_order_id: int, next_trade_id: int) -> Conservation:
+    def judge(self, open_orders: Iterable[OrderLeft]) -> Conservation:
         """Compare the sums with the final state of the exchange."""
-        self._check_numbers(next_order_id, next_trade_id)
         self._check_orders()
         self._check_trades()
         self._check_open(open_orders)
@@ -168,16 +177,15 @@ class _Ledger:
             tuple(self._problems),
         )
 
-    def _check_numbers(self, next_order_id: int, next_trade_id: int) -> None:
-        """Numbers have no gaps, so an unreported number belongs to an unrequested execution."""
-        for what, seen, following in (("order", self._orders, next_order_id), ("trade", self._trades, next_trade_id)):
-            beyond = [number for number in seen if number >= following]
-            self._problems += [f"lost: {what} {number}, the next number is {following}" for number in beyond]
-            unreported = following - 1 - len(seen) + len(beyond)
-            allowed = self._unknown_orders if what == "order" else unreported * bool(self._unknown)
-            self._problems += [f"doubled: one of {unreported} {what}s that were never reported"] * max(
-                0, unreported - allowed
-            )
+    def check_numbers(self, what: str, following: int, used_by_others: int) -> None:
+        """The numbers of orders or of trades have no gaps, so an unreported one belongs to an unrequested execution."""
+        seen = self._orders if what == "order" else self._trades
+        beyond = [number for number in seen if number >= following]
+        self._problems += [f"lost: {what} {number}, the next number is {following}" for number in beyond]
+        unreported = following - 1 - len(seen) + len(beyond) - used_by_others
+        allowed = self._unknown_orders if what == "order" else unreported * bool(self._unknown)
+        surplus = max(0, unreported - allowed)
+        self._problems += [f"doubled: one of {unreported} {what}s that were never reported"] * surplus
 
     def _check_orders(self) -> None:
         for number, order in self._orders.items():

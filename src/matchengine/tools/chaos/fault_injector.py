@@ -8,7 +8,7 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from functools import partial
-from itertools import permutations, product
+from itertools import product
 from typing import Final, TypeVar
 
 import grpc
@@ -16,6 +16,7 @@ import msgspec
 
 from matchengine.cluster.processes import ChildProcess
 from matchengine.errors import MatchEngineError
+from matchengine.tools.chaos.bot_fleet import BotGateway
 from matchengine.tools.chaos.network import HostNetwork, NetworkHost, Shape
 from matchengine.tools.chaos.nodes import TRAILING_ENTRIES, ChaosCluster, Place, occupied
 from matchengine.tools.chaos.routes import Routes
@@ -46,6 +47,7 @@ class FaultInjector:
         traders: Sequence[Trader],
         subscribers: ChaosSubscribers,
         routes: Routes,
+        gateways: Sequence[BotGateway],
         progress: TradingProgress,
         on_progress: Callable[[str], None],
     ) -> None:
@@ -57,6 +59,7 @@ class FaultInjector:
         self._traders = traders
         self._subscribers = subscribers
         self._routes = routes
+        self._gateways = gateways
         self._killed: ChildProcess | None = None
         self._progress = progress
         self._on_progress = on_progress
@@ -82,7 +85,8 @@ class FaultInjector:
         """Report and restart nodes and programs that ended by themselves."""
         while not await _stopped(stop, _POLL_S):
             nodes = [place.process for place in self._cluster.places if place.is_expected_up]
-            for process in (*nodes, *self._routes.programs.values()):
+            gateways = [gateway.process for gateway in self._gateways if gateway.is_expected_up]
+            for process in (*nodes, *gateways, *self._routes.programs.values()):
                 if process is not None and process is not self._killed and not process.running:
                     story = f"{process.id} ended by itself with code {process.exit_code}"
                     self.problems.append(f"{story}: {process.last_words()}")
@@ -113,6 +117,10 @@ class FaultInjector:
             FaultKind.READD: self._readd,
             FaultKind.CLIENT: self._restart_client,
             FaultKind.SUBSCRIBER: self._restart_subscriber,
+            FaultKind.GATEWAY_CUT: self._cut_gateway,
+            FaultKind.GATEWAY_BRIEF_CUT: self._cut_gateway,
+            FaultKind.GATEWAY_PAUSE: self._pause_gateway,
+            FaultKind.GATEWAY_STOP: self._stop_gateway,
         }
         story = await acts.get(fault.kind, self._kill_program)(fault)
         if story:
@@ -180,12 +188,16 @@ class FaultInjector:
             if not await _soon(partial(self._cluster.has_applied, place, 0)):
                 return False
             place.terminate()
-            if not await _ended(place, _STEP_S) or process.exit_code:
-                story = f"{process.id} did not stop well at SIGTERM: code {process.exit_code}"
-                self.problems.append(f"{story}: {process.last_words()}")
+            await self._check_stop(process)
             place.kill()
             place.start()
             return await _soon(partial(self._cluster.has_applied, place, await self._cluster.last_index()))
+
+    async def _check_stop(self, process: ChildProcess) -> None:
+        """Wait for the end of a process that has got SIGTERM."""
+        if not await _ended(process, _STEP_S) or process.exit_code:
+            story = f"{process.id} did not stop well at SIGTERM: code {process.exit_code}"
+            self.problems.append(f"{story}: {process.last_words()}")
 
     async def _leave_behind(self, fault: ScheduledFault) -> str:
         """Keep a node away until no other has the entries that it needs, and see it catch up all the same."""
@@ -239,7 +251,7 @@ class FaultInjector:
             place.is_expected_up = False
             place.disk.fill()
             try:
-                stopped = await _ended(place, _FULL_S)
+                stopped = await _ended(place.process, _FULL_S)
                 if stopped:
                     self._check_full_disk_stop(place)
                     await asyncio.sleep(fault.hold_s / 4)
@@ -263,7 +275,7 @@ class FaultInjector:
         place = await self._choose(fault)
         if place is None:
             return ""
-        nodes, clients = [each.host for each in self._cluster.places], self._network.clients
+        nodes = [each.host for each in self._cluster.places]
         rest = [host for host in nodes if host is not place.host]
         directions = set(product([place.host], rest))
         if fault.kind is FaultKind.SPLIT:
@@ -275,7 +287,7 @@ class FaultInjector:
         else:
             directions |= {(b, a) for a, b in directions}
         if fault.kind is FaultKind.ISOLATE:
-            directions |= set(permutations([place.host, clients], 2))
+            directions |= _both_ways(place.host, [self._network.clients, *self._network.gateways])
         await self._while_cut(directions, fault.hold_s)
         return f"{place.name} for {fault.hold_s:.1f} s"
 
@@ -415,6 +427,55 @@ class FaultInjector:
         self._killed = None
         return f"for {fault.hold_s:.1f} s"
 
+    # --- the bots' gateways ----------------------------------------------------------------
+
+    async def _serving_gateway(self, fault: ScheduledFault) -> BotGateway | None:
+        """A gateway whose bot is connected: one that is only starting has no client to mislead."""
+        if not self._gateways:
+            return None
+        gateway = _pick(self._gateways, fault.dice[0])
+        return gateway if await _soon(gateway.is_serving) else None
+
+    async def _cut_gateway(self, fault: ScheduledFault) -> str:
+        """Drop the frames between a gateway and all nodes.  Its clients still reach it."""
+        gateway = await self._serving_gateway(fault)
+        if gateway is None:
+            return ""
+        hold_s = fault.hold_s if fault.kind is FaultKind.GATEWAY_CUT else _briefly(fault)
+        await self._while_cut(_both_ways(gateway.host, self._network.hosts), hold_s)
+        return f"{gateway.process.id} for {hold_s:.1f} s"
+
+    async def _pause_gateway(self, fault: ScheduledFault) -> str:
+        gateway = await self._serving_gateway(fault)
+        if gateway is None:
+            return ""
+        gateway.process.freeze()
+        try:
+            await asyncio.sleep(_briefly(fault))
+        finally:
+            gateway.process.thaw()
+        return f"{gateway.process.id} for {_briefly(fault):.1f} s"
+
+    async def _stop_gateway(self, fault: ScheduledFault) -> str:
+        gateway = await self._serving_gateway(fault)
+        if gateway is None:
+            return ""
+        gateway.is_expected_up = False
+        gateway.process.terminate()
+        await self._check_stop(gateway.process)
+        gateway.process.kill()
+        gateway.start()
+        return gateway.process.id
+
+
+def _briefly(fault: ScheduledFault) -> float:
+    """A part of the fault's time, far below the silence that the judge allows."""
+    return fault.hold_s * (1 + 3 * fault.dice[1]) / 25
+
+
+def _both_ways(host: NetworkHost, others: Sequence[NetworkHost]) -> set[tuple[NetworkHost, NetworkHost]]:
+    return {*product([host], others), *product(others, [host])}
+
 
 def _pick(choices: Sequence[T], dice: float) -> T:
     return choices[int(dice * len(choices))]
@@ -443,10 +504,10 @@ async def _is_free(place: Place) -> bool:
     return not place.is_busy
 
 
-async def _ended(place: Place, timeout_s: float) -> bool:
+async def _ended(process: ChildProcess, timeout_s: float) -> bool:
     try:
         async with asyncio.timeout(timeout_s):
-            while place.process is not None and place.process.running:  # noqa: ASYNC110 - a process sets no event
+            while process.running:  # noqa: ASYNC110 - a process sets no event
                 await asyncio.sleep(_POLL_S)
     except TimeoutError:
         return False

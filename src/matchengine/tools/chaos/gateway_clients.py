@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import time
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from decimal import Decimal
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
@@ -37,38 +37,84 @@ _PAGE_ROWS: Final = 100
 _GAP: Final = "no longer kept"
 
 
+class FixConnection:
+    """The session of an account at the gateway on ``host``, which begins each connection with sequence number 1.
+
+    ``on_message`` gets every message.  ``on_end`` is called at a Logout, and at the end of a connection.
+    """
+
+    def __init__(
+        self, account: int, host: str, on_message: Callable[[Message], None], on_end: Callable[[], None] = lambda: None
+    ) -> None:
+        self.name = f"ACCOUNT{account}"
+        self.is_logged_on = False
+        self._host = host
+        self._on_message = on_message
+        self._on_end = on_end
+        self._writer: asyncio.StreamWriter | None = None
+        self._numbers = count(1)
+
+    async def run(self) -> None:
+        """Stay logged on, until cancelled."""
+        while True:
+            try:
+                with contextlib.suppress(OSError):
+                    reader, self._writer = await asyncio.open_connection(self._host, FIX_PORT)
+                    with contextlib.closing(self._writer):
+                        await self._converse(reader)
+            finally:
+                self._end()
+            await asyncio.sleep(_RETURN_S)
+
+    def send(self, kind: str, body: Fields, sent_ns: int = 0) -> None:
+        """Send a message, whose SendingTime is by default the present time."""
+        assert self._writer is not None
+        sending_time = format_time(sent_ns or time.time_ns())
+        head: Fields = [(49, self.name), (56, COMP_ID), (34, next(self._numbers)), (52, sending_time)]
+        self._writer.write(frame(kind, pack(chain(head, body))))
+
+    async def _converse(self, reader: asyncio.StreamReader) -> None:
+        self._numbers = count(1)
+        decoder = Decoder()
+        self.send("A", [(98, 0), (108, _HEARTBEAT_S), (141, "Y")])
+        while data := await reader.read(_READ_BYTES):
+            for message in decoder.feed(data):
+                self._take(message)
+
+    def _take(self, message: Message) -> None:
+        if message.type == "A":
+            self.is_logged_on = True
+        elif message.type == "5":
+            self._end()
+        elif message.type == "1":
+            self.send("0", [(112, message.get(112))])
+        self._on_message(message)
+
+    def _end(self) -> None:
+        self.is_logged_on = False
+        self._on_end()
+
+
 class FixFollower:
-    """A session of an account, which begins each connection with sequence number 1, and sends no order.
+    """A session of an account that sends no order.
 
     ``executions`` are those of its ExecutionReports, by ExecID.  ``problems`` are gaps and unannounced duplicates.
     """
 
     def __init__(self, account: int) -> None:
-        self.name = f"ACCOUNT{account}"
+        self.connection = FixConnection(account, HOST, self._take)
+        self.name = self.connection.name
         self.executions: dict[str, SeenFill] = {}
         self.problems: list[str] = []
-        self.is_logged_on = False
-        self._writer: asyncio.StreamWriter | None = None
-        self._numbers = count(1)
         self._requests = count(1)
         self._captured: asyncio.Queue[Message] = asyncio.Queue()
 
-    async def run(self) -> None:
-        """Stay logged on, until cancelled."""
-        while True:
-            with contextlib.suppress(OSError):
-                reader, self._writer = await asyncio.open_connection(HOST, FIX_PORT)
-                with contextlib.closing(self._writer):
-                    await self._converse(reader)
-            self.is_logged_on = False
-            await asyncio.sleep(_RETURN_S)
-
     async def trade_capture(self) -> list[SeenFill]:
         """All executions, as a TradeCaptureReportRequest gets them; raises NoAnswerError."""
-        if not self.is_logged_on:
+        if not self.connection.is_logged_on:
             raise NoAnswerError(f"{self.name} is not logged on")
         request, fills = str(next(self._requests)), []
-        self._send("AD", [(568, request), (569, 0)])
+        self.connection.send("AD", [(568, request), (569, 0)])
         try:
             while True:
                 message = await asyncio.wait_for(self._captured.get(), _ANSWER_S)
@@ -83,21 +129,10 @@ class FixFollower:
         except TimeoutError:
             raise NoAnswerError(f"{self.name} has waited for {_ANSWER_S:g} s") from None
 
-    async def _converse(self, reader: asyncio.StreamReader) -> None:
-        self._numbers, decoder = count(1), Decoder()
-        self._send("A", [(98, 0), (108, _HEARTBEAT_S), (141, "Y")])
-        while data := await reader.read(_READ_BYTES):
-            for message in decoder.feed(data):
-                self._take(message)
-
     def _take(self, message: Message) -> None:
         if _GAP in message.get(58):
             self.problems.append(f"{self.name} has a gap by FIX: {message.get(58)}")
-        if message.type in ("A", "5"):
-            self.is_logged_on = message.type == "A"
-        elif message.type == "1":
-            self._send("0", [(112, message.get(112))])
-        elif message.type in ("AQ", "AE", "j"):
+        if message.type in ("AQ", "AE", "j"):
             self._captured.put_nowait(message)
         elif message.type == "8" and message.get(150) == chr(ExecType.TRADE):
             exec_id, fill = message.get(17), _execution(message)
@@ -105,11 +140,6 @@ class FixFollower:
             if exec_id in self.executions and not (may_be_known and self.executions[exec_id] == fill):
                 self.problems.append(f"{self.name} got ExecID {exec_id} again, changed or without PossResend: {fill}")
             self.executions.setdefault(exec_id, fill)
-
-    def _send(self, kind: str, body: Fields) -> None:
-        assert self._writer is not None
-        head: Fields = [(49, self.name), (56, COMP_ID), (34, next(self._numbers)), (52, format_time(time.time_ns()))]
-        self._writer.write(frame(kind, pack(chain(head, body))))
 
 
 def _execution(message: Message) -> SeenFill:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import threading
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
@@ -52,14 +53,18 @@ class NetworkHost(msgspec.Struct, frozen=True):
 
 
 class HostNetwork:
-    """The clients' namespace, which is this process's own, and one namespace for each of ``names``."""
+    """The clients' namespace, which is this process's own, and one for each of ``names`` and of ``gateways``."""
 
-    def __init__(self, names: Iterable[str], relay: Relay) -> None:
+    def __init__(self, names: Iterable[str], relay: Relay, gateways: Iterable[str] = ()) -> None:
         self.clients = NetworkHost(CLIENTS, 1)
         self.hosts = [NetworkHost(f"mech-{name}", number) for number, name in enumerate(names, 11)]
+        self.gateways = [NetworkHost(f"mech-{name}", number) for number, name in enumerate(gateways, 101)]
         self._relay = relay
+        #: Faults of several lanes change routes, each on a thread of its own.
+        self._routing = threading.Lock()
         self._netem = False
-        self._cuts: set[tuple[NetworkHost, NetworkHost]] = set()
+        #: A direction is there once for each fault that cuts it.
+        self._cuts: list[tuple[NetworkHost, NetworkHost]] = []
         self._shapes: dict[NetworkHost, Shape] = {}
         self._ways: dict[tuple[NetworkHost, NetworkHost], str] = {}
 
@@ -72,7 +77,7 @@ class HostNetwork:
         """Create namespaces, bridge and links; raises ClusterError if that fails."""
         PRIVATE.mkdir(exist_ok=True)
         _run("mount", "-t", "tmpfs", "mech-netns", str(PRIVATE))
-        for name in (HUB, *(host.name for host in self.hosts)):
+        for name in (HUB, *(host.name for host in (*self.hosts, *self.gateways))):
             _run("ip", "netns", "add", name)
         _run("ip", "netns", "attach", CLIENTS, str(os.getpid()))
         _batch(HUB, ["link add br0 type bridge", "link set br0 up"])
@@ -87,12 +92,13 @@ class HostNetwork:
 
     def cut(self, directions: Iterable[tuple[NetworkHost, NetworkHost]]) -> None:
         """Drop all frames from the first to the second host of each pair."""
-        self._cuts.update(directions)
+        self._cuts.extend(directions)
         self._route()
 
     def mend(self, directions: Iterable[tuple[NetworkHost, NetworkHost]]) -> None:
         """Revert cuts."""
-        self._cuts.difference_update(directions)
+        for direction in directions:
+            self._cuts.remove(direction)
         self._route()
 
     def shape(self, host: NetworkHost, shape: Shape | None) -> None:
@@ -111,7 +117,7 @@ class HostNetwork:
 
     @property
     def _all(self) -> list[NetworkHost]:
-        return [self.clients, *self.hosts]
+        return [self.clients, *self.hosts, *self.gateways]
 
     def _way(self, source: NetworkHost, target: NetworkHost) -> str:
         if (source, target) in self._cuts:
@@ -120,15 +126,16 @@ class HostNetwork:
 
     def _route(self) -> None:
         """Update the neighbour entries that have changed."""
-        for source in self._all:
-            changes = []
-            for target in self._all:
-                way = self._way(source, target)
-                if target is not source and self._ways.get((source, target)) != way:
-                    self._ways[source, target] = way
-                    changes.append(f"neigh replace {target.ip} lladdr {way} nud permanent dev eth0")
-            if changes:
-                _batch(source.name, changes)
+        with self._routing:
+            for source in self._all:
+                changes = []
+                for target in self._all:
+                    way = self._way(source, target)
+                    if target is not source and self._ways.get((source, target)) != way:
+                        self._ways[source, target] = way
+                        changes.append(f"neigh replace {target.ip} lladdr {way} nud permanent dev eth0")
+                if changes:
+                    _batch(source.name, changes)
 
     # --- building --------------------------------------------------------------------------
 

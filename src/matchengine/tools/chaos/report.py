@@ -89,6 +89,28 @@ class MoneyCounts(msgspec.Struct, frozen=True):
         )
 
 
+class BeliefCounts(msgspec.Struct, frozen=True):
+    """What was compared with the record of the bots' market; all 0 if no bots ran, or the cluster did not recover.
+
+    ``rebuilt_books`` began with a snapshot and went on with events.  ``book_states`` are the different states of all
+    books, and ``updates`` those of orders and balances.  ``denied`` orders were refused, or said not to exist.
+    """
+
+    rebuilt_books: int = 0
+    book_states: int = 0
+    updates: int = 0
+    streams: int = 0
+    requests: int = 0
+    denied: int = 0
+
+    def line(self) -> str:
+        """As text."""
+        return (
+            f"bots: {self.rebuilt_books:,} rebuilt books with {self.book_states:,} states, {self.updates:,} updates of "
+            f"orders and balances, {self.streams:,} streams, {self.requests:,} requests, {self.denied:,} denied orders"
+        )
+
+
 class ChaosReport(msgspec.Struct, frozen=True):
     """The results of a run; ``problems`` lists failures that no fault explains.
 
@@ -121,6 +143,7 @@ class ChaosReport(msgspec.Struct, frozen=True):
     executions: ExecutionCounts = ExecutionCounts()
     money: MoneyCounts = MoneyCounts()
     nonvoters: int = 0
+    beliefs: BeliefCounts = BeliefCounts()
 
     @property
     def good(self) -> bool:
@@ -145,6 +168,7 @@ class ChaosReport(msgspec.Struct, frozen=True):
             f"followed: {feeds.books} books, {feeds.trades:,} trades, {feeds.reports:,} reports, {feeds.gaps} gaps",
             *self.executions.lines(),
             self.money.line(),
+            self.beliefs.line(),
             f"revoked: {self.grants.revocations} accounts, for which {self.grants.refused:,} calls were refused",
             f"state hashes agree: {'yes' if self.hashes_agree else 'no'}",
             f"longest time without progress: {self.longest_gap_s:.1f} s, from {self.longest_gap_at_s:.0f} s on",

@@ -98,7 +98,7 @@ class Routes:
 
     async def follow(self) -> None:
         """Run the clients of the gateways, until cancelled."""
-        await asyncio.gather(*(client.run() for client in self._fix.values()))
+        await asyncio.gather(*(client.connection.run() for client in self._fix.values()))
 
     async def poll(self) -> None:
         """Ask by REST for the instruments that are traded, until cancelled."""
@@ -110,7 +110,7 @@ class Routes:
 
     async def are_logged_on(self) -> bool:
         """Whether all FIX sessions exist; a new one gets no earlier reports."""
-        return all(client.is_logged_on for client in self._fix.values())
+        return all(client.connection.is_logged_on for client in self._fix.values())
 
     def to_compare(self) -> list[Route]:
         """All routes but the feeds."""

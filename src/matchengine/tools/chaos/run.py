@@ -22,6 +22,8 @@ from matchengine.testing.linearizability import Verdict
 from matchengine.tools.audit.run import Audit
 from matchengine.tools.audit.sources import of_cluster
 from matchengine.tools.chaos.balance import balance
+from matchengine.tools.chaos.bot_fleet import GATEWAYS, BotFleet
+from matchengine.tools.chaos.bot_market import DIRECT_ACCOUNT
 from matchengine.tools.chaos.call_history import (
     LOT_SIZE,
     TICK_SIZE,
@@ -105,8 +107,9 @@ class Options(msgspec.Struct, frozen=True):
     in turn.  The faults of all ``lanes`` run at the same time.  After the last fault the cluster has ``recovery_s`` to
     make all nodes members again, as long to acknowledge an order, as long for each read, and as long until all nodes
     agree; then the subscribers of feeds have ``catch_up_s``, and the other routes ``recovery_s`` once more.
-    ``history`` is the file for all calls, if given.  Gateways and exports run only ``with_programs``; ``postgres`` is
-    the URL of a database for them, and ``kafka`` has the jars of a broker.  ``nonvoters`` stand beside the ``nodes``.
+    ``history`` is the file for all calls, if given.  Gateways, bots and exports run only ``with_programs``;
+    ``postgres`` is the URL of a database for them, and ``kafka`` has the jars of a broker.  ``nonvoters`` stand beside
+    the ``nodes``.
     """
 
     minutes: float
@@ -146,7 +149,7 @@ async def _environment(
 ) -> AsyncIterator[tuple[HostNetwork, ChaosCluster, Certificates]]:
     relay = Relay(Random(f"{options.seed}/relay"))
     names = [f"n{number}" for number in range(1, options.nodes + options.nonvoters + _SPARE_PLACES + 1)]
-    network = HostNetwork(names, relay)
+    network = HostNetwork(names, relay, GATEWAYS)
     places: list[Place] = []
     certificates = Certificates(directory / "certs")
     cluster: ChaosCluster | None = None
@@ -205,8 +208,18 @@ class _Run:
             cluster.addresses, accounts, self._may_bust, Random(f"{options.seed}/funder"), certificates.operator
         )
         self._routes = Routes(cluster, accounts, self._market, directory, certificates.operator)
+        self._bots = BotFleet(cluster.addresses, directory, options.seed, certificates.operator)
+        if options.with_programs:
+            self._bots.add_gateways(network.gateways)
         self._faults = FaultInjector(
-            cluster, network, self._traders, self._subscribers, self._routes, self._progress, self._say
+            cluster,
+            network,
+            self._traders,
+            self._subscribers,
+            self._routes,
+            self._bots.gateways,
+            self._progress,
+            self._say,
         )
         self._gauges = Gauges(cluster.places)
         self._has_failed = False
@@ -245,12 +258,14 @@ class _Run:
         try:
             if self._options.with_programs:
                 self._routes.start(self._options.postgres, self._options.kafka)
+            await self._bots.start()
             clients.append(asyncio.create_task(self._routes.follow()))
             await self._cluster.until("the FIX clients are logged on", self._routes.are_logged_on, _START_S)
             return await self._run()
         finally:
             await _cancel(*clients)
             self._routes.stop()
+            self._bots.stop()
 
     async def _run(self) -> ChaosReport:
         end: _EndState | None = None
@@ -271,7 +286,9 @@ class _Run:
         executions = await self._compare_routes(records, end, findings.values())
         money = await self._compare_balances(are_feeds_right=executions.equal.get("feed", False))
         await self._cluster.stop()
-        sums = balance(records, end.open_orders, end.next_order_id, end.next_trade_id) if end else None
+        sums = (
+            balance(records, end.open_orders, end.next_order_id, end.next_trade_id, self._bots.record) if end else None
+        )
         options = self._options
         return ChaosReport(
             options.seed,
@@ -300,6 +317,7 @@ class _Run:
                 *self._faults.problems,
                 *self._subscribers.problems(),
                 *self._routes.problems(),
+                *self._bots.problems,
                 *self._grants.problems(records),
                 *self._funder.problems,
                 *self._gauges.growth(),
@@ -307,6 +325,7 @@ class _Run:
             executions,
             money,
             options.nonvoters,
+            self._bots.counts,
         )
 
     async def _until_the_end(self) -> _EndState:
@@ -314,6 +333,7 @@ class _Run:
         self._say("reading every book")
         open_orders = await self._final_reads()
         next_order_id, next_trade_id = await self._probe()
+        await self._bots.judge(self._options.recovery_s)
         standing = await probe_cluster(self._cluster.admin, self._cluster_addresses(), self._options.recovery_s)
         agree = standing.is_settled and not standing.differing_index
         return _EndState(recovery_s, open_orders, next_order_id, next_trade_id, agree)
@@ -333,6 +353,7 @@ class _Run:
             asyncio.create_task(self._grants.run()),
             asyncio.create_task(self._funder.run()),
             asyncio.create_task(self._routes.poll()),
+            asyncio.create_task(self._bots.run()),
             asyncio.create_task(self._report_progress()),
         ]
         watching = asyncio.create_task(self._faults.watch(closing))
@@ -347,6 +368,8 @@ class _Run:
 
     async def _inject_faults(self) -> None:
         """Begin when every client trades: on a busy machine, that takes longer than a short run."""
+        for gateway in self._bots.gateways:
+            await self._cluster.until(f"{gateway.process.id} serves its bot", gateway.is_serving, _START_S)
         await self._cluster.until("every client has an answer", self._all_have_answers, _START_S)
         self._say("every client has an answer; faults begin")
         quiet = asyncio.Event()
@@ -490,7 +513,9 @@ class _Run:
         counts = sum(map(len, feeds.values())), len(answered)
         if end is None:
             return ExecutionCounts(*counts, {}, {"all routes": "the cluster has not recovered"})
-        misfits = [*misfits_of_feeds(feeds, answered, end.next_trade_id)]
+        misfits = [
+            *misfits_of_feeds({**feeds, **self._bots.executions(end.next_trade_id)}, answered, end.next_trade_id)
+        ]
         self._faults.problems += misfits
         if misfits or any(finding.is_violation for finding in findings):
             return ExecutionCounts(*counts, {"feed": False}, {"other routes": "the feeds do not fit the model"})
@@ -525,7 +550,7 @@ class _Run:
             for symbol in self._market.listed:
                 await client.set_rules(symbol, phase=pb.PHASE_HALTED, cancel_orders=True)
         async with ExchangeReader(addresses, timeout_s=timeout_s, tls=tls) as reader:
-            return [each async for each in reader.all_balances()]
+            return [each async for each in reader.all_balances() if each.account < DIRECT_ACCOUNT]
 
     async def _audit(self) -> int:
         """Execute a node's journal again; returns the number of movements that add up."""

@@ -40,6 +40,10 @@ class FaultKind(StrEnum):
     DATABASE = "database crashed"
     KAFKA_EXPORTER = "Kafka exporter killed"
     BROKER = "broker killed"
+    GATEWAY_CUT = "gateway cut off"
+    GATEWAY_BRIEF_CUT = "gateway cut off briefly"
+    GATEWAY_PAUSE = "gateway paused"
+    GATEWAY_STOP = "gateway stopped"
 
 
 class ScheduledFault(msgspec.Struct, frozen=True):
@@ -52,12 +56,16 @@ class ScheduledFault(msgspec.Struct, frozen=True):
 
 
 class Lane(msgspec.Struct, frozen=True):
-    """Faults that follow each other.  Every kind in ``deck`` occurs once before any occurs again."""
+    """Faults that follow each other.  Every kind in ``deck`` occurs once before any occurs again.
+
+    ``--faults`` selects a lane by its name, unless it is ``part_of`` another one and comes with that.
+    """
 
     name: str
     deck: tuple[FaultKind, ...]
     pause_s: tuple[float, float]
     hold_s: tuple[float, float]
+    part_of: str = ""
 
     def faults(self, seed: int) -> Iterator[ScheduledFault]:
         """The endless sequence of faults."""
@@ -129,15 +137,24 @@ LANES: Final = (
         (1.0, 3.0),
         (0.0, 2.0),
     ),
+    Lane(
+        "gateways",
+        (FaultKind.GATEWAY_CUT, FaultKind.GATEWAY_BRIEF_CUT, FaultKind.GATEWAY_PAUSE, FaultKind.GATEWAY_STOP),
+        (1.0, 3.0),
+        # A cut outlasts the silence that the judge allows.  The other faults take a fraction of this time.
+        (24.0, 27.0),
+        part_of="clients",
+    ),
 )
+#: The names that ``--faults`` takes.
+GROUPS: Final = tuple(lane.name for lane in LANES if not lane.part_of)
 
 
 def lanes_named(names: Sequence[str]) -> tuple[Lane, ...]:
     """The lanes with these names; raises ValueError for an unknown or repeated name."""
-    known = {lane.name: lane for lane in LANES}
     for name in names:
-        if name not in known:
-            raise ValueError(f"faults: {name!r} is not one of {', '.join(known)}")
+        if name not in GROUPS:
+            raise ValueError(f"faults: {name!r} is not one of {', '.join(GROUPS)}")
     if len(set(names)) < len(names):
         raise ValueError(f"faults: {', '.join(names)} repeats a name")
-    return tuple(known[name] for name in names)
+    return tuple(lane for name in names for lane in LANES if name == (lane.part_of or lane.name))

@@ -1,0 +1,94 @@
+"""A bot that follows the manual of the FIX gateway."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from decimal import Decimal
+from random import Random
+from typing import Final
+
+from matchengine.gateways.fix.codec import Fields, Message
+from matchengine.gateways.fix.times import format_time
+from matchengine.tools.chaos.belief_judge import OPEN_STATUSES
+from matchengine.tools.chaos.beliefs import Beliefs, OrderUpdate, SentRequest, StreamKind
+from matchengine.tools.chaos.bot import RETRY_S, Bot, after_window
+from matchengine.tools.chaos.bot_market import SYMBOL
+from matchengine.tools.chaos.executions import NS_IN_MS
+from matchengine.tools.chaos.gateway_clients import FixConnection
+from matchengine.venue.typed_records import ReportType
+
+#: The window of the bot's session.  It is short, so that most faults outlast it.
+WINDOW_MS: Final = 2_000
+
+_CHANGES: Final = (ReportType.NEW, ReportType.TRADE, ReportType.CANCELED)
+_REJECTED: Final = "8"
+
+
+class FixBot(Bot):
+    """Has a session at the gateway on ``host``.  It never resends an order, but asks for its status."""
+
+    def __init__(self, account: int, host: str, beliefs: Beliefs, chance: Random) -> None:
+        super().__init__(account, beliefs, chance)
+        self.connection = FixConnection(account, host, self._take, self._end_stream)
+        self._session = contextlib.ExitStack()
+        self._exec_ids: set[str] = set()
+
+    @property
+    def is_connected(self) -> bool:
+        """See :class:`Bot`."""
+        return self.connection.is_logged_on
+
+    async def listen(self) -> None:
+        """See :class:`Bot`."""
+        await self.connection.run()
+
+    async def place(self, side: str, quantity: int, price: str) -> None:
+        """See :class:`Bot`."""
+        if not self.is_connected:
+            return
+        client_id = self._new_client_id(side)
+        request = self._note_request(client_id, WINDOW_MS, is_cancel=False)
+        self._send_request("D", request, [(11, client_id), (38, quantity), (40, 2), (44, price), (59, 1)])
+        await after_window(request)
+        while client_id not in self._beliefs.accepted and client_id not in self._beliefs.denied:
+            if self.is_connected:
+                self.connection.send("H", [(11, client_id), *_order_fields(client_id)])
+            await asyncio.sleep(10 * RETRY_S)
+
+    async def cancel(self, client_id: str) -> None:
+        """See :class:`Bot`."""
+        if self.is_connected:
+            request = self._note_request(client_id, WINDOW_MS, is_cancel=True)
+            self._send_request("F", request, [(11, self._new_client_id("CANCEL")), (41, client_id)])
+
+    def _send_request(self, kind: str, request: SentRequest, body: Fields) -> None:
+        sent_ns = request.sent_ms * NS_IN_MS
+        self.connection.send(kind, [*body, *_order_fields(request.client_id), (60, format_time(sent_ns))], sent_ns)
+
+    def _take(self, message: Message) -> None:
+        if message.type == "A":
+            self._session.enter_context(self._stream(StreamKind.FIX))
+        elif message.type == "8":
+            self._take_report(message)
+
+    def _end_stream(self) -> None:
+        self._session.close()
+        self._exec_ids.clear()
+
+    def _take_report(self, report: Message) -> None:
+        exec_type = report.get(150)
+        client_id = report.get(41) or report.get(11)
+        if report.get(39) == _REJECTED:
+            self._beliefs.denied[client_id] = report.get(58)
+        elif not client_id.isdecimal():  # orders with a number have not come through the gateway
+            self._beliefs.accepted.add(client_id)
+        is_news = exec_type in _CHANGES and report.get(17) not in self._exec_ids
+        if is_news and self.open_streams:
+            self._exec_ids.add(report.get(17))
+            update = OrderUpdate(int(report.get(37)), Decimal(report.get(14)), report.get(39) in OPEN_STATUSES)
+            self._note_update(self.open_streams[0], update, client_id)
+
+
+def _order_fields(client_id: str) -> Fields:
+    return [(55, SYMBOL), (54, 2 if client_id.startswith("SELL") else 1)]

@@ -1,0 +1,196 @@
+"""A bot that follows the manual of the web gateway."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable, Sequence
+from decimal import Decimal
+from http import HTTPStatus
+from random import Random
+from typing import Any, Final, NamedTuple
+from urllib.parse import urlencode
+
+import aiohttp
+import msgspec
+
+from matchengine.gateways.web.signatures import ApiKey, payloads_of, sign
+from matchengine.tools.chaos.beliefs import (
+    BalanceUpdate,
+    Beliefs,
+    BookKeeper,
+    DepthEvent,
+    DepthSnapshot,
+    HeardStream,
+    OrderUpdate,
+    StreamKind,
+)
+from matchengine.tools.chaos.bot import RETRY_S, Bot, after_window, now_ms
+from matchengine.tools.chaos.bot_market import SYMBOL
+
+#: Longer than a gateway waits for the cluster.
+_ANSWER_S: Final = 15.0
+#: Short, so that most faults outlast a window.
+_WINDOWS_MS: Final = (500, 2_000)
+_SNAPSHOT_PAUSE_S: Final = (0.1, 0.4)
+_NO_SUCH_ORDER: Final = -2013
+_OPEN_STATUSES: Final = ("NEW", "PARTIALLY_FILLED")
+_NO_ANSWER: Final = (aiohttp.ClientError, OSError)
+
+
+class _Answer(NamedTuple):
+    """A response; without one, the status says that the gateway is unavailable."""
+
+    status: int = HTTPStatus.SERVICE_UNAVAILABLE
+    body: str = ""
+
+    @property
+    def is_refusal(self) -> bool:
+        return HTTPStatus.BAD_REQUEST <= self.status < HTTPStatus.INTERNAL_SERVER_ERROR
+
+
+class WebBot(Bot):
+    """Has its streams and sends its orders at the gateway ``home``, and reads at any of ``gateways`` (host:port)."""
+
+    def __init__(self, key: ApiKey, home: str, gateways: Sequence[str], beliefs: Beliefs, chance: Random) -> None:
+        super().__init__(key.account, beliefs, chance)
+        self._key = key
+        self._home = home
+        self._gateways = gateways
+        self._keeper: BookKeeper | None = None
+
+    @property
+    def is_connected(self) -> bool:
+        """See :class:`Bot`."""
+        return {stream.kind for stream in self.open_streams} == {StreamKind.DEPTH, StreamKind.USER_DATA}
+
+    # --- requests --------------------------------------------------------------------------
+
+    async def trade(self) -> None:
+        """See :class:`Bot`.  It also rebuilds its book all the time."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(super().trade())
+            # A task for each gateway, because one that has lost the cluster keeps its callers waiting.
+            for gateway in self._gateways:
+                tasks.create_task(self._keep_rebuilding(gateway))
+
+    async def place(self, side: str, quantity: int, price: str) -> None:
+        """See :class:`Bot`."""
+        client_id = self._new_client_id(side)
+        window_ms = self._chance.randint(*_WINDOWS_MS)
+        request = self._note_request(client_id, window_ms, is_cancel=False)
+        terms = {"side": side, "type": "LIMIT", "timeInForce": "GTC", "quantity": quantity, "price": price}
+        answer = await self._order_call(
+            self._home, "POST", request.sent_ms, recvWindow=window_ms, newClientOrderId=client_id, **terms
+        )
+        if answer.status != HTTPStatus.OK and not answer.is_refusal:
+            await after_window(request)
+            answer = await self._look_up(client_id)
+        if answer.status == HTTPStatus.OK:
+            self._beliefs.accepted.add(client_id)
+        else:
+            self._beliefs.denied[client_id] = answer.body
+
+    async def _look_up(self, client_id: str) -> _Answer:
+        """The first answer of a gateway that says whether the order exists."""
+        while True:
+            gateway = self._chance.choice(self._gateways)
+            answer = await self._order_call(gateway, "GET", now_ms(), origClientOrderId=client_id)
+            is_unknown = answer.is_refusal and msgspec.json.decode(answer.body)["code"] == _NO_SUCH_ORDER
+            if is_unknown or answer.status == HTTPStatus.OK:
+                return answer
+            await asyncio.sleep(RETRY_S)
+
+    async def cancel(self, client_id: str) -> None:
+        """See :class:`Bot`."""
+        window_ms = self._chance.randint(*_WINDOWS_MS)
+        request = self._note_request(client_id, window_ms, is_cancel=True)
+        await self._order_call(self._home, "DELETE", request.sent_ms, recvWindow=window_ms, origClientOrderId=client_id)
+
+    async def _order_call(self, gateway: str, method: str, time_ms: int, **values: object) -> _Answer:
+        query = urlencode({"symbol": SYMBOL, **values, "timestamp": time_ms})
+        return await self._call(gateway, method, f"order?{query}&signature={sign(self._key.secret, query)}")
+
+    async def _call(self, gateway: str, method: str, path: str) -> _Answer:
+        """Each call has a new connection, on which aiohttp never sends a request twice."""
+        url = f"http://{gateway}/api/v3/{path}"
+        headers = {"X-MBX-APIKEY": self._key.key}
+        try:
+            async with asyncio.timeout(_ANSWER_S), aiohttp.request(method, url, headers=headers) as response:
+                return _Answer(response.status, await response.text())
+        except _NO_ANSWER:
+            return _Answer()
+
+    # --- the book --------------------------------------------------------------------------
+
+    async def _keep_rebuilding(self, gateway: str) -> None:
+        while True:
+            await asyncio.sleep(self._chance.uniform(*_SNAPSHOT_PAUSE_S))
+            await self.rebuild_book(gateway)
+
+    async def rebuild_book(self, gateway: str) -> bool:
+        """Begin another book from a snapshot of this gateway; False without a snapshot or a depth stream."""
+        keeper = self._keeper
+        if keeper is None:
+            return False
+        answer = await self._call(gateway, "GET", f"depth?symbol={SYMBOL}&limit=1000")
+        if answer.status != HTTPStatus.OK:
+            return False
+        keeper.take_snapshot(msgspec.json.decode(answer.body, type=DepthSnapshot))
+        return True
+
+    # --- streams ---------------------------------------------------------------------------
+
+    async def listen(self) -> None:
+        """See :class:`Bot`."""
+        async with aiohttp.ClientSession() as http, asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._stay_connected(http, f"ws/{SYMBOL.lower()}@depth", self._follow_depth))
+            tasks.create_task(self._stay_connected(http, "ws-api/v3", self._follow_account))
+
+    async def _stay_connected(
+        self, http: aiohttp.ClientSession, path: str, follow: Callable[[Any], Awaitable[None]]
+    ) -> None:
+        while True:
+            with contextlib.suppress(*_NO_ANSWER):
+                async with http.ws_connect(f"ws://{self._home}/{path}") as socket:
+                    await follow(socket)
+            await asyncio.sleep(RETRY_S)
+
+    async def _follow_depth(self, socket: aiohttp.ClientWebSocketResponse) -> None:
+        keeper = BookKeeper(self.account, self._beliefs, self._chance)
+        self._keeper = keeper
+        try:
+            with self._stream(StreamKind.DEPTH) as stream:
+                while text := await _next_text(socket):
+                    stream.heard_ms.append(now_ms())
+                    keeper.take_event(msgspec.json.decode(text, type=DepthEvent))
+        finally:
+            self._keeper = None
+
+    async def _follow_account(self, socket: aiohttp.ClientWebSocketResponse) -> None:
+        values: dict[str, object] = {"apiKey": self._key.key, "timestamp": now_ms()}
+        values["signature"] = sign(self._key.secret, payloads_of(values)[0])
+        await socket.send_json({"id": 1, "method": "userDataStream.subscribe.signature", "params": values})
+        response = await _next_text(socket)
+        if not response or msgspec.json.decode(response)["status"] != HTTPStatus.OK:
+            return
+        with self._stream(StreamKind.USER_DATA) as stream:
+            while text := await _next_text(socket):
+                event = msgspec.json.decode(text)["event"]
+                if event["e"] == "eventStreamTerminated":
+                    return
+                self._take_event(stream, event)
+
+    def _take_event(self, stream: HeardStream, event: dict[str, Any]) -> None:
+        if event["e"] == "executionReport":
+            update = OrderUpdate(event["i"], Decimal(event["z"]), event["X"] in _OPEN_STATUSES)
+            self._note_update(stream, update, event["c"])
+        elif event["e"] == "outboundAccountPosition":
+            for row in event["B"]:
+                self._note_update(stream, BalanceUpdate(row["a"], Decimal(row["f"]), Decimal(row["l"])))
+
+
+async def _next_text(socket: aiohttp.ClientWebSocketResponse) -> str:
+    """The next message, or ``""`` at the end of the connection."""
+    message = await socket.receive()
+    return message.data if message.type is aiohttp.WSMsgType.TEXT else ""
