@@ -1,0 +1,122 @@
+"""Gateways of release 0.4.0 serve today's nodes below and at the level of deadlines, and today's serve its nodes."""
+
+import asyncio
+import json
+import sys
+from contextlib import asynccontextmanager
+
+import pytest
+from exchange_under_test import COMMAND, TIMEOUT_S, Exchange, get
+from running_gateway import KEYS, LIMIT, Trader
+from websockets.asyncio.client import connect
+
+from fix_client import FixClient
+from git_history import RELEASES, program_at
+from matchengine.cluster.processes import free_addresses
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.contracts.levels import DEADLINES, Levels
+from matchengine.venue.client.exchange import ExchangeClient
+
+pytestmark = pytest.mark.ci
+
+#: The newest feature level of the release.
+RELEASED_LEVEL = Levels(5, 8)
+
+
+@pytest.fixture(scope="module")
+def released(tmp_path_factory):
+    """The command of the release."""
+    return ["env", f"PYTHONPATH={program_at(RELEASES['0.4.0'], tmp_path_factory)}", sys.executable, *COMMAND[1:]]
+
+
+async def open_market(exchange, program):
+    options = f"--id a --bootstrap --data-dir data --address {exchange.address} --feature-level {RELEASED_LEVEL}"
+    exchange.start(f"node {options}", program)
+    async with ExchangeClient(exchange.address, timeout_s=TIMEOUT_S) as operator:
+        await operator.add_instrument("ACME", "1", "1")
+
+
+async def raise_level(address):
+    channels = Channels()
+    try:
+        admin = Admin(channels)
+        await admin.upgrade(address, Levels(DEADLINES, RELEASED_LEVEL.machine))
+        assert (await admin.try_status(address)).active_levels.library == DEADLINES
+    finally:
+        await channels.close()
+
+
+class Clients:
+    """A bot at a web gateway and ALICE at a FIX gateway, who both follow the book and their orders."""
+
+    def __init__(self, bot, depth, events, alice):
+        self._bot = bot
+        self._depth = depth
+        self._events = events
+        self._alice = alice
+
+    async def trade(self, price):
+        """The bot bids, and ALICE sells to it."""
+        answer = await self._bot.ask("order", "POST", side="BUY", quantity=2, price=price, recvWindow=60_000, **LIMIT)
+        assert answer.get("status") == "NEW", answer
+        await self._until_depth_has(price, 2)
+        await self._until_alice_hears({35: "X", 279: "0", 270: str(price)})
+        self._alice.order(f"sell-{price}", 2, 2, str(price))
+        await self._until_alice_hears({11: f"sell-{price}", 39: "2"})
+        await self._until_depth_has(price, 0)
+        while (event := json.loads(await self._events.recv())["event"]).get("X") != "FILLED":
+            pass
+        assert event["i"] == answer["orderId"]
+
+    async def _until_depth_has(self, price, quantity):
+        bids = []
+        while [price, quantity] not in bids:
+            bids = [[float(number) for number in level] for level in json.loads(await self._depth.recv())["b"]]
+
+    async def _until_alice_hears(self, wanted):
+        while True:
+            (message,) = await asyncio.to_thread(self._alice.expect, 1)
+            if wanted.items() <= {35: message.type, **message.values}.items():
+                return
+
+
+@asynccontextmanager
+async def gateways(node, program):
+    """The clients of two new gateways."""
+    web_address, fix_address = free_addresses(2)
+    bot = Trader(node.directory, web_address, node.address)
+    alice = FixClient(fix_address, "ALICE")
+    with Exchange(node.directory) as processes:
+        web = processes.start(f"web --listen {web_address} --addresses {node.address} --keys {KEYS}", program)
+        fix = processes.start(f"fix --listen {fix_address} --addresses {node.address} --session ALICE=1", program)
+        processes.callback(alice.disconnect)
+        processes.until(lambda: get(web_address, "/api/v3/ping")[0] == 200, web)
+        processes.until(lambda: alice.log_on((141, "Y")), fix)
+        alice.send("V", (262, "bids"), (263, 1), (264, 0), (265, 1), (267, 1), (269, 0), (146, 1), (55, "ACME"))
+        while alice.expect(1)[0].type != "W":
+            pass
+        async with (
+            asyncio.timeout(TIMEOUT_S),
+            connect(f"ws://{web_address}/ws/acme@depth@100ms") as depth,
+            bot.events() as events,
+        ):
+            yield Clients(bot, depth, events, alice)
+
+
+async def test_released_gateways_serve_todays_node_before_and_after_the_raise(tmp_path, released):
+    with Exchange(tmp_path) as exchange:
+        await open_market(exchange, COMMAND)
+        async with gateways(exchange, released) as clients:
+            await clients.trade(10)
+            await raise_level(exchange.address)
+            await clients.trade(11)
+        async with gateways(exchange, released) as clients:
+            await clients.trade(12)
+
+
+async def test_todays_gateways_serve_a_released_node(tmp_path, released):
+    with Exchange(tmp_path) as exchange:
+        await open_market(exchange, released)
+        async with gateways(exchange, COMMAND) as clients:
+            await clients.trade(10)
