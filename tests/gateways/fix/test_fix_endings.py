@@ -31,7 +31,8 @@ async def test_a_gateway_that_stops_answers_what_it_has_begun_and_begins_nothing
         alice.order("begun", 1, "0.1", "1.00")
         await has_begun.wait()
         here.running.cancel()
-        await asyncio.sleep(0.05)
+        while here.newest.is_serving:  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
         alice.order("next", 1, "0.1", "1.00")
         may_go_on.set()
         heard = []

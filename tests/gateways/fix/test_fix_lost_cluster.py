@@ -45,6 +45,7 @@ def venue(trading, exchange_node, monkeypatch):  # noqa: F811
     """``async with venue() as here``: Alice has logged on, and her bid is in the book."""
     monkeypatch.setattr(gateway_module, "_GOODBYE_S", 0)
     monkeypatch.setattr(gateway_module, "_PAUSE_S", 0.01)
+    monkeypatch.setattr(gateway_module, "_TICK_S", 0.01)
 
     @asynccontextmanager
     async def start():
@@ -72,6 +73,14 @@ def venue(trading, exchange_node, monkeypatch):  # noqa: F811
     return start
 
 
+async def until_idle(client, reader):
+    """Afterwards the gateway has no numbers to store, by which it would notice a fault."""
+    while (await asyncio.to_thread(client.next)).type != "1":
+        pass
+    while not (await reader.gateway_sessions()).sessions[0].reported:
+        pass
+
+
 async def logout_text(client):
     while (message := await asyncio.to_thread(client.next)).type != "5":
         pass
@@ -84,6 +93,7 @@ async def test_a_client_is_logged_out_and_misses_nothing(venue, exchange_node, m
     monkeypatch.setattr(gateway_module, "_TIMEOUT_S", 3.0)
     async with venue() as here:
         alice = here.alice
+        await until_idle(alice, here.reader)
         if fault == "the node has no majority":
             exchange_node.lead(False, "", "")
             exchange_node.engine.last_contact_ms = None
@@ -115,9 +125,13 @@ async def test_a_client_is_logged_out_and_misses_nothing(venue, exchange_node, m
 
 async def test_a_change_of_the_leader_ends_no_session(venue, exchange_node):  # noqa: F811
     async with venue() as here:
-        exchange_node.lead(False, "", "")
+        engine = exchange_node.engine
+        engine.fail_after = len(engine.proposed)
         here.alice.order("second", 1, "0.1", "0.50")
-        await asyncio.sleep(0.2)
+        while len(engine.proposed) == engine.fail_after:  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+        exchange_node.lead(False, "", "")
+        engine.fail_after = None
         exchange_node.lead(True)
         await asyncio.to_thread(here.alice.expect, 1)
         assert here.alice.reported("0") == ["bid", "second"]

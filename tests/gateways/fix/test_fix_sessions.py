@@ -50,7 +50,9 @@ class Venue:
         """Start another one, to which all further Logons go."""
         (self.alice.address,) = free_addresses(1)
         gateway = FixGateway(GatewayConfig(self.alice.address, "MATCHENGINE", {"ALICE": self.settings}, self._nodes))
-        running = self.running = asyncio.create_task(gateway.run())
+        running = asyncio.create_task(gateway.run())
+        self.newest = gateway
+        self.running = running
         self._stack.push_async_callback(stop, running)
         while not gateway.is_serving:
             if running.done():
