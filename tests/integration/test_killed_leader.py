@@ -21,6 +21,7 @@ from command_line import run_here
 from matchengine import BUY, SELL, ExchangeClient, ExchangeReader, RefusedError, fundings, sync
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import PROGRAM, ChildProcess, free_addresses
+from matchengine.errors import NoLeaderError
 from matchengine.exchange.layout import (
     ANSWER_HEADER,
     BATCH_HEADER,
@@ -33,7 +34,7 @@ from matchengine.exchange.layout import (
 )
 from matchengine.exchange.types import CommandType, ExecType, OrdType, Side, TimeInForce
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client import feeds
+from matchengine.venue.client import subscription
 from tiers import ci
 
 #: Clients notice a leader that hangs only by their timeouts, which take seconds.
@@ -267,7 +268,7 @@ async def collect(feed, is_enough):
 
 @pytest.mark.parametrize("fault", FAULTS)
 async def test_subscribers_are_told_every_fill_once(market, fault, monkeypatch):
-    monkeypatch.setattr(feeds, "SILENCE_S", 6)
+    monkeypatch.setattr(subscription, "SILENCE_S", 6)
     await offer(market)
     # With the leader first, it is the node that serves them.
     leader = await market.cluster.leader()
@@ -395,3 +396,24 @@ async def test_a_signed_web_order_is_executed_once_although_it_comes_again_at_an
     assert answers == [before, before + 1]
     async with market.reader() as reader:
         assert (await reader.order(cl_ord_id=7)).cum_qty == "3"
+
+
+@pytest.mark.ci
+async def test_every_feed_fails_at_a_node_that_is_cut_off_from_the_majority(market):
+    """The node runs, and keeps its streams open until their next heartbeat."""
+    await offer(market)
+    await take_one_lot_at_a_time(market)
+    own, *others = market.cluster.nodes
+    async with ExchangeReader(own.address, account=market.maker, timeout_s=6) as reader, asyncio.timeout(TIMEOUT_S):
+        streams = [
+            reader.trades(market.symbol, after=0),
+            reader.reports(after=0),
+            aiter(reader.follow(market.symbol)),
+            reader.follow_status(market.symbol),
+            reader.drop_copy(),
+        ]
+        await asyncio.gather(*map(anext, streams))
+        for node in others:
+            node.freeze()
+        ends = await asyncio.gather(*(collect(each, lambda _: False) for each in streams), return_exceptions=True)
+    assert [type(each) for each in ends] == [NoLeaderError] * len(streams)

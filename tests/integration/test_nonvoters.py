@@ -11,7 +11,7 @@ from running_nodes import started
 from matchengine.cluster.local import ClusterEngine, LocalCluster, engine_of
 from matchengine.cluster.processes import NodeProcess, free_addresses
 from matchengine.replication.client import known_nodes
-from matchengine.venue.client import feeds
+from matchengine.venue.client import subscription
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.server.subscribers import QUIET_S
 
@@ -30,7 +30,7 @@ async def test_streams_find_a_new_nonvoter_leave_it_when_it_fails_and_return(eng
     if engine is ClusterEngine.HASHICORP:
         request.getfixturevalue("go_programs")
     monkeypatch.setattr(known_nodes, "SURVEY_S", 0.1)
-    monkeypatch.setattr(feeds, "SILENCE_S", QUIET_S / 2)
+    monkeypatch.setattr(subscription, "SILENCE_S", QUIET_S / 2)
     address, metrics = free_addresses(2)
     nonvoter = NodeProcess("reads", address, tmp_path, bootstrap=False, engine=engine_of(engine, 1))
 

@@ -35,7 +35,7 @@ def counting(desk, monkeypatch):
                 monkeypatch.setattr(owner, method, lambda *given: at.trips.append(name) or real(*given))
 
             count(Gathering, "_execute", "batch")
-            count(ReadsInTurn, "ask", "read")
+            count(ReadsInTurn, "ask_along", "read")
             count(SessionLog, "_change", "numbers")
             yield at
 

@@ -81,9 +81,9 @@ async def test_a_watch_at_a_node_without_a_quorum_raises_instead_of_staying_stal
     await cluster.start(machine=Tally)
     await cluster.leader()
     async with MachineClient(Tally, cluster.addresses, timeout_s=TIMEOUT_S) as client, asyncio.timeout(TIMEOUT_S):
+        client._client.timeout_s = client._client.session._calls.timeout_s = 3
         values = client.watch(Tally.times, "x")
         assert await anext(values) == 0
-        client._client.timeout_s = client._client.session._calls.timeout_s = 0.5
         await asyncio.gather(*(node.stop() for node in cluster.nodes.values() if not streams_of(node)))
         with pytest.raises(NoLeaderError):
             await anext(values)

@@ -10,12 +10,13 @@ import grpc
 import pytest
 
 from matchengine.errors import NoLeaderError
+from matchengine.replication.client import reads_in_turn
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.reads_in_turn import ReadsInTurn
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
-from matchengine.venue.client import feeds
+from matchengine.venue.client import feeds, subscription
 from matchengine.venue.client.feeds import FeedNodes
 
 
@@ -57,7 +58,7 @@ def _one_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
     async def confirm(*_: object) -> bool:
         return True
 
-    monkeypatch.setattr(feeds, "confirm_cluster", confirm)
+    monkeypatch.setattr(subscription, "confirm_cluster", confirm)
     monkeypatch.setattr(feeds, "notice_upgrade", confirm)
 
 
@@ -114,7 +115,8 @@ def _no_pause(monkeypatch: pytest.MonkeyPatch) -> None:
     async def no_pause() -> None:
         await asyncio.sleep(0)
 
-    monkeypatch.setattr(feeds, "pause", no_pause)
+    monkeypatch.setattr(subscription, "pause", no_pause)
+    monkeypatch.setattr(reads_in_turn, "pause", no_pause)
 
 
 @pytest.mark.usefixtures("_no_pause")
@@ -145,7 +147,9 @@ async def test_a_stream_moves_to_the_leader_and_from_a_dead_one_to_others(monkey
                 return heard
         return heard
 
-    assert await run() == ["a:1", "a:1", "b:1", "b:1", "b:1", "b:1"]
+    heard = await run()
+    assert heard[:4] == ["a:1", "a:1", "b:1", "b:1"]
+    assert heard[4:] in (["a:1", "a:1"], ["b:1", "b:1"])
 
 
 @pytest.mark.usefixtures("_no_pause")
@@ -227,13 +231,13 @@ async def test_each_of_many_streams_asks_every_node_before_it_reports_a_gap(monk
 
 @pytest.mark.usefixtures("_no_pause")
 async def test_a_feed_fails_when_all_nodes_hang(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(feeds, "SILENCE_S", 0)
+    monkeypatch.setattr(subscription, "SILENCE_S", 0)
 
     async def run() -> None:
-        async with aclosing(feed_nodes(["a:1", "b:1"], Channels(), 0).stream(lambda *_: Call(), lambda: 7)) as stream:
+        async with aclosing(feed_nodes(["a:1", "b:1"], Channels(), 1).stream(lambda *_: Call(), lambda: 7)) as stream:
             await anext(stream)
 
-    with pytest.raises(NoLeaderError, match=r"within 0 s; [ab]:1: it hangs"):
+    with pytest.raises(NoLeaderError, match=r"within 1 s; .*[ab]:1.* it hangs"):
         await run()
 
 
@@ -280,8 +284,8 @@ async def test_a_shared_stream_that_has_failed_leaves_no_task() -> None:
 @pytest.mark.usefixtures("_no_pause")
 async def test_a_stream_leaves_a_leader_that_hangs_as_soon_as_there_is_another(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(feeds, "FeedsStub", lambda address: address)
-    monkeypatch.setattr(feeds, "_LOOK_S", 0)
-    monkeypatch.setattr(feeds, "SILENCE_S", 3600)
+    monkeypatch.setattr(subscription, "_LOOK_S", 0)
+    monkeypatch.setattr(subscription, "SILENCE_S", 3600)
     calls, leader = {"a:1": Call(), "b:1": Call()}, ["a:1"]
     calls["b:1"].responses.put_nowait("news")
     nodes = feed_nodes(list(calls), SimpleNamespace(get=lambda address: address, cluster=ClusterIdentity()), 60)

@@ -11,7 +11,7 @@ from matchengine.errors import RefusedError
 from matchengine.replication.sessions import SessionMachine
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
-from matchengine.venue.client import feeds
+from matchengine.venue.client import subscription
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.feeds import phase_changes
@@ -31,7 +31,7 @@ def only_changes(monkeypatch):
     """A status is sent when it has changed, and not again after some time."""
     monkeypatch.setattr(instrument_status, "_LOOK_S", 0.01)
     monkeypatch.setattr(instrument_status, "QUIET_S", 3600)
-    monkeypatch.setattr(feeds, "SILENCE_S", 3600)
+    monkeypatch.setattr(subscription, "SILENCE_S", 3600)
 
 
 async def test_an_auction_from_its_first_order_to_its_trades(trading):

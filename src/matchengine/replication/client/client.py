@@ -13,7 +13,7 @@ from matchengine.errors import RefusedError, SessionRefusedError
 from matchengine.replication.client.channel_pool import TlsPath
 from matchengine.replication.client.contracts import PROBE_S
 from matchengine.replication.client.leader_finder import LeaderFinder
-from matchengine.replication.client.reads_in_turn import ReadsInTurn, StubCall
+from matchengine.replication.client.reads_in_turn import ReadsInTurn
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.replication.client.watches import ClientWatches
 from matchengine.replication.contracts.machine import Machine, codec_of
@@ -101,7 +101,7 @@ class Client(SessionClient[bytes, bytes]):
     ) -> None:
         super().__init__(MachineWire(), addresses, name=name, timeout_s=timeout_s, window=window, tls=tls)
         self._reads = ReadsInTurn(self.nodes, timeout_s, may_be_long=True)
-        self._watches = ClientWatches(self._begin_watch)
+        self._watches = ClientWatches()
 
     async def open(self) -> None:
         """Find the leader and open a session.  With a viewer's certificate, the client has no session and only reads.
@@ -156,14 +156,11 @@ class Client(SessionClient[bytes, bytes]):
         :meth:`query`, and StoppedError when the client is closed.
         """
         self.session.require_open()
-        async with aclosing(self._watches.watch(request)) as answers:
-            async for answer in answers:
-                yield answer
-
-    async def _begin_watch(self, call: StubCall[T]) -> T:
         # Unlike a query, it does not wait for a node that seems busy: the watch may have just left it for hanging.
         reads = ReadsInTurn(self.nodes, self.timeout_s)
-        return await reads.ask(reads.next_nodes(self.session.leader), call, MachineStub)
+        async with aclosing(self._watches.watch(request, reads, lambda: self.session.leader)) as answers:
+            async for answer in answers:
+                yield answer
 
 
 class MachineClient(Generic[C, R]):

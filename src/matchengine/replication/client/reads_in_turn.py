@@ -1,14 +1,15 @@
 """Linearizable reads, at the node where they cost the cluster least.
 
-Rules of this file.  Only the caller's timeout ends a call.  If a node is slow, another one is asked as well, and the
-first answer counts.
+Rules of this file.  :class:`NodeLoop` is the only loop over nodes for reads, feeds and watches, and leaves its
+decisions to a :class:`ReadRoute`.  Only the caller's timeout ends a call.  If a node is slow, another one is asked as
+well, and the first answer counts.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, ClassVar, Generic, Self, TypeVar
 
 import grpc
 
@@ -17,7 +18,8 @@ from matchengine.replication.client.cluster_check import confirm_cluster, notice
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.grpc_calls import is_silence, may_retry
 from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import cancellation_check, no_answer, pause, require_temporary
+from matchengine.replication.client.leader_finder import no_answer, pause, require_temporary
+from matchengine.replication.client.read_route import ReadRoute
 from matchengine.replication.client.shared_reads import stub_on
 from matchengine.replication.client.waiting import waiting
 
@@ -55,131 +57,189 @@ class ReadsInTurn:
         """All addresses, in the order for the next read."""
         return self.nodes.in_order(self._turn, self._turn, first or self._first)
 
+    def new_route(self, order: Sequence[str]) -> ReadRoute:
+        """The route of a read that begins now with the nodes in ``order``."""
+        return ReadRoute(order, self.next_nodes, self.timeout_s, asyncio.get_running_loop().time())
+
     async def ask(self, order: Sequence[str], call: StubCall[T], stub: NewStub, patience_s: float = ATTEMPT_S) -> T:
         """The first answer of the nodes in ``order``, each of which has ``patience_s`` before the next is asked.
 
         RefusedError if the request is at fault, so that all nodes would refuse it; NoLeaderError after the timeout.
         WrongClusterError if the nodes are not of the client's cluster.
         """
-        nodes, channels, turn = self.nodes, self.nodes.channels, self._turn
-        read = _Read(self, order, lambda channel: call(stub_on(channel, stub)), patience_s)
+        turn = self._turn
+        _, answer = await self.ask_along(self.new_route(order), call, stub, patience_s)
+        self._end_turn(turn, order[0])
+        return answer
+
+    def _end_turn(self, turn: int, first: str) -> None:
+        """Let later reads begin at the next node, unless ``first`` leads; once for all reads that began together."""
+        if self._turn == turn and not self.nodes.channels.is_leader(first):
+            self._turn = turn + 1
+            self._first = ""
+
+    async def ask_along(self, route: ReadRoute, call: StubCall[T], stub: NewStub, patience_s: float) -> tuple[str, T]:
+        """The next node on ``route`` that answers, and its answer; otherwise as :meth:`ask`."""
+        nodes = self.nodes
+        channels = nodes.channels
+        read = NodeLoop(
+            nodes,
+            route,
+            lambda address: call(stub_on(channels.get(address), stub)),
+            patience_s,
+            may_be_long=self.may_be_long,
+        )
         with waiting(nodes.given, channels.cluster):
             address, answer = await read.first_answer()
             is_first = not channels.cluster.has_answered
             while not (channels.cluster.has_answered or await confirm_cluster(address, nodes.given, channels)):
                 address, answer = await read.first_answer()
         await notice_upgrade(address, nodes.given, channels)
-        # Once for all reads that began together.
-        if self._turn == turn and not channels.is_leader(order[0]):
-            self._turn, self._first = turn + 1, ""
         nodes.answered(address, getattr(answer, "index", 0))
         if is_first:
             await nodes.members_at(address)  # this node may be the next to fail
-        return answer
+        return address, answer
 
 
-class _Read(Generic[T]):
-    """One read.  It runs in the caller's task, and gets a further task only for each node that is slow."""
+class UnservedError(Exception):
+    """A node cannot serve a call although gRPC reports no failure, and another one should be asked."""
+
+
+class NodeLoop(Generic[T]):
+    """Makes a ``call`` with the address of one node after the other, as ``route`` says.
+
+    It runs in the caller's task, and gets a further task only for each node that is slower than ``patience_s``.  For
+    ``may_be_long`` see :class:`ReadsInTurn`.
+    """
+
+    #: How the error after the timeout begins.
+    _GIVEN_UP: ClassVar[str] = "no node could answer within {:g} s: "
 
     def __init__(
         self,
-        reads: ReadsInTurn,
-        order: Sequence[str],
-        call: Callable[[grpc.aio.Channel], Awaitable[T]],
+        nodes: KnownNodes,
+        route: ReadRoute,
+        call: Callable[[str], Awaitable[T]],
         patience_s: float,
+        *,
+        may_be_long: bool = False,
     ) -> None:
-        self._reads = reads
-        self._nodes = reads.nodes
+        self._nodes = nodes
+        self._route = route
         self._call = call
         self._patience_s = patience_s
+        self._may_be_long = may_be_long
         self._loop = asyncio.get_running_loop()
-        self._deadline_s = self._loop.time() + reads.timeout_s
-        self._untried = [*order]
-        #: The nodes that have the read and have not answered.
-        self._asked: list[str] = []
-        #: The nodes whose last attempt has failed.  The timeout may fall into their retry, which is no sign of hanging.
-        self._failing = set[str]()
+        self._limit: asyncio.Timeout | None = None
         self._others: list[asyncio.Task[tuple[str, T]]] = []
-        #: The last failure that a running node has reported, which says more than that another node is down.
-        self._reason = ""
-        self._error: grpc.aio.AioRpcError | None = None
+        self._error: Exception | None = None
 
     async def first_answer(self) -> tuple[str, T]:
-        """The node that has answered first, and its answer."""
-        self._limit = asyncio.timeout_at(self._deadline_s)
+        """The node that has answered first, and its answer; errors as :meth:`ReadsInTurn.ask`."""
+        found: tuple[str, T] | None
         try:
-            async with self._limit:
-                return await self._try_nodes()
+            # Most calls are answered at once, and never need a timer for the deadline.
+            async with asyncio.timeout(None) as self._limit:
+                found = await self._try_nodes()
         except TimeoutError:
-            for task in self._others:
-                if task.done():
-                    return task.result()
+            found = next((task.result() for task in self._others if task.done()), None)
         finally:
+            self._limit = None
             while self._others:
                 self._others.pop().cancel()
-            silent, self._asked = self._asked, []
-        raise await self._unanswered(silent) from self._error
+        if found is None:
+            raise await self._unanswered() from self._error
+        self._route.answered(found[0])
+        return found
 
     async def _try_nodes(self) -> tuple[str, T]:
-        nodes, check_cancelled = self._nodes, cancellation_check()
+        task = asyncio.current_task()
+        assert task is not None
+        # Earlier cancellations do not count, so that a cancelled task can still clean up.
+        cancellations = task.cancelling()
         while True:
-            address = self._untried.pop(0) if self._untried else await self._begin_round()
-            self._asked.append(address)
-            timer = self._loop.call_later(self._patience_s, self._ask_another, address)
+            address = self._route.next_node() or await self._begin_round()
+            due_s = self._slow_at_s(address)
+            if due_s >= self._route.deadline_s:
+                self._set_limit()
+            timer = self._loop.call_at(due_s, self._on_slow, address, due_s)
             try:
-                return address, await self._call(nodes.channels.get(address))
-            except grpc.aio.AioRpcError as error:
+                return address, await self._call(address)
+            except (grpc.aio.AioRpcError, UnservedError) as error:
                 self._error = error
             finally:
                 timer.cancel()
-            await self._take_failure(address, self._error)
-            check_cancelled()
+            self._set_limit()
+            reason = await self._require_temporary(address, self._error)
+            if not self._route.failed(address, reason, is_cancelled=task.cancelling() > cancellations):
+                raise asyncio.CancelledError
+            self._nodes.failed(address)
 
-    async def _take_failure(self, address: str, error: grpc.aio.AioRpcError) -> None:
+    async def _require_temporary(self, address: str, error: Exception) -> str:
+        """What a running node has said about a failure; raises if no other node would serve the call either."""
+        if not isinstance(error, grpc.aio.AioRpcError):
+            return f"{address}: {error}"
         nodes = self._nodes
-        self._asked.remove(address)
-        self._failing.add(address)
-        self._reason = self._reason if is_silence(error) else str(error.details())
         # A stranger at an address that was not given counts as a node that is down.
         if address in nodes.given or not may_retry(error):
             await require_temporary(error, [*nodes.given, *nodes.members()], nodes.channels)
-        nodes.failed(address)
+        return "" if is_silence(error) else str(error.details())
 
     async def _begin_round(self) -> str:
+        self._set_limit()
         await pause()
-        while not self._untried:
-            self._untried = [each for each in self._reads.next_nodes() if each not in self._asked]
-            if not self._untried:
+        while not (address := self._route.next_node()):
+            if not self._route.begin_round():
                 await self._nodes.wait_for_another()
-        return self._untried.pop(0)
+        return address
 
-    def _ask_another(self, slow: str) -> None:
-        self._failing.discard(slow)
-        task = self._loop.create_task(self._try_others(slow))
+    def _set_limit(self) -> None:
+        """Let the caller's wait end at the deadline, or at once if another task has a result."""
+        if self._limit is not None and not self._limit.expired():
+            has_result = any(task.done() for task in self._others)
+            self._limit.reschedule(self._loop.time() if has_result else self._route.deadline_s)
+
+    def _slow_at_s(self, _address: str) -> float:
+        """When a node that is asked now counts as slow."""
+        return self._loop.time() + self._patience_s
+
+    def _on_slow(self, address: str, _due_s: float) -> None:
+        self._route.slow(address)
+        self._set_limit()
+        task = self._loop.create_task(self._try_others(address))
         task.add_done_callback(self._end_wait)
         self._others.append(task)
 
     async def _try_others(self, slow: str) -> tuple[str, T]:
-        while self._reads.may_be_long and await self._nodes.is_occupied(slow):  # noqa: ASYNC110 - a probe
+        while self._may_be_long and await self._nodes.is_occupied(slow):  # noqa: ASYNC110 - a probe
             await asyncio.sleep(self._patience_s)
+        self._route.passed_over(slow)
         self._nodes.failed(slow)
         return await self._try_nodes()
 
     def _end_wait(self, task: asyncio.Task[tuple[str, T]]) -> None:
         if not task.cancelled():
             task.exception()  # if the caller's own call has ended as well, nobody else looks at it
-            if task in self._others and not self._limit.expired():
-                self._limit.reschedule(self._loop.time())
+            if task in self._others:
+                self._set_limit()
 
-    async def _unanswered(self, silent: Sequence[str]) -> NoLeaderError:
+    async def _unanswered(self) -> NoLeaderError:
         nodes = self._nodes
-        for address in silent:
+        route = self._route
+        for address in route.silent:
             nodes.failed(address)
         reasons = [
             f"{address} has not answered in time: it hangs, or the read needs a longer timeout_s"
-            for address in silent
-            if address not in self._failing
+            for address in route.hanging()
         ]
-        if self._error or not reasons:
-            reasons.append(self._reason or await no_answer(nodes.given, nodes.channels))
-        return NoLeaderError(f"no node could answer within {self._reads.timeout_s:g} s: {'; '.join(reasons)}")
+        if route.must_explain_failures():
+            reasons.append(route.stated_reason() or await self._explain_silence())
+        return NoLeaderError(self._GIVEN_UP.format(route.timeout_s) + "; ".join(reasons))
+
+    async def _explain_silence(self) -> str:
+        # The check of TLS takes seconds if packets are dropped, and a subscriber should not get its error that late.
+        try:
+            async with asyncio.timeout(ATTEMPT_S if self._route.was_served else None):
+                return await no_answer(self._nodes.given, self._nodes.channels)
+        except TimeoutError:
+            return f"none of {', '.join(self._nodes.given)} answers"

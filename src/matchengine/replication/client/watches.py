@@ -1,38 +1,38 @@
 """The watches of a client, which follow the result of a query from node to node.
 
 Rules of this file.  Each stream begins with a linearizable read, so a change of node never leads to an older result.  A
-stream is given up unless its node regularly confirms that it is current, whatever else it sends.
+stream is given up unless its node regularly confirms that it is current, whatever else it sends.  The timeout
+counts from the last confirmation.
 """
 
 from __future__ import annotations
 
 import asyncio
-import contextlib
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
+from collections.abc import AsyncGenerator, Callable, Iterable
 from functools import partial
-from typing import Any, Final, NoReturn, TypeAlias
+from typing import Any, Final, NoReturn
 
 import grpc
 import msgspec
 
 from matchengine.errors import StoppedError
 from matchengine.replication.client.leader_finder import cancellation_check
+from matchengine.replication.client.read_route import ReadRoute
+from matchengine.replication.client.reads_in_turn import ReadsInTurn
 from matchengine.v1 import machine_pb2 as pb
+from matchengine.v1.machine_pb2_grpc import MachineStub
 
-#: A node confirms its watches every second.  After this time without a confirmation, the client opens a new stream.
+#: A node confirms its watches every second.  After this time without a confirmation, the client opens a new stream;
+#: sooner if its timeout is short.
 SILENCE_S: Final = 3.0
 #: The pause before a new stream.  It is also the interval at which a node that has no watches yet is queried.
 REOPEN_S: Final = 0.2
 
-#: Makes a call on the Machine stub of one node after the other, and returns the first result.
-Ask: TypeAlias = Callable[[Callable[[Any], Awaitable[Any]]], Awaitable[Any]]
-
 
 class ClientWatches:
-    """The watches of one client, which finds a node for each with ``ask``."""
+    """The watches of one client."""
 
-    def __init__(self, ask: Ask) -> None:
-        self._ask = ask
+    def __init__(self) -> None:
         self._tasks: set[asyncio.Task[NoReturn]] = set()
         self._is_closed = False
 
@@ -42,8 +42,8 @@ class ClientWatches:
         for task in self._tasks:
             task.cancel()
 
-    async def watch(self, request: bytes) -> AsyncGenerator[bytes]:
-        """See :meth:`matchengine.Client.watch`."""
+    async def watch(self, request: bytes, reads: ReadsInTurn, leader: Callable[[], str]) -> AsyncGenerator[bytes]:
+        """See :meth:`matchengine.Client.watch`.  Each stream is first tried at the ``leader``, if one is known."""
         newest = last = None
         has_news = asyncio.Event()
 
@@ -53,7 +53,7 @@ class ClientWatches:
             has_news.set()
 
         # A task reads ahead, because gRPC would keep outdated results for a slow caller.
-        task = asyncio.create_task(self._follow(pb.QueryRequest(query=request), take))
+        task = asyncio.create_task(_follow(pb.QueryRequest(query=request), reads, leader, take))
         self._tasks.add(task)
         task.add_done_callback(lambda _: has_news.set())
         try:
@@ -70,20 +70,26 @@ class ClientWatches:
             self._tasks.discard(task)
             task.cancel()  # this also keeps asyncio from logging an error that the caller has not waited for
 
-    async def _follow(self, request: pb.QueryRequest, take: Callable[[bytes], None]) -> NoReturn:
-        check_cancelled = cancellation_check()
-        while True:
-            streams: list[Any] = []
-            try:
-                begun = await self._ask(partial(_begin, request, streams))
-                take(begun.answer)
-                _cancel(each for each in streams if each is not begun.stream)  # several nodes may have answered
-                if begun.stream is not None:
-                    await _read(begun.stream, take)
-            finally:
-                _cancel(streams)
-            check_cancelled()
-            await asyncio.sleep(REOPEN_S)
+
+async def _follow(
+    request: pb.QueryRequest, reads: ReadsInTurn, leader: Callable[[], str], take: Callable[[bytes], None]
+) -> NoReturn:
+    check_cancelled = cancellation_check()
+    route = reads.new_route(())
+    while True:
+        route.begin_with(reads.next_nodes(leader()))
+        streams: list[Any] = []
+        try:
+            _, begun = await reads.ask_along(route, partial(_begin, request, streams), MachineStub, route.patience_s)
+            route.heard(asyncio.get_running_loop().time())
+            take(begun.answer)
+            _cancel(each for each in streams if each is not begun.stream)  # several nodes may have answered
+            if begun.stream is not None:
+                await _read(begun.stream, route, take)
+        finally:
+            _cancel(streams)
+        check_cancelled()
+        await asyncio.sleep(min(REOPEN_S, route.patience_s))
 
 
 class _Begun(msgspec.Struct):
@@ -103,17 +109,21 @@ async def _begin(request: pb.QueryRequest, streams: list[Any], stub: Any) -> _Be
     return _Begun((await stub.Query(request)).answer)
 
 
-async def _read(stream: Any, take: Callable[[bytes], None]) -> None:
+async def _read(stream: Any, route: ReadRoute, take: Callable[[bytes], None]) -> None:
     """Pass on the results of a stream until it fails, or its confirmations stop."""
     clock = asyncio.get_running_loop().time
-    # If the cause of an error lasts, the next stream fails at its beginning, and the caller gets that error.
-    with contextlib.suppress(grpc.aio.AioRpcError, TimeoutError):
-        async with asyncio.timeout(SILENCE_S) as limit:
+    try:
+        async with asyncio.timeout_at(route.doubt_at_s(SILENCE_S)) as limit:
             while (response := await stream.read()) is not grpc.aio.EOF:
                 if response.HasField("answer"):
                     take(response.answer)
                 if response.is_confirmed:
-                    limit.reschedule(clock() + SILENCE_S)
+                    route.heard(clock())
+                    limit.reschedule(route.doubt_at_s(SILENCE_S))
+    except TimeoutError:
+        route.postpone(clock() - route.doubt_at_s(SILENCE_S))  # a timer is late if this process has stood still
+    except grpc.aio.AioRpcError:
+        pass  # if the cause lasts, the next stream fails at its beginning, and the caller gets that error
 
 
 def _cancel(streams: Iterable[Any]) -> None:

@@ -10,7 +10,8 @@ import grpc
 
 from matchengine.errors import NoLeaderError, RefusedError
 from matchengine.replication.client.contracts import ATTEMPT_S
-from matchengine.replication.client.leader_finder import pause
+from matchengine.replication.client.known_nodes import KnownNodes
+from matchengine.replication.client.read_route import ReadRoute
 from matchengine.replication.client.reads_in_turn import NewStub, ReadsInTurn, StubCall
 from matchengine.v1.exchange_pb2 import AssetsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
@@ -50,10 +51,23 @@ async def journal_status(stub: JournalStub, timeout_s: float = ATTEMPT_S) -> Jou
     return await unless_older(stub.Status(JournalStatusRequest(), timeout=timeout_s)) or JournalStatus()
 
 
-def still_repairing(timeout_s: float) -> NoLeaderError:
-    """The error for a reader who has waited in vain for a node's repair."""
-    why = "the nodes that answer have yet to copy a part of the journal from one that does not"
-    return NoLeaderError(f"no node could answer within {timeout_s:g} s: {why}; see matchengine cluster status")
+async def judge_gap(nodes: KnownNodes, route: ReadRoute, address: str, position: int | None, start: int) -> str:
+    """Tell ``route`` that a node lacks what follows ``position``; returns as :meth:`ReadRoute.judge_gap`."""
+    route.lacks(address, position, start, asyncio.get_running_loop().time())
+    if route.has_asked_all():
+        await nodes.discovered()
+    return route.judge_gap(address)
+
+
+def must_wait_for_repair(route: ReadRoute, status: JournalStatus) -> bool:
+    """Whether the node with this status may yet fill the gap, so that all are asked again; NoLeaderError if overdue."""
+    if not status.is_repairing:
+        return False
+    if route.is_repair_overdue(asyncio.get_running_loop().time()):
+        why = "the nodes that answer have yet to copy a part of the journal from one that does not"
+        raise NoLeaderError(f"no node could answer within {route.timeout_s:g} s: {why}; see matchengine cluster status")
+    route.doubt_gap()
+    return True
 
 
 class ExchangeReads(ReadsInTurn):
@@ -79,31 +93,28 @@ class ExchangeReads(ReadsInTurn):
     ) -> T:
         """The answer of a node that has forgotten nothing of it (0), or else the least, once it repairs no more."""
         clock = asyncio.get_running_loop().time
-        deadline = clock() + self.timeout_s
+        turn = self._turn
+        order = self.next_nodes()
+        route = self.new_route(order)
+        answers: dict[str, T] = {}
         while True:
-            nodes = self.next_nodes()
-            answers = []
+            address, answer = await self.ask_along(route, call, stub, patience_s)
+            self._end_turn(turn, order[0])
+            if not forgotten(answer):
+                return answer
             # Nodes differ in their retention, and one that was caught up by a snapshot lacks a range.
-            for turn in ([*nodes[place:], *nodes[:place]] for place in range(len(nodes))):
-                answer = await self.ask(turn, call, stub, patience_s)
-                if not forgotten(answer):
-                    return answer
-                answers.append((answer, turn))
-            await self.nodes.discovered()
-            if not set(nodes).issuperset(self.nodes.addresses):
-                continue
-            best, turn = min(answers, key=lambda each: forgotten(each[0]))
-            status = await self.ask(turn, lambda stub: journal_status(stub, self.timeout_s), JournalStub)
-            if not status.is_repairing:
-                # Its repair may have ended since its answer.
-                return (
-                    min(best, await self.ask(turn, call, stub, patience_s), key=forgotten)
-                    if status.is_on_disk
-                    else best
-                )
-            if clock() >= deadline:
-                raise still_repairing(self.timeout_s)
-            await pause()
+            answers[address] = answer
+            best = await judge_gap(self.nodes, route, address, None, forgotten(answer))
+            if best:
+                from_best = [best, *(each for each in self.next_nodes() if each != best)]
+                status = await self.ask(from_best, lambda stub: journal_status(stub, self.timeout_s), JournalStub)
+                if not must_wait_for_repair(route, status):
+                    break
+            route.heard(clock())
+        if not status.is_on_disk:
+            return answers[best]
+        # Its repair may have ended since its answer.
+        return min(answers[best], await self.ask(from_best, call, stub, patience_s), key=forgotten)
 
     async def read_each(self, call: StubCall[T], stub: NewStub) -> dict[str, T]:
         """The answers of all nodes that give one at once, by address; it waits only if there is none."""

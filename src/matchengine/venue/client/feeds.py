@@ -3,44 +3,40 @@
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import aclosing
-from typing import Any, Final, TypeAlias
+from contextlib import aclosing, closing
+from typing import Any, TypeAlias
 
 import grpc
 
-from matchengine.errors import ForbiddenError, HistoryChangedError, NoLeaderError, RefusedError
+from matchengine.errors import ForbiddenError, HistoryChangedError, RefusedError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
 from matchengine.replication.client.cluster_check import confirm_cluster, notice_upgrade
-from matchengine.replication.client.grpc_calls import is_silence
 from matchengine.replication.client.known_nodes import KnownNodes
-from matchengine.replication.client.leader_finder import cancellation_check, no_answer, pause, require_temporary
+from matchengine.replication.client.leader_finder import cancellation_check, require_temporary
+from matchengine.replication.client.read_route import STREAM_FAILURES, ReadRoute, no_leader
+from matchengine.replication.client.reads_in_turn import UnservedError
 from matchengine.replication.client.waiting import waiting
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.v1.journal_pb2 import BatchesResponse
 from matchengine.v1.journal_pb2_grpc import JournalStub
-from matchengine.venue.client.exchange_reads import ExchangeReads, journal_status, lacks_journal, still_repairing
+from matchengine.venue.client.exchange_reads import (
+    ExchangeReads,
+    journal_status,
+    judge_gap,
+    lacks_journal,
+    must_wait_for_repair,
+)
 from matchengine.venue.client.feed_batches import ReportBatch, ReportRun, RunBatch, TradeBatch
 from matchengine.venue.client.journal_queries import NoJournalError, no_longer_kept
 from matchengine.venue.client.landmarks import NO_LANDMARK, Landmark, has_reports, has_trades
+from matchengine.venue.client.subscription import Subscription
 
 #: Opens a stream (a grpc.aio.UnaryStreamCall) on a stub, which begins after a sequence, or now for None.
 StreamOpener: TypeAlias = Callable[[Any, int | None], Any]
 #: Whether a node has what a stream has delivered so far; see :mod:`matchengine.venue.client.landmarks`.
 HistoryCheck: TypeAlias = Callable[[grpc.aio.Channel], Awaitable[bool | None]]
-
-#: Without updates, nodes send an empty response every few seconds; after this time, a node is taken for lost.
-SILENCE_S: Final = 12
-#: How often a silent stream that follows the leader looks whether there is another one.
-_LOOK_S: Final = 0.25
-#: A node that has failed so often in a row does not keep others from reporting a gap.
-_GONE: Final = 2
-
-
-def _no_leader() -> str:
-    return ""
 
 
 def _behind_gap(response: Any) -> int | None:
@@ -55,7 +51,6 @@ class FeedNodes:
 
     def __init__(self, nodes: KnownNodes, timeout_s: float, turn: int = 1) -> None:
         self._nodes = nodes
-        self._channels = nodes.channels
         self._timeout_s = timeout_s
         self._turn = turn - 1
 
@@ -63,7 +58,7 @@ class FeedNodes:
         self,
         open_stream: StreamOpener,
         after: Callable[[], int | None],
-        leader: Callable[[], str] = _no_leader,
+        leader: Callable[[], str] = no_leader,
         *,
         is_journal: bool = False,
         behind_gap: Callable[[Any], int | None] = _behind_gap,
@@ -77,154 +72,140 @@ class FeedNodes:
         at the one that keeps most, once that repairs no more.  ``behind_gap`` tells a gap in a response.
         ``is_journal`` opens it on the Journal service, at the nodes that have one.  ``has_history`` is asked before
         each connection, and HistoryChangedError is raised if it says no.
-        RefusedError if the request is at fault, NoLeaderError if no node answers for ``timeout_s``, and
-        WrongClusterError if the nodes are not of the client's cluster.
+        RefusedError if the request is at fault, NoLeaderError if no node has been in touch with the client and the
+        majority for ``timeout_s``, and WrongClusterError if the nodes are not of the client's cluster.
         """
-        loop = asyncio.get_running_loop()
-        silent_since = loop.time()
-        #: How often nodes have failed since their last response.
-        failures = Counter[str]()
-        gap: _Gap | None = None
+        nodes = self._nodes
+        clock = asyncio.get_running_loop().time
+        key = self._turn
+        turn = key + 1
+
+        def in_order() -> list[str]:
+            return nodes.in_order(turn, key)
+
+        async def open_at(address: str) -> Any:
+            nonlocal turn
+            self._turn = turn
+            turn += 1
+            # Before the stream is opened, because the check may need the client's last subscription.
+            await _require_history(nodes, address, has_history)
+            call = open_stream((JournalStub if is_journal else FeedsStub)(nodes.channels.get(address)), after())
+            return _JournalStream(call, address, nodes, without_journal) if is_journal else call
+
         without_journal = set[str]()
-        nodes, route = self._nodes, _Route(self._nodes, leader, self._turn)
-        with waiting(nodes.given, self._channels.cluster):
+        # Each stream has its own route, because it has to ask every node before it believes in a gap.
+        route = ReadRoute(in_order(), in_order, self._timeout_s, clock(), max_failures=STREAM_FAILURES, leader=leader)
+        subscription = Subscription(nodes, route, open_at, follows_leader=leader is not no_leader)
+        spreading = _Spreading(nodes, key)
+        with waiting(nodes.given, nodes.channels.cluster), closing(subscription):
             while True:
-                address = route.choose()
-                self._turn = route.turn
-                channel, call, check_cancelled = self._channels.get(address), None, cancellation_check()
-                try:
-                    # Before the stream is opened, because the check may need the client's last subscription.
-                    await self._require_history(address, has_history)
-                    call = open_stream((JournalStub if is_journal else FeedsStub)(channel), after())
-                    response = await _next(call, leader, route.followed)
-                    is_usable = await confirm_cluster(address, nodes.given, self._channels)
-                    while is_usable and response is not grpc.aio.EOF:
-                        del failures[address]
-                        without_journal.clear()
-                        nodes.answered(address)
-                        if (start := behind_gap(response)) is not None:
-                            if gap is None or gap.behind != after():
-                                gap = _Gap(after(), loop.time())
-                                failures.clear()  # those nodes may have come back long ago
-                            gap.starts[address] = start
-                            await nodes.discovered()
-                            if any(node not in gap.starts and failures[node] < _GONE for node in nodes.addresses):
-                                break
-                            if (best := gap.best(address)) != address:
-                                route.insist_on(best)
-                                break
-                            if await self._may_fill(address, response, gap.since):
-                                gap = _Gap(gap.behind, gap.since)
-                                break
-                        yield response
-                        silent_since = loop.time()
-                        # Not while a gap is open: the stream has to stay with the node that keeps most.
-                        if (gap is None or gap.behind != after()) and route.must_leave(address, response):
-                            break
-                        await notice_upgrade(address, nodes.given, self._channels)
-                        response = await _next(call, leader, route.followed)
-                except (TimeoutError, grpc.aio.AioRpcError) as error:
-                    await self._require_temporary(address, error, without_journal if is_journal else None)
-                    failures[address] += 1
-                    nodes.failed(address)
-                    # A node that hangs takes longer than the time limit, and others may still be well.
-                    if loop.time() - silent_since > self._timeout_s and await self._have_all_failed(failures):
-                        raise await self._unserved(address, error) from error
-                finally:
-                    if call is not None:
-                        call.cancel()
-                check_cancelled()
-                await pause()
+                response = await subscription.next_response()
+                address = subscription.address
+                nodes.answered(address)
+                if not (subscription.is_first and _is_greeting(response)):
+                    route.heard(clock())
+                received_s = clock()
+                start = behind_gap(response)
+                if start is None or await _is_gap_final(nodes, route, address, response, after(), start):
+                    yield response
+                    route.reached(after())
+                    # Not while a gap is open: the stream has to stay with the node that keeps most.
+                    if not (route.has_gap or leader()) and spreading.must_leave(address, response):
+                        subscription.close()
+                        route.begin_round(without=address)
+                    await notice_upgrade(address, nodes.given, nodes.channels)
+                else:
+                    subscription.close()
+                route.postpone(clock() - received_s)
 
     async def has_history(self, check: HistoryCheck) -> bool:
         """The result of a check at the first node that can tell; True if none can."""
         reads = ExchangeReads(self._nodes, self._timeout_s)
         return await reads.read_remembered(check, lambda found: found is None, lambda channel: channel) is not False
 
-    async def _have_all_failed(self, failures: Counter[str]) -> bool:
-        await self._nodes.discovered()
-        return all(failures[node] for node in self._nodes.addresses)
 
-    async def _require_history(self, address: str, has_history: HistoryCheck | None) -> None:
-        if has_history is None or await has_history(self._channels.get(address)) is not False:
-            return
-        # Nodes of older versions also answer calls that are meant for another cluster.
-        if await confirm_cluster(address, self._nodes.given, self._channels):
-            raise HistoryChangedError(
-                f"{address} lacks events that this feed has delivered: the cluster was recovered from a lost majority, "
-                "or restored; read the state again, and follow the feed from there"
-            )
-
-    async def _may_fill(self, address: str, response: Any, since: float) -> bool:
-        """Whether a node may still copy what its response lacks, or has just done so; NoLeaderError after too long."""
-        if not (complete_since := getattr(response, "complete_since", 0)):
-            return False
-        status = await journal_status(JournalStub(self._channels.get(address)))
-        if status.is_repairing and asyncio.get_running_loop().time() - since > self._timeout_s:
-            raise still_repairing(self._timeout_s)
-        return status.is_repairing or (status.is_on_disk and status.complete_since < complete_since)
-
-    async def _require_temporary(self, address: str, error: Exception, without_journal: set[str] | None) -> None:
-        """Return if another node may serve the stream.  For one of the journal, note the nodes that have none."""
-        if without_journal is not None and lacks_journal(error):
-            without_journal.add(address)
-            if without_journal.issuperset(self._nodes.addresses):
-                raise NoJournalError("a drop copy") from error
-        elif isinstance(error, grpc.aio.AioRpcError):
-            await require_temporary(error, self._nodes.given, self._channels)
-
-    async def _unserved(self, address: str, error: TimeoutError | grpc.aio.AioRpcError) -> NoLeaderError:
-        if isinstance(error, TimeoutError):
-            why = f"{address}: it hangs"
-        elif is_silence(error):
-            why = await no_answer(self._nodes.given, self._channels)
-        else:
-            why = f"{address}: {'it has no journal' if lacks_journal(error) else error.details()}"
-        return NoLeaderError(f"no node could serve the feed within {self._timeout_s:g} s; {why}")
+async def _require_history(nodes: KnownNodes, address: str, has_history: HistoryCheck | None) -> None:
+    if has_history is None or await has_history(nodes.channels.get(address)) is not False:
+        return
+    # Nodes of older versions also answer calls that are meant for another cluster.
+    if await confirm_cluster(address, nodes.given, nodes.channels):
+        raise HistoryChangedError(
+            f"{address} lacks events that this feed has delivered: the cluster was recovered from a lost majority, "
+            "or restored; read the state again, and follow the feed from there"
+        )
 
 
-class _Route:
-    """The way of one stream from node to node, which goes on behind the voter of ``turn``.
+async def _is_gap_final(
+    nodes: KnownNodes, route: ReadRoute, address: str, response: Any, position: int | None, start: int
+) -> bool:
+    """Whether a stream has to accept the gap in the ``response`` of a node, or else tries the next on its route."""
+    best = await judge_gap(nodes, route, address, position, start)
+    if best != address:
+        route.choose(best)
+        return False
+    complete_since = getattr(response, "complete_since", 0)
+    if not complete_since:
+        return True
+    check_cancelled = cancellation_check()
+    try:
+        status = await journal_status(JournalStub(nodes.channels.get(address)))
+    except grpc.aio.AioRpcError as error:
+        check_cancelled()
+        await require_temporary(error, nodes.given, nodes.channels)
+        route.failed(address, "")
+        return False
+    if must_wait_for_repair(route, status):
+        return False
+    is_just_repaired = status.is_on_disk and status.complete_since < complete_since
+    if is_just_repaired:
+        route.doubt_gap()
+    return not is_just_repaired
 
-    Each stream has its own, because it has to ask every node before it believes in a gap.
-    """
 
-    def __init__(self, nodes: KnownNodes, leader: Callable[[], str], turn: int) -> None:
-        self.turn = self._key = turn
-        #: The last leader that was chosen.
-        self.followed = ""
+def _is_greeting(response: Any) -> bool:
+    """Whether the first response of a stream is one that a node also sends if it is cut off from the majority."""
+    return isinstance(response, BatchesResponse) and not (response.batches or response.complete_since)
+
+
+class _JournalStream:
+    """A ``call`` of the Journal service at ``address``; ``lacking`` collects the nodes of versions without it."""
+
+    def __init__(self, call: Any, address: str, nodes: KnownNodes, lacking: set[str]) -> None:
+        self.cancel = call.cancel
+        self._call = call
+        self._address = address
         self._nodes = nodes
-        self._leader = leader
-        self._untried = set[str]()
+        self._lacking = lacking
+
+    async def read(self) -> Any:
+        try:
+            response = await self._call.read()
+        except grpc.aio.AioRpcError as error:
+            if not lacks_journal(error):
+                raise
+            self._lacking.add(self._address)
+            if self._lacking.issuperset(self._nodes.addresses):
+                raise NoJournalError("a drop copy") from error
+            raise UnservedError("it has no journal") from error
+        self._lacking.clear()
+        return response
+
+
+class _Spreading:
+    """Moves the stream with ``key`` to its non-voter."""
+
+    def __init__(self, nodes: KnownNodes, key: int) -> None:
+        self._nodes = nodes
+        self._key = key
         self._surveys = nodes.surveys
 
-    def choose(self) -> str:
-        """A new leader, or else the first node that has not been tried in this round."""
-        if self._leader() not in ("", self.followed):
-            self.followed = self._leader()
-            return self.followed
-        self.turn += 1
-        order = self._nodes.in_order(self.turn, self._key)
-        if self._untried.isdisjoint(order):
-            self._untried = set(order)
-        address = next(each for each in order if each in self._untried)
-        self._untried.remove(address)
-        return address
-
-    def insist_on(self, address: str) -> None:
-        """Choose this node next."""
-        self._untried = {address}
-
     def must_leave(self, address: str, response: Any) -> bool:
-        """Whether the stream goes on elsewhere behind this response."""
-        if leader := self._leader():
-            return leader != self.followed
+        """Whether the stream continues elsewhere after this response."""
         # Once for each survey, and not within an update: a non-voter that is current may still lack what this stream
         # needs next, and the stream has to get on between its attempts.
         if self._surveys == self._nodes.surveys or _is_partial(response):
             return False
         self._surveys = self._nodes.surveys
-        self._untried = set(self._nodes.addresses) - {address}
         return self._nodes.has_better(address, self._key)
 
 
@@ -233,46 +214,6 @@ def _is_partial(response: Any) -> bool:
     if isinstance(response, BatchesResponse):
         return bool(response.batches) and response.batches[-1].index > response.index
     return getattr(response, "more", False)
-
-
-class _Gap:
-    """What nodes lack ``behind`` a sequence, known ``since`` a time; ``starts`` has the one from which each goes on."""
-
-    def __init__(self, behind: int | None, since: float) -> None:
-        self.since = since
-        self.behind = behind
-        self.starts: dict[str, int] = {}
-        self._is_judged = False
-
-    def best(self, address: str) -> str:
-        """The node that knows most.  The second time, that is the one at ``address``: all forget more and more."""
-        if self._is_judged:
-            return address
-        self._is_judged = True
-        return min((address, *self.starts), key=self.starts.__getitem__)
-
-
-async def _next(call: Any, leader: Callable[[], str], followed: str) -> Any:
-    """The next response; TimeoutError if the node is silent for long, or if there is a leader after ``followed``."""
-    # In Python 3.11, wait_for ignores a cancellation that comes together with a response.
-    async with asyncio.timeout(SILENCE_S) as limit:
-        if leader is _no_leader:
-            return await call.read()
-        loop = asyncio.get_running_loop()
-        timer: asyncio.TimerHandle
-
-        def look() -> None:
-            nonlocal timer
-            if leader() in ("", followed):
-                timer = loop.call_later(_LOOK_S, look)
-            elif not limit.expired():
-                limit.reschedule(loop.time())
-
-        timer = loop.call_later(_LOOK_S, look)
-        try:
-            return await call.read()
-        finally:
-            timer.cancel()
 
 
 async def trade_batches(

@@ -1,0 +1,157 @@
+"""The stream of one feed, which continues at another node when its own is lost.
+
+Rules of this file.  Silence means that nothing has happened: a stream that stays quiet is checked with a linearizable
+read, which a node cannot answer if it is paused, out of reach, or cut off from the majority.  The stream moves if
+another node answers that probe first, and fails if none does within the timeout.  Only one stream is open at a time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Any, Final
+
+import grpc
+
+from matchengine.errors import MatchEngineError
+from matchengine.replication.client.cluster_check import confirm_cluster
+from matchengine.replication.client.grpc_calls import may_retry
+from matchengine.replication.client.known_nodes import KnownNodes
+from matchengine.replication.client.leader_finder import pause
+from matchengine.replication.client.read_route import ReadRoute
+from matchengine.replication.client.reads_in_turn import NodeLoop, UnservedError
+from matchengine.replication.client.shared_reads import stub_on
+from matchengine.v1.exchange_pb2 import AssetsRequest, InstrumentsRequest
+from matchengine.v1.exchange_pb2_grpc import MarketDataStub
+
+#: Without updates, nodes send an empty response every four seconds.  After this time it is overdue.
+HEARTBEAT_S: Final = 5.0
+#: A stream that is silent for this time is left, even if its node answers probes.
+SILENCE_S: Final = 12
+#: How often a silent stream that follows the leader looks whether there is another one.
+_LOOK_S: Final = 0.25
+
+
+class Subscription(NodeLoop[Any]):
+    """Reads the responses of the streams (grpc.aio.UnaryStreamCall) that ``open_at`` opens at an address.
+
+    With ``follows_leader``, a silent stream is left as soon as ``route`` knows a new leader.
+    """
+
+    _GIVEN_UP = "no node could serve the feed within {:g} s; "
+
+    def __init__(
+        self, nodes: KnownNodes, route: ReadRoute, open_at: Callable[[str], Awaitable[Any]], *, follows_leader: bool
+    ) -> None:
+        super().__init__(nodes, route, self._attempt, route.patience_s)
+        #: The node of the open stream, and whether the last response was the stream's first.
+        self.address = ""
+        self.is_first = False
+        self._open_at = open_at
+        self._follows_leader = follows_leader
+        self._stream: Any = None
+        self._has_tried = False
+        #: Ends the wait for the present node.
+        self._wait = asyncio.timeout(None)
+        #: What looks after that node meanwhile.
+        self._guards: list[asyncio.TimerHandle | asyncio.Task[None]] = []
+
+    async def next_response(self) -> Any:
+        """The next response of this node or another one; errors as :meth:`ReadsInTurn.ask`."""
+        while True:
+            if self.address:
+                self._route.choose(self.address)
+            _, response = await self.first_answer()
+            if response is not grpc.aio.EOF:
+                return response
+            self.close()
+
+    def close(self) -> None:
+        """End the stream; the next response comes from the next node on the route."""
+        if self._stream is not None:
+            self._stream.cancel()
+        self._stream = None
+        self.address = ""
+
+    async def _attempt(self, address: str) -> Any:
+        self.is_first = address != self.address
+        try:
+            async with asyncio.timeout(None) as self._wait:
+                if self._follows_leader:
+                    self._guards.append(self._loop.call_later(_LOOK_S, self._look_for_leader))
+                return await (self._begin(address) if self.is_first else self._read())
+        except TimeoutError:
+            self.close()
+            raise UnservedError("it hangs") from None
+        except BaseException:
+            self.close()
+            raise
+        finally:
+            while self._guards:
+                self._guards.pop().cancel()
+
+    async def _begin(self, address: str) -> Any:
+        self.close()
+        if self._has_tried:
+            await pause()  # the subscribers of a node that has failed should not all arrive at once
+        self._has_tried = True
+        self._stream = await self._open_at(address)
+        response = await self._read()
+        if not await confirm_cluster(address, self._nodes.given, self._nodes.channels):
+            raise UnservedError("it belongs to another cluster")
+        self.address = address
+        return response
+
+    async def _read(self) -> Any:
+        self._guards.append(self._loop.call_later(SILENCE_S, self._end_attempt))
+        return await self._stream.read()
+
+    def _end_attempt(self) -> None:
+        if not self._wait.expired():
+            self._wait.reschedule(self._loop.time())
+
+    def _look_for_leader(self) -> None:
+        if self._route.has_new_leader():
+            self._end_attempt()
+        else:
+            self._guards.append(self._loop.call_later(_LOOK_S, self._look_for_leader))
+
+    # --- a quiet stream --------------------------------------------------------------------
+
+    def _slow_at_s(self, address: str) -> float:
+        return self._route.probe_at_s(self._loop.time(), HEARTBEAT_S, is_first=address != self.address)
+
+    def _on_slow(self, address: str, due_s: float) -> None:
+        self._route.postpone(self._loop.time() - due_s)  # a timer is late if this process has stood still
+        self._set_limit()
+        self._guards.append(self._loop.create_task(self._probe(address)))
+
+    async def _probe(self, address: str) -> None:
+        probe = self._route.for_probe(address, self._loop.time())
+        # If no node answers, the stream's own deadline ends the wait.
+        with suppress(MatchEngineError):
+            witness, _ = await NodeLoop(self._nodes, probe, self._read_at, self._patience_s).first_answer()
+            self._take_witness(address, witness)
+
+    def _take_witness(self, address: str, witness: str) -> None:
+        now_s = self._loop.time()
+        is_kept = self._route.vouched(address, witness, now_s, SILENCE_S)
+        self._set_limit()
+        if is_kept:
+            due_s = now_s + self._route.quiet_s(HEARTBEAT_S)
+            self._guards.append(self._loop.call_at(due_s, self._on_slow, address, due_s))
+        else:
+            self._end_attempt()
+
+    async def _read_at(self, address: str) -> None:
+        """A small linearizable read.  Earlier releases lack the first, and a node that refuses both at least runs."""
+        stub = stub_on(self._nodes.channels.get(address), MarketDataStub)
+        for method, request in ((stub.Assets, AssetsRequest()), (stub.Instruments, InstrumentsRequest())):
+            try:
+                await method(request, timeout=SILENCE_S)
+            except grpc.aio.AioRpcError as error:
+                if may_retry(error):
+                    raise
+            else:
+                return
