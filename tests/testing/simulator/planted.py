@@ -18,14 +18,15 @@ from matchengine.testing.simulator.simulation import Plan, Result, run
 from matchengine.testing.simulator.workloads import Workload
 
 PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *READS)
-#: Most bugs are found sooner without binary order entry, delays that only save work, journals on disk, money, and
-#: shared reads.
+#: Most bugs are found sooner without binary order entry, delays that only save work, journals on disk, money,
+#: shared reads, and clients that go from node to node.
 plain = like(
     lambda world: world.limits.update(max_lag_ticks=0),
     order_entry=0.0,
     retention=None,
     has_money=False,
     shares_reads=False,
+    has_routed_clients=False,
 )
 
 

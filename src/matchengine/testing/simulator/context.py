@@ -61,6 +61,8 @@ _JOURNALS: Final = 0.4
 _MONEY: Final = 0.5
 #: The share of clusters whose clients send their reads on streams; the others make a call for each.
 _SHARED_READS: Final = 0.5
+#: The share of clusters with a reader and a subscriber that go from node to node.
+_ROUTED_CLIENTS: Final = 0.3
 #: The share of nodes that stay on the reference book, as where nothing is compiled.
 _REFERENCE_BOOKS: Final = 0.15
 
@@ -147,6 +149,7 @@ class Context:
         self.order_entry = self.stream("order entry").choice(_ORDER_ENTRY)
         #: Whether clients send several reads in one message.
         self.shares_reads = self.stream("shared reads").happens(_SHARED_READS)
+        self.has_routed_clients = self.stream("routed clients").happens(_ROUTED_CLIENTS)
         self._choose_delays(self.stream("delays"))
         self._choose_journal(self.stream("journal"))
         #: Whether there is a back office, which gives instruments assets and calendars.

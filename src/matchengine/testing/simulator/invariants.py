@@ -19,6 +19,10 @@ MEMORY: Final = "bounded memory"
 JOURNAL: Final = "journal"
 TIMERS: Final = "timers fire"
 NEWEST_RESULT: Final = "watchers get the newest result"
+NEXT_NODE: Final = "the next node"
+TIMEOUTS: Final = "timeouts of reads"
+STATED_CAUSE: Final = "errors name their cause"
+GAPS: Final = "gaps are final"
 #: No rule that could be left out: whatever raised an error is at fault, and the run cannot go on.
 UNEXPECTED: Final = "unexpected error"
 

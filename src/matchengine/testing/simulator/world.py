@@ -9,6 +9,7 @@ from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.cluster import Cluster
 from matchengine.testing.simulator.journal_copying import JournalCopying
 from matchengine.testing.simulator.operators import Operator
+from matchengine.testing.simulator.routed_clients import RoutedReader, RoutedSubscriber
 from matchengine.testing.simulator.watchers import SimulatedWatcher
 from matchengine.testing.simulator.workloads import Workload
 
@@ -26,6 +27,9 @@ class World(Cluster):
         self.clients += [
             SimulatedClient(self, self.checkers, self.network, number) for number in range(1, self.client_count + 1)
         ]
+        if self.has_routed_clients:
+            RoutedReader(self.clients[0], self.checkers)
+            RoutedSubscriber(self.clients[1])
         if self.has_money:
             self.clients.append(BackOffice(self))
         self.watchers = [
