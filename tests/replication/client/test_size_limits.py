@@ -12,7 +12,8 @@ from matchengine.errors import BusyError, RefusedError
 from matchengine.exchange.layout import MAX_COMMANDS
 from matchengine.replication.server.errors import failure_of
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange import BUY, MAX_TYPED_BYTES, ExchangeClient, ExchangeReader
+from matchengine.venue.client.batch_checks import MAX_TYPED_BYTES
+from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
 from matchengine.venue.client.gathering import MAX_GATHERED
 
 #: A retry would take so long that the test fails.

@@ -22,7 +22,7 @@ from matchengine.errors import (
     UnknownOutcomeError,
 )
 from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
-from matchengine.exchange.layout import MAX_BATCH_BYTES, MAX_COMMANDS
+from matchengine.exchange.layout import MAX_COMMANDS
 from matchengine.exchange.levels import KEPT_CHOICES
 from matchengine.exchange.types import Reason
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
@@ -46,6 +46,7 @@ from matchengine.venue.client.arguments import (
     set_client_id,
     whole_number,
 )
+from matchengine.venue.client.batch_checks import check_batch, check_commands, check_recv_window
 from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
 from matchengine.venue.client.exchange_reads import ExchangeReads
 from matchengine.venue.client.gathering import MAX_GATHERED, Gathering, TakeSlice, too_late
@@ -60,14 +61,9 @@ from matchengine.venue.order_attributes import ATTRIBUTES
 logger = logging.getLogger(__name__)
 
 
-#: A command with decimal strings.  The exchange accepts none that is half as large, and a message has room for
-#: MAX_COMMANDS of this size: gRPC refuses a larger message with all its commands, also those of other callers.
-MAX_TYPED_BYTES: Final = 2048
 #: The ``max_unread_bytes`` of gateways.  It has room for the largest message of packed trades, or 2,700 trades.
 GATEWAY_UNREAD_BYTES: Final = 128 * 1024
 
-#: A day.
-_MAX_RECV_WINDOW_S: Final = 86_400
 
 #: In one request.
 MAX_FUNDINGS: Final = 1000
@@ -133,7 +129,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         recv_window_s: float | None = None,
     ) -> None:
         if recv_window_s is not None:
-            _check_recv_window(recv_window_s, order_entry=order_entry)
+            check_recv_window(recv_window_s, order_entry=order_entry)
         wire = OrderWire(brief=brief, full=full)
         new_stream = OrderEntryStream if order_entry else None
         super().__init__(
@@ -219,7 +215,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     def check(self, command: Batch) -> None:
         """Raise RefusedError if the batch is empty or too large, and TypeError if it is not a batch."""
         self._require_packed(command)
-        _check_batch(command)
+        check_batch(command)
 
     def _require_packed(self, command: Batch) -> None:
         """Raise TypeError for commands with decimal strings if the client uses binary order entry."""
@@ -242,7 +238,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
 
     async def _send(self, commands: Sequence[pb.Command], window_end_ns: int) -> list[pb.Report]:
         self._require_packed(commands)
-        _check_commands(commands)
+        check_commands(commands)
         reports: list[pb.Report] = []
         most = MAX_GATHERED // 2  # conditions take another record
         if len(commands) > most and not any(command.HasField("conditions") for command in commands):
@@ -794,40 +790,3 @@ def _set_terms(order: pb.NewOrder, terms: OrderTerms) -> None:
         order.time_in_force = pb.TIME_IN_FORCE_GTD
     if order.stop_price or order.trail:
         order.ord_type = pb.ORD_TYPE_STOP if order.ord_type == pb.ORD_TYPE_MARKET else pb.ORD_TYPE_STOP_LIMIT
-
-
-def _check_recv_window(recv_window_s: float, *, order_entry: bool) -> None:
-    if not 0 < recv_window_s <= _MAX_RECV_WINDOW_S:
-        raise ValueError(f"recv_window_s: {recv_window_s} is not above 0 and at most {_MAX_RECV_WINDOW_S}")
-    if order_entry:
-        raise ValueError(f"recv_window_s: {recv_window_s} cannot be combined with order_entry, which has no deadlines")
-
-
-def _check_batch(command: Batch) -> None:
-    """Check before assigning a sequence: a command that cannot be sent would block all later ones."""
-    if isinstance(command, TimedBatch):
-        _check_batch(command.batch)
-        return
-    if isinstance(command, GatewayBatch):
-        return  # what it was made of has been checked
-    if isinstance(command, bytes):
-        if len(command) > MAX_BATCH_BYTES:
-            raise RefusedError(f"packed: {len(command)} bytes are above {MAX_BATCH_BYTES}; split the batch")
-        return
-    commands, fewest = (command.commands, 0) if isinstance(command, KeyedBatch) else (command, 1)
-    if not fewest <= len(commands) <= MAX_COMMANDS:
-        raise RefusedError(
-            f"commands: the count {len(commands)} is not from {fewest} to {MAX_COMMANDS}; split the batch"
-        )
-    _check_commands(commands)
-
-
-def _check_commands(commands: Sequence[object]) -> None:
-    for position, each in enumerate(commands):
-        if not isinstance(each, pb.Command):
-            kinds = f"{type(commands).__name__} of {type(each).__name__}"
-            raise TypeError(f"batch: expected bytes or commands, got {kinds}")
-        if each.ByteSize() > MAX_TYPED_BYTES:
-            raise RefusedError(
-                f"commands: command {position} has {each.ByteSize()} bytes, above the limit of {MAX_TYPED_BYTES}"
-            )

@@ -1,0 +1,56 @@
+"""What a client checks before it sends a batch."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from matchengine.errors import RefusedError
+from matchengine.exchange.layout import MAX_BATCH_BYTES, MAX_COMMANDS
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.order_wire import Batch, GatewayBatch, KeyedBatch, TimedBatch
+
+#: A command with decimal strings.  The exchange accepts none that is half as large, and a message has room for
+#: MAX_COMMANDS of this size: gRPC refuses a larger message with all its commands, also those of other callers.
+MAX_TYPED_BYTES: Final = 2048
+#: A day.
+_MAX_RECV_WINDOW_S: Final = 86_400
+
+
+def check_recv_window(recv_window_s: float, *, order_entry: bool) -> None:
+    """Raise ValueError for a window that a client cannot have."""
+    if not 0 < recv_window_s <= _MAX_RECV_WINDOW_S:
+        raise ValueError(f"recv_window_s: {recv_window_s} is not above 0 and at most {_MAX_RECV_WINDOW_S}")
+    if order_entry:
+        raise ValueError(f"recv_window_s: {recv_window_s} cannot be combined with order_entry, which has no deadlines")
+
+
+def check_batch(command: Batch) -> None:
+    """Check before assigning a sequence: a command that cannot be sent would block all later ones."""
+    if isinstance(command, TimedBatch):
+        check_batch(command.batch)
+        return
+    if isinstance(command, GatewayBatch):
+        return  # what it was made of has been checked
+    if isinstance(command, bytes):
+        if len(command) > MAX_BATCH_BYTES:
+            raise RefusedError(f"packed: {len(command)} bytes are above {MAX_BATCH_BYTES}; split the batch")
+        return
+    commands, fewest = (command.commands, 0) if isinstance(command, KeyedBatch) else (command, 1)
+    if not fewest <= len(commands) <= MAX_COMMANDS:
+        raise RefusedError(
+            f"commands: the count {len(commands)} is not from {fewest} to {MAX_COMMANDS}; split the batch"
+        )
+    check_commands(commands)
+
+
+def check_commands(commands: Sequence[object]) -> None:
+    """Raise TypeError for anything but commands, and RefusedError for an oversized one."""
+    for position, each in enumerate(commands):
+        if not isinstance(each, pb.Command):
+            kinds = f"{type(commands).__name__} of {type(each).__name__}"
+            raise TypeError(f"batch: expected bytes or commands, got {kinds}")
+        if each.ByteSize() > MAX_TYPED_BYTES:
+            raise RefusedError(
+                f"commands: command {position} has {each.ByteSize()} bytes, above the limit of {MAX_TYPED_BYTES}"
+            )
