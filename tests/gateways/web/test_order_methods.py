@@ -40,7 +40,7 @@ class Gateway:
     def note_changes(self, _reports):
         pass
 
-    async def send(self, batch, _deadline_s):
+    async def send(self, batch, *_deadlines):
         self.steps += [command.WhichOneof("command") for command in batch.commands]
         return pb.SubmitResponse(reports=next(self._answers))
 
