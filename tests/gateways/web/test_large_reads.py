@@ -14,7 +14,6 @@ from matchengine.gateways.web import paging
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.gateway import Settings, WebGateway
 from matchengine.gateways.web.keys import KeyFile
-from matchengine.gateways.web.large_reads import taking_turns
 from matchengine.gateways.web.operations import ApiOperation, public_call
 from matchengine.gateways.web.server import listen, serving
 
@@ -32,7 +31,7 @@ class Requests:
         await self.may_end.wait()
 
     def send(self, client, method="GET", weight=5):
-        operation = taking_turns(ApiOperation(method, "path", "", self._handle, weight=weight))
+        operation = ApiOperation(method, "path", "", self._handle, weight=weight)
         return asyncio.create_task(operation.answer(self.gateway, public_call(client, {})))
 
 

@@ -20,7 +20,6 @@ from matchengine.gateways.web.cluster_watch import ClusterStream
 from matchengine.gateways.web.connection import WebConnection
 from matchengine.gateways.web.connection_limits import HttpConnection
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.large_reads import taking_turns
 from matchengine.gateways.web.market_streams import MarketStreams
 from matchengine.gateways.web.operations import (
     COINS,
@@ -196,7 +195,7 @@ def make_application(gateway: WebGateway, controls: Sequence[ApiOperation] = ())
     routes = page_routes()
     for each in (*OPERATIONS, *PAGE_OPERATIONS, *OPERATOR_OPERATIONS, *controls):
         methods = _GET if each.method == "GET" else (each.method,)
-        routes.append(Route(urljoin("/api/v3/", each.path), methods, partial(_operate, gateway, taking_turns(each))))
+        routes.append(Route(urljoin("/api/v3/", each.path), methods, partial(_operate, gateway, each)))
     # Clients that know Binance's other markets ask for them at their start; there are none.
     routes += [Route(f"/{api}/v1/exchangeInfo", _GET, partial(_constant, {"symbols": []})) for api in ("fapi", "dapi")]
     routes += [Route(f"/sapi/v1/{path}", _GET, partial(_constant, [])) for path in _LISTS]

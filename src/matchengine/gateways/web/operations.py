@@ -6,6 +6,7 @@ import asyncio
 import base64
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import nullcontext
 from functools import partial
 from hashlib import blake2b
 from typing import Any, Final, NamedTuple
@@ -20,6 +21,7 @@ from matchengine.gateways.web import wallet_methods as wallet
 from matchengine.gateways.web.api_errors import ApiError, unsupported, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.large_reads import in_turn
 from matchengine.gateways.web.order_session import TIMEOUT_S, before_sending
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import ApiKey, authenticate, require_recent, window_left_ns
@@ -51,8 +53,10 @@ class ApiOperation(NamedTuple):
     async def answer(self, gateway: WebGateway, call: Call) -> Any:
         """Handle a call, if the limits admit it."""
         call.require_role(is_operator=self.is_for_operators)
+        is_large_read = self.method == "GET" and self.weight >= _LIST
         with gateway.limiter.admitted(call.client, self.weight, is_signed=self.is_signed):
-            answer = await (self._handle_strictly if gateway.settings.strict else self.handle)(gateway, call)
+            async with in_turn(gateway.limiter, call.client) if is_large_read else nullcontext():
+                answer = await (self._handle_strictly if gateway.settings.strict else self.handle)(gateway, call)
         # A method that changes something has to ask this before it does.
         if self.method == "GET" and self.path not in _IGNORING_PARAMETERS:
             call.parameters.require_all_read()

@@ -18,14 +18,13 @@ from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError, missing
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.connection import POLICY_VIOLATION, WebConnection, parse_request
 from matchengine.gateways.web.gateway import WebGateway
-from matchengine.gateways.web.large_reads import taking_turns
 from matchengine.gateways.web.operations import OPERATIONS, logged_on_call, public_call, signed_call
 from matchengine.gateways.web.outcome import STOPPED, outcome_of
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.shared_feed import StreamEvents, Subscriber
 from matchengine.gateways.web.signatures import ApiKey, payloads_of
 
-_OPERATIONS: Final = {operation.name: taking_turns(operation) for operation in OPERATIONS if operation.name}
+_OPERATIONS: Final = {operation.name: operation for operation in OPERATIONS if operation.name}
 #: Requests of one connection that are in flight; further ones are not read meanwhile.
 _AT_ONCE: Final = 32
 _LOGON: Final = "session.logon"
