@@ -61,7 +61,7 @@ ROUTES = (
     bug("a node that is down keeps the others from reporting a gap", GAPS,
         Route.has_asked_all, {">= self._max_failures": ">= 10**9"}),
     bug("the last node is believed, not the one that keeps most", GAPS,
-        Route.judge_gap, {"self._gap.keeps_most(address)": "address"}),
+        Route.judge_gap, {"gap.keeps_most(address)": "address"}),
     bug("what nodes have said about one gap counts for the next", GAPS,
         Route.reached, {"self._gap = None": "pass"}, seed=4),
 )  # fmt: skip

@@ -13,7 +13,6 @@ from matchengine.errors import NoLeaderError
 from matchengine.replication.client import reads_in_turn, watches
 from matchengine.replication.client.channel_pool import ClusterIdentity
 from matchengine.replication.client.reads_in_turn import ReadsInTurn
-from matchengine.v1.journal_pb2 import BatchesResponse
 from matchengine.v1.machine_pb2 import WatchResponse
 from matchengine.venue.client import feeds, subscription
 from shifted_loop import on_shifted_loop
@@ -39,17 +38,14 @@ class Node:
 
     Assets = Instruments = confirm
 
-    def stream(self, response, heartbeat_s, *, greets=False):
-        """One that ``greets`` sends its first response without a confirmation, as a drop copy does."""
+    def stream(self, response, heartbeat_s):
         self.streams += 1
 
         async def responses():
-            if not greets or self.state == "silent":
-                await self.confirm()
             while True:
+                await self.confirm()
                 yield response
                 await asyncio.sleep(heartbeat_s)
-                await self.confirm()
 
         return SimpleNamespace(read=responses().__anext__, cancel=lambda: None)
 
@@ -61,24 +57,16 @@ def feed(nodes, timeout_s):
     return feeds.FeedNodes(nodes, timeout_s, turn=0).stream(lambda node, _: node.stream("heartbeat", 4), lambda: 0)
 
 
-def drop_copy(nodes, timeout_s):
-    def open_stream(node, _after):
-        return node.stream(BatchesResponse(), 4, greets=True)
-
-    return feeds.FeedNodes(nodes, timeout_s, turn=0).stream(open_stream, lambda: 0, is_journal=True)
-
-
 def watch(nodes, timeout_s):
     return watches.ClientWatches().watch(b"", ReadsInTurn(nodes, timeout_s), lambda: "a:1")
 
 
-@pytest.fixture(params=[feed, drop_copy, watch])
+@pytest.fixture(params=[feed, watch])
 def following(request, monkeypatch):
     """``async with following(timeout_s) as (nodes, task)``: the task subscribes, and begins at the first node."""
     for module in (subscription, reads_in_turn):
         monkeypatch.setattr(module, "stub_on", lambda node, _stub: node)
-    for stub in ("FeedsStub", "JournalStub"):
-        monkeypatch.setattr(feeds, stub, lambda node: node)
+    monkeypatch.setattr(feeds, "FeedsStub", lambda node: node)
     monkeypatch.setattr(subscription, "confirm_cluster", AsyncMock(return_value=True))
 
     @asynccontextmanager

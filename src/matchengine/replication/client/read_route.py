@@ -29,7 +29,8 @@ class _Gap:
         self.position = position
         self.since_s = since_s
         self.starts: dict[str, int] = {}
-        self.is_judged = False
+        #: The node that kept most when all had been heard.
+        self.best = ""
 
     def keeps_most(self, *preferred: str) -> str:
         return min((*preferred, *self.starts), key=self.starts.__getitem__)
@@ -148,7 +149,7 @@ class ReadRoute:
             return
         if address in gap.starts:
             del gap.starts[address]
-            gap.is_judged = False
+            gap.best = ""
         if gap.starts and self.has_asked_all():
             self.choose(gap.keeps_most())
 
@@ -264,15 +265,16 @@ class ReadRoute:
     def judge_gap(self, address: str) -> str:
         """After ``address`` has reported the gap: the node to believe, or ``""`` while another may have more.
 
-        That is the node that keeps most.  The second time it is the one at ``address``, since all forget more and more.
+        That is the node that keeps most.  When it reports the gap again it is believed, although it may now seem to
+        keep less than the others: all forget more and more.
         """
-        assert self._gap is not None
+        gap = self._gap
+        assert gap is not None
         if not self.has_asked_all():
-            return ""
-        if self._gap.is_judged:
-            return address
-        self._gap.is_judged = True
-        return self._gap.keeps_most(address)
+            gap.best = ""
+        elif address != gap.best:
+            gap.best = gap.keeps_most(address)
+        return gap.best
 
     def is_repair_overdue(self, now_s: float) -> bool:
         """Whether the read has waited for ``timeout_s`` that a node fills the gap."""

@@ -102,9 +102,8 @@ class FeedNodes:
                 response = await subscription.next_response()
                 address = subscription.address
                 nodes.answered(address)
-                if not (subscription.is_first and _is_greeting(response)):
-                    route.heard(clock())
                 received_s = clock()
+                route.heard(received_s)
                 start = behind_gap(response)
                 if start is None or await _is_gap_final(nodes, route, address, response, after(), start):
                     yield response
@@ -160,11 +159,6 @@ async def _is_gap_final(
     if is_just_repaired:
         route.doubt_gap()
     return not is_just_repaired
-
-
-def _is_greeting(response: Any) -> bool:
-    """Whether the first response of a stream is one that a node also sends if it is cut off from the majority."""
-    return isinstance(response, BatchesResponse) and not (response.batches or response.complete_since)
 
 
 class _JournalStream:

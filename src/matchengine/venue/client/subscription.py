@@ -45,9 +45,8 @@ class Subscription(NodeLoop[Any]):
         self, nodes: KnownNodes, route: ReadRoute, open_at: Callable[[str], Awaitable[Any]], *, follows_leader: bool
     ) -> None:
         super().__init__(nodes, route, self._attempt, route.patience_s)
-        #: The node of the open stream, and whether the last response was the stream's first.
+        #: The node of the open stream.
         self.address = ""
-        self.is_first = False
         self._open_at = open_at
         self._follows_leader = follows_leader
         self._stream: Any = None
@@ -75,12 +74,11 @@ class Subscription(NodeLoop[Any]):
         self.address = ""
 
     async def _attempt(self, address: str) -> Any:
-        self.is_first = address != self.address
         try:
             async with asyncio.timeout(None) as self._wait:
                 if self._follows_leader:
                     self._guards.append(self._loop.call_later(_LOOK_S, self._look_for_leader))
-                return await (self._begin(address) if self.is_first else self._read())
+                return await (self._read() if address == self.address else self._begin(address))
         except TimeoutError:
             self.close()
             raise UnservedError("it hangs") from None
