@@ -10,7 +10,7 @@ import pytest
 from matchengine.cli.main import main
 from matchengine.tools.chaos import gauges
 from matchengine.tools.chaos.gauges import Gauges, Usage, usage_of
-from matchengine.tools.chaos.schedule import LANES, lanes_named
+from matchengine.tools.chaos.schedule import GROUPS, LANES, lanes_named
 
 
 class Node:
@@ -93,8 +93,8 @@ def test_descriptors_are_counted():
 
 
 def test_lanes_are_chosen_by_name():
-    assert [lane.name for lane in lanes_named(["network", "clients"])] == ["network", "clients"]
-    assert lanes_named([lane.name for lane in LANES]) == LANES
+    assert [lane.name for lane in lanes_named(["network", "clients"])] == ["network", "clients", "gateways"]
+    assert lanes_named(GROUPS) == LANES
 
 
 @pytest.mark.parametrize(
