@@ -12,6 +12,7 @@ from matchengine import DeadlineError, RefusedError
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.host import clock_watch
 from matchengine.replication.raft.types import Entry
+from matchengine.tools.up.clock import VenueClock
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.venue.client import exchange, gateway_client, gathering, order_wire
@@ -125,6 +126,22 @@ async def test_only_a_read_after_the_window_waits_for_an_order_that_is_not_commi
         await asyncio.wait([reading], timeout=0.05)
         assert not reading.done()
         stamps.ahead_s = 0  # this backend stamps an entry when it is released
+        backend.hold = False
+        backend.release()
+        assert await reading > before
+        assert (await buying)[0].order_id == 1
+
+
+async def test_at_a_test_venue_no_read_overtakes_an_order_that_has_arrived_in_time(venue, exchange_node):
+    async with venue() as address, ExchangeClient(address, recv_window_s=WINDOW_S) as client:
+        VenueClock(start_ns=SECOND).stamp(exchange_node)
+        before = await exchange_node.read_index()
+        backend = exchange_node.engine
+        backend.hold = True
+        buying = asyncio.create_task(buy(client))
+        await backend.wait_held(1)
+        reading = asyncio.create_task(exchange_node.read_index())
+        await asyncio.wait([reading], timeout=0.05)
         backend.hold = False
         backend.release()
         assert await reading > before

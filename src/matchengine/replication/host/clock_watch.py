@@ -76,6 +76,10 @@ class ClockWatch:
         """The latest stamp with which a command meets a deadline of the machine's clock."""
         return deadline_ns
 
+    def overdue_before_ns(self) -> int:
+        """A command whose :meth:`deadline_in_log` is before this time may be past its deadline."""
+        return self.read_ns()
+
     @property
     def offset_ns(self) -> int | None:
         """How far the clock is ahead of the cluster's time; None before the first comparison."""

@@ -228,7 +228,8 @@ class Group:
         return await self._index(self._confirm)
 
     def _confirm(self, done: Done) -> None:
-        self.commands.deadlines.after_overdue(self.clock.read_ns(), lambda: self.backend.replica.read_index(done))
+        now_ns = self.clock.overdue_before_ns()
+        self.commands.deadlines.after_overdue(now_ns, lambda: self.backend.replica.read_index(done))
 
     async def ask_read_index(self, leader_address: str) -> Index:
         """Request a read index from the leader at this address, and return it."""

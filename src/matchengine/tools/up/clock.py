@@ -199,6 +199,10 @@ class _NodeClock(ClockWatch):
         """See :class:`ClockWatch`.  A window is real time, which stamps do not show, so it is judged on arrival."""
         return MAX_INT64 if time.time_ns() <= deadline_ns else 1
 
+    def overdue_before_ns(self) -> int:
+        """See :class:`ClockWatch`.  The log does not show when a window ends, so any of them may have ended."""
+        return MAX_INT64 + 1
+
     async def keep_comparing(self) -> None:
         """See :class:`ClockWatch`."""
 
