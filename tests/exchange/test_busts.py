@@ -165,6 +165,17 @@ def test_the_cover_buys_whole_lots_from_a_seller_and_pays_for_the_fee_account(ve
     assert (venue.has(0, ACME), venue.has(SELLER, ACME), venue.has(SELLER)) == ((1, 0), (39, 0), (8_90, 0))
 
 
+@pytest.mark.parametrize(("spent", "lots", "paid"), [(15, 1, 9_90), (396_15, 40, 396_15)])
+def test_the_cover_buys_whole_lots_for_a_rebate_and_pays_what_the_last_lot_leaves(venue, spent, lots, paid):
+    venue.rules((Rule.MAKER_FEE, -400))
+    trade(venue)
+    assert venue.has(SELLER) == (396_15, 0)
+    venue.fund(transfer(SELLER, 7, USD, spent))
+    venue.give(OTHER, USD, 1000_00)
+    assert not venue.bust(1, cover=OTHER).reason
+    assert (venue.has(OTHER, ACME), venue.has(OTHER)) == ((lots, 0), (1000_00 - paid, 0))
+
+
 @every_build
 def test_below_its_level_a_bust_takes_only_what_is_free_and_a_cover_gets_nothing(build):
     venue = Venue(build, level=FAIR_BUSTS - 1)
