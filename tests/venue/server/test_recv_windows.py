@@ -1,6 +1,7 @@
 """A client's window holds wherever its order is delayed, and whatever its clock shows."""
 
 import asyncio
+import math
 import time
 from contextlib import asynccontextmanager
 from types import SimpleNamespace
@@ -16,7 +17,7 @@ from matchengine.tools.up.clock import VenueClock
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.venue.client import exchange, gateway_client, gathering, order_wire
-from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
+from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader, KeyedBatch
 from matchengine.venue.client.gateway_client import GatewayClient
 from matchengine.venue.client.leader_clock import LeaderClock
 from matchengine.venue.server import exchange_services
@@ -28,32 +29,33 @@ CANCEL = [pb.Command(account=1, cancel=pb.CancelOrder(orig_cl_ord_id=99))]
 
 
 class Clock:
-    """The wall clock of some modules, which can be set ahead."""
+    """One of the clocks of some modules, which can be set ahead."""
 
-    def __init__(self, monkeypatch, *modules):
+    def __init__(self, monkeypatch, name, *modules):
         self.ahead_s = 0
+        self._real_ns = getattr(time, name)
         for module in modules:
-            monkeypatch.setattr(module, "time", SimpleNamespace(**{**vars(time), "time_ns": self.time_ns}))
+            monkeypatch.setattr(module, "time", SimpleNamespace(**{**vars(time), name: self.read_ns}))
 
-    def time_ns(self):
-        return time.time_ns() + self.ahead_s * SECOND
+    def read_ns(self):
+        return self._real_ns() + self.ahead_s * SECOND
 
 
 @pytest.fixture
 def stamps(monkeypatch):
-    return Clock(monkeypatch, clock_watch)
+    return Clock(monkeypatch, "time_ns", clock_watch)
 
 
 @pytest.fixture
 def own_clock(monkeypatch):
-    return Clock(monkeypatch, exchange, gateway_client, gathering, order_wire)
+    return Clock(monkeypatch, "monotonic_ns", exchange, gateway_client, gathering, order_wire)
 
 
 @pytest.fixture
 def venue(serving, exchange_node, stamps, monkeypatch):
     # The backend in memory would stamp entries with their indexes.
     monkeypatch.setattr(
-        memory_backend, "Entry", lambda *numbers, data, **_: Entry(*numbers, data=data, appended_at=stamps.time_ns())
+        memory_backend, "Entry", lambda *numbers, data, **_: Entry(*numbers, data=data, appended_at=stamps.read_ns())
     )
 
     @asynccontextmanager
@@ -95,9 +97,7 @@ async def test_without_a_window_an_order_is_executed_however_late(venue, stamps)
         assert (await buy(client))[0].order_id == 1
 
 
-@pytest.mark.parametrize("ahead_s", [-10 * WINDOW_S, 10 * WINDOW_S])
-async def test_the_window_has_its_length_whatever_the_clock_of_the_client_shows(ahead_s, venue, stamps, own_clock):
-    own_clock.ahead_s = ahead_s
+async def test_the_window_has_its_length_by_the_leaders_clock(venue, stamps):
     async with venue() as address, ExchangeClient(address, recv_window_s=WINDOW_S) as client:
         stamps.ahead_s = WINDOW_S + 100
         with pytest.raises(DeadlineError):
@@ -106,12 +106,20 @@ async def test_the_window_has_its_length_whatever_the_clock_of_the_client_shows(
         assert (await buy(client))[0].order_id == 1
 
 
-async def test_a_client_whose_clock_is_set_back_loses_at_most_one_order(venue, own_clock):
+async def test_a_client_whose_clock_stood_during_a_sleep_loses_at_most_one_order(venue, own_clock):
     async with venue() as address, ExchangeClient(address, recv_window_s=WINDOW_S) as client:
         own_clock.ahead_s = -10 * WINDOW_S
         with pytest.raises(DeadlineError):
             await buy(client)
         assert (await buy(client))[0].order_id == 1
+
+
+async def test_a_gateway_that_is_wrong_about_the_leaders_clock_loses_no_request(venue, own_clock):
+    async with venue() as address, GatewayClient(address) as gateway:
+        own_clock.ahead_s = -10 * WINDOW_S
+        batch = KeyedBatch(CANCEL, pb.IdempotencyKey(name=bytes(16), made_time=time.time_ns()))
+        response = await gateway.execute(batch, math.inf, own_clock.read_ns() + WINDOW_S * SECOND)
+    assert [report.reason for report in response.reports] == ["UNKNOWN_ORDER"]
 
 
 async def test_only_a_read_after_the_window_waits_for_an_order_that_is_not_committed(venue, exchange_node, stamps):
@@ -177,9 +185,12 @@ def test_a_window_that_cannot_hold_is_refused(options):
         ExchangeClient("127.0.0.1:1", **options)
 
 
-def test_a_slow_response_does_not_move_the_leaders_clock():
+def test_a_deadline_never_comes_out_too_late_and_a_slow_response_does_not_move_it():
     clock = LeaderClock()
+    assert clock.translate(10**18) == 1
     clock.observe(sent_ns=100, leader_ns=5101, received_ns=102)
     assert clock.translate(0) == 4999
     clock.observe(sent_ns=200, leader_ns=5201, received_ns=90_000)
     assert clock.translate(0) == 4999
+    clock.observe(sent_ns=100_000, leader_ns=103_001, received_ns=100_002)
+    assert clock.translate(0) == 2999

@@ -35,7 +35,7 @@ class Call(NamedTuple):
     wants_figures: bool = False
     #: Whether the key file has another account for which the same request would have the same name.
     is_name_shared: bool = False
-    #: When its ``recvWindow`` ends, by this machine's clock.  The cluster executes none of its commands after that.
+    #: When its ``recvWindow`` ends, by the monotonic clock.  The cluster executes none of its commands after that.
     window_end_ns: int = 0
 
     @property

@@ -160,7 +160,7 @@ def logged_on_call(gateway: WebGateway, key: ApiKey, values: Mapping[str, str]) 
 def _call_of(
     gateway: WebGateway, key: ApiKey, parameters: Parameters, name: bytes, is_name_shared: bool = False
 ) -> Call:
-    now_ns = time.time_ns()  # first, so that a pause between the two readings cannot lengthen the window
+    now_ns = time.monotonic_ns()  # first, so that a pause between the two readings cannot lengthen the window
     window_end_ns = now_ns + window_left_ns(parameters, gateway.clock.signer_ms(parameters))
     deadline_s = asyncio.get_running_loop().time() + TIMEOUT_S
     wants_figures = parameters.flag("explain")

@@ -100,7 +100,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     With ``recv_window_s``, an order, amendment or cancel is executed within that many seconds of its call, or never:
     then the call raises DeadlineError, and :meth:`submit` and :meth:`slices` return the status ``LATE``.  So after an
     UnknownOutcomeError, wait until two seconds after the window has ended, and a read will show the final outcome.
-    This needs library level 6, and cannot be combined with ``order_entry``.
+    Calls that share a batch share its earliest deadline.  A window needs library level 6, and excludes ``order_entry``.
 
     With ``order_entry``, the client uses binary order entry (``docs/protocol.md``), which every node must offer.  It is
     faster for single orders but accepts only packed batches: orders with decimal strings raise TypeError.
@@ -168,15 +168,15 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
 
     async def _read_leader_clock(self, timeout_s: float) -> bool:
         """Learn the leader's clock if the cluster enforces deadlines; returns whether the leader has answered."""
-        sent_ns = time.time_ns()
+        sent_ns = time.monotonic_ns()
         status = await self._leader_status(timeout_s)
         if status is not None and status.active_levels.library >= DEADLINES:
-            self._leader_clock.observe(sent_ns, status.time, time.time_ns())
+            self._leader_clock.observe(sent_ns, status.time, time.monotonic_ns())
         return status is not None
 
     def _window_end_ns(self) -> int:
         """The deadline of a call that begins now; 0 for none."""
-        return 0 if self._recv_window_s is None else time.time_ns() + round(self._recv_window_s * 1e9)
+        return 0 if self._recv_window_s is None else time.monotonic_ns() + round(self._recv_window_s * 1e9)
 
     async def submit(self, command: Batch) -> asyncio.Future[pb.SubmitResponse]:
         """Wait for room in the window, queue one batch, and return a future for its response."""

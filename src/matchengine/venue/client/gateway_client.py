@@ -17,6 +17,7 @@ from matchengine.exchange.instruments import Instrument
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.sessions.keyed import second_name
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.venue.client.complete_reports import add_log_position
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.client.feed_batches import instrument_of
@@ -56,26 +57,32 @@ class GatewayClient(ExchangeClient):
         Calls that share a batch share its earliest deadline, so the error can come while there is time to send again.
         Without :attr:`has_deadlines`, the deadline holds only until the batch is made.
         """
-        now_ns = time.time_ns()  # first, so that a pause between the two readings cannot lengthen the window
+        now_ns = time.monotonic_ns()  # first, so that a pause between the two readings cannot lengthen the window
         left_s = deadline_s - asyncio.get_running_loop().time()
         return await self._send(commands, now_ns + round(left_s * 1e9))
 
     async def execute(self, batch: KeyedBatch, deadline_s: float, window_end_ns: int = 0) -> pb.SubmitResponse:
-        """The first answer to the batch's key, or ``LATE`` if there is none by ``window_end_ns`` of the wall clock.
+        """The first answer to the batch's key, or ``LATE`` if there is none by the monotonic ``window_end_ns``.
 
         TimeoutError if it has not come by the event loop's ``deadline_s``: the batch may still take effect, once.
         """
         self.check(batch)
         async with asyncio.timeout_at(deadline_s):
-            while True:
-                packed = self._listing.pack(batch.commands, batch.key)
-                response = await (await self.session.submit(timed(packed, window_end_ns)))
-                self._listing.learn(response)
-                if not response.outdated:
-                    break
+            response = await self._submit_packed(batch, window_end_ns)
+            if response.status == SESSION_STATUS_LATE and time.monotonic_ns() < window_end_ns:
+                # The client was wrong about the leader's clock, and has learned it from this response.
+                response = await self._submit_packed(batch, window_end_ns)
         add_log_position(response)
         await self._complete(response.reports, batch.commands, deadline_s + _LATE_S)
         return response
+
+    async def _submit_packed(self, batch: KeyedBatch, window_end_ns: int) -> pb.SubmitResponse:
+        while True:
+            packed = self._listing.pack(batch.commands, batch.key)
+            response = await (await self.session.submit(timed(packed, window_end_ns)))
+            self._listing.learn(response)
+            if not response.outdated:
+                return response
 
     async def _submit_gathered(self, commands: Sequence[pb.Command], deadline_ns: int, take: TakeSlice) -> None:
         batch = timed(self._listing.pack(commands), deadline_ns)

@@ -45,7 +45,7 @@ def too_late() -> DeadlineError:
 class _Caller:
     """A caller that waits for the reports of its ``commands``, which it numbers from ``first``.
 
-    They must be executed by ``window_end_ns`` of this machine's clock, unless that is 0.
+    They must be executed by ``window_end_ns`` of the monotonic clock, unless that is 0.
     """
 
     __slots__ = ("commands", "deadline_s", "first", "future", "reports", "room", "timeout_s", "window_end_ns")
@@ -205,7 +205,7 @@ class Gathering:
         while self._waiting and (not callers or _may_join(self._waiting[0], callers[0], room)):
             caller = self._waiting.popleft()
             self._needed -= caller.room
-            if caller.window_end_ns and caller.window_end_ns < time.time_ns():
+            if caller.window_end_ns and caller.window_end_ns < time.monotonic_ns():
                 caller.fail(too_late())
             if not caller.future.done():
                 callers.append(caller)

@@ -39,7 +39,7 @@ class GatewayBatch:
 
 @dataclass(frozen=True, slots=True)
 class TimedBatch:
-    """A batch that is executed by ``deadline_ns`` of this machine's clock, or else gets the status ``LATE``."""
+    """A batch that is executed by ``deadline_ns`` of the monotonic clock, or else gets the status ``LATE``."""
 
     batch: Batch
     deadline_ns: int
@@ -73,7 +73,7 @@ class OrderWire:
         if isinstance(command, TimedBatch):
             request = self.request(session_id, sequence, acknowledged, command.batch, position)
             request.deadline = self.leader_clock.translate(command.deadline_ns)
-            request.sent_time = time.time_ns()
+            request.sent_time = time.monotonic_ns()
             return request
         key = listing = None
         if isinstance(command, GatewayBatch):
@@ -108,7 +108,7 @@ class OrderWire:
     def answer(self, response: pb.SubmitResponse) -> pb.SubmitResponse:
         """The response itself, which is decoded only when it is read."""
         if response.leader_time:
-            self.leader_clock.observe(response.sent_time, response.leader_time, time.time_ns())
+            self.leader_clock.observe(response.sent_time, response.leader_time, time.monotonic_ns())
         return response
 
     def assembly(self) -> _Responses:
