@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from importlib import import_module
 from typing import Final, Literal
 
 from cyclopts import App, CycloptsError, CycloptsPanel, Group, MissingArgumentError
@@ -170,4 +171,5 @@ def completion(shell: Literal["bash", "zsh", "fish"]) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    # Commands import this module by its name, and each command can belong to only one app.
+    sys.exit(import_module("matchengine.cli.main").main())
