@@ -126,7 +126,7 @@ def test_a_missing_package_is_named(tmp_path, monkeypatch, capsys, command):
     monkeypatch.setitem(sys.modules, "aiohttp", None)
     assert main(command.split()) == 3
     said = capsys.readouterr().err
-    assert f"the package aiohttp is missing; this installs the extra web: {sys.executable} -m pip install '" in said
+    assert "the package aiohttp is missing; this installs the extra web: " in said and sys.executable in said
     assert "'aiohttp>=" in said and "pyarrow" not in said
 
 

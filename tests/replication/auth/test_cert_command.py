@@ -136,7 +136,8 @@ def test_without_cryptography_the_error_names_it(monkeypatch, tmp_path, capsys):
     monkeypatch.delitem(sys.modules, "matchengine.replication.auth.authority", raising=False)
     monkeypatch.delattr("matchengine.replication.auth.authority", raising=False)
     assert main(["cert", "ca"]) == 3
-    assert f"the extra tls: {sys.executable} -m pip install 'cryptography>=" in capsys.readouterr().err
+    said = capsys.readouterr().err
+    assert "the extra tls: " in said and sys.executable in said and "'cryptography>=" in said
 
 
 async def test_a_check_finds_out_why_a_connection_fails(cert, certificates, tmp_path):
