@@ -204,6 +204,8 @@ class NodeLoop(Generic[T]):
         return self._loop.time() + self._patience_s
 
     def _on_slow(self, address: str, _due_s: float) -> None:
+        if self._limit is None:
+            return  # the wait is over, and the task that asked this node has yet to notice its cancellation
         self._route.slow(address)
         self._set_limit()
         task = self._loop.create_task(self._try_others(address))
