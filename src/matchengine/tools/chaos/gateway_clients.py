@@ -69,6 +69,8 @@ class FixConnection:
     def send(self, kind: str, body: Fields, sent_ns: int = 0) -> None:
         """Send a message, whose SendingTime is by default the present time."""
         assert self._writer is not None
+        if self._writer.is_closing():
+            return  # lost with its connection, of whose end the reader is about to learn; uvloop would raise an error
         sending_time = format_time(sent_ns or time.time_ns())
         head: Fields = [(49, self.name), (56, COMP_ID), (34, next(self._numbers)), (52, sending_time)]
         self._writer.write(frame(kind, pack(chain(head, body))))
