@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from matchengine.gateways.fix.acceptor import FixConnection
 from matchengine.gateways.fix.codec import Decoder, frame, pack
 from matchengine.gateways.fix.fix_session import SECOND, FixSession
 from matchengine.gateways.fix.messages import DICTIONARY
@@ -48,6 +49,18 @@ def ns(seconds):
 
 def about(seconds):
     return pytest.approx(seconds, abs=0.1)
+
+
+def test_the_wait_of_a_logon_for_the_cluster_lengthens_no_window():
+    def message(kind, number, at, *fields):
+        return frame(kind, pack([(49, "ALICE"), (56, "X"), (34, number), (52, format_time(ns(at))), *fields]))
+
+    connection = FixConnection(["ALICE"], ns(0))
+    connection.receive(message("A", 1, 1, (98, 0), (108, 30)), ns(1))
+    connection.begin(FixSession("X", "ALICE", DICTIONARY), ns(5))
+    cancel = message("F", 2, 6, (41, "a"), (11, "b"), (55, "ACME"), (54, 1), (60, format_time(ns(6))))
+    (taken,) = connection.receive(cancel, ns(9))
+    assert (ns(9) - taken.first_sent) / SECOND == about(3)
 
 
 @pytest.mark.parametrize("ahead", [-100, 0, 119])

@@ -29,6 +29,7 @@ class FixConnection:
         self.waiting: list[Message] = []
         self._clients = clients
         self._began = now
+        self._logon_arrived = now
         self._refusal = ""
 
     @property
@@ -46,6 +47,7 @@ class FixConnection:
         self.waiting += messages
         if not self.comp_id:
             if self.waiting:
+                self._logon_arrived = now
                 self._meet(self.waiting[0])
             elif self.decoder.garbled:
                 self._refusal = "no Logon"
@@ -66,7 +68,7 @@ class FixConnection:
         self.waiting.clear()
         if session.is_connected:
             self._refusal = f"{session.peer_id} is logged on already"
-        elif session.log_on(logon, now):
+        elif session.log_on(logon, now, waited=now - self._logon_arrived):
             self.session = session
             self.decoder.read = ShapeReader(session.dictionary).read
             return self._process(session, others, now)

@@ -182,8 +182,11 @@ class FixSession:
 
     # --- the life of a connection ------------------------------------------------------------
 
-    def log_on(self, logon: Message, now: int) -> bool:
-        """Begin a connection with its first message; False, with ``reason``, if that is not valid."""
+    def log_on(self, logon: Message, now: int, *, waited: int = 0) -> bool:
+        """Begin a connection with its first message; False, with ``reason``, if that is not valid.
+
+        The Logon has ``waited`` so long since its arrival, which says nothing about the client's clock.
+        """
         has_our_ids = (logon.get(Tag.SenderCompID), logon.get(Tag.TargetCompID)) == (self.peer_id, self.own_id)
         self.reason = logon_fault(logon, self.dictionary, now) or ("" if has_our_ids else COMP_ID.text)
         if self.reason:
@@ -198,7 +201,7 @@ class FixSession:
         self._left = self._asked = self._rejections = 0
         self._is_counting = True
         self._is_finishing = False
-        self._clock = ClientClock(logon, now)
+        self._clock = ClientClock(logon, now - waited)
         self._answer_logon(logon, now)
         return True
 
