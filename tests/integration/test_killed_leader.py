@@ -402,7 +402,8 @@ async def test_a_signed_web_order_is_executed_once_although_it_comes_again_at_an
 async def test_every_feed_fails_at_a_node_that_is_cut_off_from_the_majority(market):
     """The node runs, and keeps its streams open until their next heartbeat."""
     await offer(market)
-    await take_one_lot_at_a_time(market)
+    async with market.client(market.taker) as taker:
+        await taker.new_order(market.symbol, BUY, "1", "1.00", cl_ord_id=1)
     own, *others = market.cluster.nodes
     async with ExchangeReader(own.address, account=market.maker, timeout_s=6) as reader, asyncio.timeout(TIMEOUT_S):
         streams = [
