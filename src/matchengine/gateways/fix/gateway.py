@@ -194,7 +194,7 @@ class FixGateway:
 
     async def _say_goodbye(self) -> None:
         """Answer the requests that were begun, log out all clients, and store the numbers of their sessions."""
-        # Before the Logout, because a client reads nothing behind that.
+        # Before the Logout, because a client reads nothing after it.
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(_GOODBYE_S):
                 await asyncio.gather(*(client.finish() for client in self.clients.values()))

@@ -262,7 +262,7 @@ class FixTrader:
                 self._on_change()
 
     async def _pass_over(self) -> None:
-        """Store the numbers behind the messages that :meth:`trade` has taken, without executing those."""
+        """Store numbers that count the messages that :meth:`trade` has taken, without executing those messages."""
         self._executing = self._taken
         await self.store()
 

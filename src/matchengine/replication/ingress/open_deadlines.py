@@ -3,8 +3,8 @@
 A command that was stamped in time is executed when its entry is committed, which a slow disk or a pause can delay for
 long.  Meanwhile, a read would not find it, and a client would take that for final because the deadline has passed.
 
-Rules of this file.  A read that begins after a command's deadline waits for the command's outcome.  No other read
-waits.  Only the leader has to do this: a later leader serves no read until it has committed or lost all older entries.
+Rules of this file.  A read that begins after a command's deadline waits for the command's outcome.  Only the leader
+has to do this: a later leader serves no read until it has committed or lost all older entries.
 """
 
 from __future__ import annotations

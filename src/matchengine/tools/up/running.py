@@ -146,7 +146,7 @@ def _has_failed(child: ChildProcess) -> bool:
     """Whether a child has ended with an error of its own, which would come again, and not at somebody's request."""
     code = child.exit_code
     assert code is not None
-    if code in (0, _INTERRUPTED):
+    if code <= 0 or code == _INTERRUPTED:  # below 0, a signal has ended it
         return False
     # Where the exit code does not tell the two apart, the log does: a command names its error last.
     last_line = child.last_words().rpartition("\n")[2]
