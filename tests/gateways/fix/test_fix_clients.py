@@ -143,7 +143,7 @@ async def test_the_status_of_an_order_that_does_not_exist(gateway):
 
 @pytest.mark.parametrize("is_in_logon", [False, True])
 async def test_an_unexpected_error_ends_only_the_session_of_its_client(gateway, monkeypatch, caplog, is_in_logon):
-    def fail(*_):
+    def fail(*_arguments, **_options):
         raise RuntimeError("a mistake in the gateway")
 
     async with gateway() as (alice, _):
