@@ -470,7 +470,7 @@ class GatewaySessionsResponse(_message.Message):
     def __init__(self, sessions: _Optional[_Iterable[_Union[GatewaySession, _Mapping]]] = ..., index: _Optional[int] = ...) -> None: ...
 
 class SubmitRequest(_message.Message):
-    __slots__ = ("session_id", "sequence", "acknowledged", "packed", "commands", "slices", "position", "brief", "takes_bundles", "bundle", "key", "listing", "full", "deadline", "sent_time")
+    __slots__ = ("session_id", "sequence", "acknowledged", "packed", "commands", "slices", "position", "brief", "takes_bundles", "bundle", "key", "listing", "full", "deadline", "sent_time", "requests")
     SESSION_ID_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     ACKNOWLEDGED_FIELD_NUMBER: _ClassVar[int]
@@ -486,6 +486,7 @@ class SubmitRequest(_message.Message):
     FULL_FIELD_NUMBER: _ClassVar[int]
     DEADLINE_FIELD_NUMBER: _ClassVar[int]
     SENT_TIME_FIELD_NUMBER: _ClassVar[int]
+    REQUESTS_FIELD_NUMBER: _ClassVar[int]
     session_id: int
     sequence: int
     acknowledged: int
@@ -501,7 +502,22 @@ class SubmitRequest(_message.Message):
     full: bool
     deadline: int
     sent_time: int
-    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., packed: _Optional[bytes] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., brief: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., key: _Optional[_Union[IdempotencyKey, _Mapping]] = ..., listing: _Optional[_Union[KnownListing, _Mapping]] = ..., full: _Optional[bool] = ..., deadline: _Optional[int] = ..., sent_time: _Optional[int] = ...) -> None: ...
+    requests: RequestTable
+    def __init__(self, session_id: _Optional[int] = ..., sequence: _Optional[int] = ..., acknowledged: _Optional[int] = ..., packed: _Optional[bytes] = ..., commands: _Optional[_Iterable[_Union[Command, _Mapping]]] = ..., slices: _Optional[bool] = ..., position: _Optional[int] = ..., brief: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., key: _Optional[_Union[IdempotencyKey, _Mapping]] = ..., listing: _Optional[_Union[KnownListing, _Mapping]] = ..., full: _Optional[bool] = ..., deadline: _Optional[int] = ..., sent_time: _Optional[int] = ..., requests: _Optional[_Union[RequestTable, _Mapping]] = ...) -> None: ...
+
+class RequestTable(_message.Message):
+    __slots__ = ("sizes", "deadlines", "keys", "made_times", "owners")
+    SIZES_FIELD_NUMBER: _ClassVar[int]
+    DEADLINES_FIELD_NUMBER: _ClassVar[int]
+    KEYS_FIELD_NUMBER: _ClassVar[int]
+    MADE_TIMES_FIELD_NUMBER: _ClassVar[int]
+    OWNERS_FIELD_NUMBER: _ClassVar[int]
+    sizes: _containers.RepeatedScalarFieldContainer[int]
+    deadlines: _containers.RepeatedScalarFieldContainer[int]
+    keys: _containers.RepeatedScalarFieldContainer[bytes]
+    made_times: _containers.RepeatedScalarFieldContainer[int]
+    owners: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, sizes: _Optional[_Iterable[int]] = ..., deadlines: _Optional[_Iterable[int]] = ..., keys: _Optional[_Iterable[bytes]] = ..., made_times: _Optional[_Iterable[int]] = ..., owners: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class KnownListing(_message.Message):
     __slots__ = ("level", "instruments")
@@ -528,7 +544,7 @@ class IdempotencyKey(_message.Message):
     def __init__(self, name: _Optional[bytes] = ..., made_time: _Optional[int] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
-    __slots__ = ("sequence", "status", "index", "place", "packed", "reports", "exchange_time", "position", "more", "takes_bundles", "bundle", "listing", "outdated", "sent_time", "leader_time")
+    __slots__ = ("sequence", "status", "index", "place", "packed", "reports", "exchange_time", "position", "more", "takes_bundles", "bundle", "listing", "outdated", "sent_time", "leader_time", "statuses", "full_reports")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -544,6 +560,8 @@ class SubmitResponse(_message.Message):
     OUTDATED_FIELD_NUMBER: _ClassVar[int]
     SENT_TIME_FIELD_NUMBER: _ClassVar[int]
     LEADER_TIME_FIELD_NUMBER: _ClassVar[int]
+    STATUSES_FIELD_NUMBER: _ClassVar[int]
+    FULL_REPORTS_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     status: _machine_pb2.SessionStatus
     index: int
@@ -559,7 +577,9 @@ class SubmitResponse(_message.Message):
     outdated: bool
     sent_time: int
     leader_time: int
-    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., packed: _Optional[bytes] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., exchange_time: _Optional[int] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., listing: _Optional[_Union[Listing, _Mapping]] = ..., outdated: _Optional[bool] = ..., sent_time: _Optional[int] = ..., leader_time: _Optional[int] = ...) -> None: ...
+    statuses: bytes
+    full_reports: PackedReports
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., packed: _Optional[bytes] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., exchange_time: _Optional[int] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., listing: _Optional[_Union[Listing, _Mapping]] = ..., outdated: _Optional[bool] = ..., sent_time: _Optional[int] = ..., leader_time: _Optional[int] = ..., statuses: _Optional[bytes] = ..., full_reports: _Optional[_Union[PackedReports, _Mapping]] = ...) -> None: ...
 
 class Report(_message.Message):
     __slots__ = ("exec_type", "ord_status", "side", "reason", "command", "symbol", "account", "order_id", "cl_ord_id", "orig_cl_ord_id", "trade_id", "price", "last_px", "last_qty", "leaves_qty", "cum_qty", "index", "exchange_time", "canceled_orders", "text_id", "orig_text_id", "sequence", "position", "order_qty", "entry_time", "cum_notional", "avg_px", "fee", "liquidity", "ord_type", "time_in_force", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "trail", "peg", "peg_offset", "floating", "partner", "waiting", "take_profit", "activation_price", "fee_asset", "text", "balances", "change", "by_amount", "busted")

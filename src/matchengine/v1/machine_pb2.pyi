@@ -24,6 +24,7 @@ class SessionStatus(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     SESSION_STATUS_ENDED_BY_OPERATOR: _ClassVar[SessionStatus]
     SESSION_STATUS_FORGOTTEN: _ClassVar[SessionStatus]
     SESSION_STATUS_LATE: _ClassVar[SessionStatus]
+    SESSION_STATUS_KEY_USED: _ClassVar[SessionStatus]
 SESSION_STATUS_UNSPECIFIED: SessionStatus
 SESSION_STATUS_OK: SessionStatus
 SESSION_STATUS_UNKNOWN_SESSION: SessionStatus
@@ -39,6 +40,7 @@ SESSION_STATUS_EXPIRED: SessionStatus
 SESSION_STATUS_ENDED_BY_OPERATOR: SessionStatus
 SESSION_STATUS_FORGOTTEN: SessionStatus
 SESSION_STATUS_LATE: SessionStatus
+SESSION_STATUS_KEY_USED: SessionStatus
 
 class OpenSessionRequest(_message.Message):
     __slots__ = ("client_name",)

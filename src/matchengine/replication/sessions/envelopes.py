@@ -22,6 +22,7 @@ COMPRESSED_COMMAND, from library level 3 on, is a COMMAND whose payload is a blo
 From library level 4 on, a command of any kind may have an idempotency key; see :mod:`sessions.keyed`.
 REPAIR_TIME, from that level on, sets the time of the sessions back to the entry's stamp.
 From library level 6 on, a command of any kind may have a deadline; see :mod:`sessions.deadlines`.
+From that level on, it may instead consist of several requests; see :mod:`sessions.request_table`.
 
 RAISE_LEVELS is the only envelope of version 2, so that a version from before feature levels stops at it instead of
 taking it for a malformed one.  Its ``sequence`` is the library's level and its ``acknowledged`` the machine's.  Levels
@@ -95,6 +96,7 @@ class SessionStatus(IntEnum):
     ENDED_BY_OPERATOR = 12
     FORGOTTEN = 13
     LATE = 14
+    KEY_USED = 15
 
 
 #: For the way of every command.  In Python 3.11 a member of an enum is slow to look up, and slower to find by number.
