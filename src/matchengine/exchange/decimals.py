@@ -140,14 +140,18 @@ def format_trail(instrument: Instrument, distance: int) -> str:
     return format_price(instrument, distance) if distance else ""
 
 
-@lru_cache(maxsize=_REMEMBERED)
-def format_units(units: int, decimals: int) -> str:
+def format_rare_units(units: int, decimals: int) -> str:
     """``units`` of 10^-decimals: 12345 at 2 decimals is ``"123.45"``."""
     # Below, ``digits[:-0]`` would be empty.
     if not decimals:
         return str(units)
-    sign, digits = "-" if units < 0 else "", str(abs(units)).zfill(decimals + 1)
-    return f"{sign}{digits[:-decimals]}.{digits[-decimals:]}"
+    # The width of ``zfill`` includes the sign.
+    digits = str(units).zfill(decimals + 1 + (units < 0))
+    return f"{digits[:-decimals]}.{digits[-decimals:]}"
+
+
+#: The same for numbers that come again.  Those that do not, such as balances, would only push them out of the cache.
+format_units: Final = lru_cache(maxsize=_REMEMBERED)(format_rare_units)
 
 
 def _parse(

@@ -319,18 +319,19 @@ def _unpack(records: bytes | memoryview, start: int) -> tuple[FullReport, int]:
             if at <= end:
                 texts = str(records[first:at], "ascii")
                 text, orig_text = texts[:length], texts[length:]
-    money: tuple[Any, ...] = ()
+    balance = settlement = movement = None
     if parts >= HAS_BALANCE:
         first = at + (start - at) % 8
         at = first + _MONEY_BYTES[parts // HAS_BALANCE]
         if at <= end:
-            money = _unpack_money(records, first, parts)
+            balance, settlement, movement = _unpack_money(records, first, parts)
     if at > end:
         raise ValueError(f"full reports: {end - rest} bytes do not hold the parts {parts:#x} of a record")
-    fields: tuple[Any, ...] = (*_unpack_fields(records, start), notional, fee, position, attributes, text, orig_text)
+    rounding = 0
     if parts & HAS_FEE_ROUNDING and (at := at + (start - at) % 8) + FEE_ROUNDING.size <= end:
-        money = *(money or (None, None, None)), *FEE_ROUNDING.unpack_from(records, at)
-    return FullReport(*fields, *money), end
+        (rounding,) = FEE_ROUNDING.unpack_from(records, at)
+    optional = notional, fee, position, attributes, text, orig_text, balance, settlement, movement, rounding
+    return FullReport(*_unpack_fields(records, start) + optional), end
 
 
 def _unpack_money(records: bytes | memoryview, at: int, parts: int) -> tuple[Any, ...]:
@@ -342,8 +343,15 @@ def _unpack_money(records: bytes | memoryview, at: int, parts: int) -> tuple[Any
         at += BALANCE.size
     if parts & HAS_SETTLEMENT:
         paid, received, fee, fee_asset, asset, free, locked = SETTLEMENT.unpack_from(records, at)
-        paid, received, free, locked = (_number(each, "little") for each in (paid, received, free, locked))
-        settlement = SettlementPart(paid, received, unpack_amount(fee), fee_asset, asset, free, locked)
+        settlement = SettlementPart(
+            _number(paid, "little"),
+            _number(received, "little"),
+            _number(fee, "little", signed=True),
+            fee_asset,
+            asset,
+            _number(free, "little"),
+            _number(locked, "little"),
+        )
         at += SETTLEMENT.size
     if parts & HAS_MOVEMENT:
         amount, kind, length, other, number, source = MOVEMENT.unpack_from(records, at)

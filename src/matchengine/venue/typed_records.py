@@ -18,6 +18,7 @@ from matchengine.exchange.decimals import (
     format_offset,
     format_price,
     format_quantity,
+    format_rare_units,
     format_trail,
     format_units,
 )
@@ -191,8 +192,11 @@ def full_row(report: FullReport, instrument: Instrument | None, assets: Assets =
 def translate(row: AnyReport, report: ReportRecord, instrument: Instrument | None, asset: _FindAsset) -> None:
     """Write a report, full or not, into an empty row or message.  Without an instrument, it has no amounts."""
     kind = report.exec_type
-    row.exec_type, row.ord_status = chr(kind), "" if kind == _MOVEMENT else chr(report.ord_status)
-    row.side, row.account, row.order_id, row.cl_ord_id = report.side, report.account, report.order_id, report.cl_ord_id
+    row.exec_type = chr(kind)
+    row.side = report.side
+    row.account = report.account
+    row.order_id = report.order_id
+    row.cl_ord_id = report.cl_ord_id
     # Writing a 0 into a message takes as long as any other number, and a large answer has millions of them.
     if report.command:
         row.command = report.command
@@ -202,9 +206,12 @@ def translate(row: AnyReport, report: ReportRecord, instrument: Instrument | Non
         row.trade_id = report.trade_id
     if instrument is not None:
         row.symbol = instrument.symbol
+    if kind == _MOVEMENT:
+        instrument = None
+    else:
+        row.ord_status = chr(report.ord_status)
     if kind == _ALL_CANCELED:
-        row.canceled_orders, instrument = report.cum_qty, None
-    elif kind == _MOVEMENT:
+        row.canceled_orders = report.cum_qty
         instrument = None
     if instrument is not None:
         _add_amounts(row, report, instrument)
@@ -214,7 +221,10 @@ def translate(row: AnyReport, report: ReportRecord, instrument: Instrument | Non
             row.trade_id, row.last_px, row.last_qty = 0, "", ""
     if isinstance(report, FullReport):
         _add_state(row, report)
-        _add_balances(row, report, asset)
+        if (held := report.balance) is not None:
+            row.balances.append(wire_balance(report.account, asset(held.asset), held.free, held.locked))
+        if (paid := report.settlement) is not None:
+            row.balances.append(wire_balance(report.account, asset(paid.received_asset), paid.free, paid.locked))
         if instrument is not None:
             _add_order(row, report, instrument)
             add_fee(row, report, instrument, asset)
@@ -276,17 +286,15 @@ def add_fee(row: AnyReport, fill: FullReport, instrument: Instrument, asset: _Fi
         row.fee = format_fee(instrument, -fill.exact_fee if fill.exec_type == ExecType.TRADE_CANCEL else fill.exact_fee)
 
 
-def _add_balances(row: AnyReport, report: FullReport, asset: _FindAsset) -> None:
-    if (held := report.balance) is not None:
-        row.balances.append(wire_balance(report.account, asset(held.asset), held.free, held.locked))
-    if (settled := report.settlement) is not None:
-        row.balances.append(wire_balance(report.account, asset(settled.received_asset), settled.free, settled.locked))
-
-
 def wire_balance(account: int, asset: NamedAsset, free: int, locked: int) -> pb.Balance:
     """What an account has of an asset."""
-    free_text, locked_text = format_units(free, asset.decimals), format_units(locked, asset.decimals)
-    return pb.Balance(account=account, asset=asset.symbol, free=free_text, locked=locked_text)
+    decimals = asset.decimals
+    return pb.Balance(
+        account=account,
+        asset=asset.symbol,
+        free=format_rare_units(free, decimals),
+        locked=format_rare_units(locked, decimals),
+    )
 
 
 def shortfall_text(asset: NamedAsset, needed: int, available: int) -> str:
