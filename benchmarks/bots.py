@@ -7,19 +7,21 @@ import json
 import re
 from collections.abc import AsyncIterator, Awaitable
 from contextlib import asynccontextmanager
+from dataclasses import dataclass
 from functools import partial
 from itertools import cycle
 from urllib.parse import parse_qsl
 
-from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, compared_rows, cpu_s, has_go_programs, running_cluster
 from benchmarks.flow import SYMBOL
 from benchmarks.gateways import Gateway, running_gateway
 from benchmarks.loops import Caller, closed_loop
 from benchmarks.pages import Figures
+from benchmarks.releases import THIS, Release
 from benchmarks.web_clients import Requests, Stream, signed
 from matchengine import fundings
 from matchengine.cluster.directories import work_directory
-from matchengine.cluster.local import ClusterEngine
+from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 
@@ -27,8 +29,14 @@ from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 _PRICE, _LEVELS = 1000, 20
 #: What each account has at the start.
 _OPEN_ORDERS, _FILLS = 10, 20
-#: All bots come from one address, and none of them is to be slowed down.
-_NO_LIMITS = ("--max-client-weight=0", "--max-requests=8192", "--max-client-connections=1000")
+#: Hundreds of bots come from one address, and none of them is to be slowed down.
+_MANY_CLIENTS = ("--max-requests=8192", "--max-client-connections=1000")
+#: What `up` gives its gateway, but for the limits of the order rate.
+_STRICT = "[venue]\nstrict = { orders_per_10s = 0, orders_per_day = 0 }\n"
+_ASSETS = ("COIN", "USD")
+#: No bot has this account.
+_FEE_ACCOUNT = 1000
+_NODES_CPU = "nodes' CPU per order, \N{MICRO SIGN}s"
 #: How long the streams may take for their last events.
 _DRAIN_S = 20
 _ORDER_ID = re.compile(rb'"orderId":(\d+)')
@@ -100,49 +108,90 @@ def _key_of(account: int) -> dict[str, int | str]:
     return {"key": f"key-{account}", "secret": f"secret-{account}", "account": account}
 
 
-def _in_turn(bot: Bot) -> Caller:
-    steps = cycle((bot.book, bot.quote, bot.replace, bot.status, bot.cancel, bot.trade, bot.open_orders, bot.account))
+def _in_turn(*steps: Caller) -> Caller:
+    endless = cycle(steps)
 
     def call(number: int) -> Awaitable[None]:
-        return next(steps)(number)
+        return next(endless)(number)
 
     return call
 
 
-async def _mixed(plan: Plan, bots: list[Bot]) -> Figures:
-    """The figures of bots that make all requests in turn.  Streams that lose events or fall far behind are an error."""
+def _everything(bot: Bot) -> Caller:
+    return _in_turn(bot.book, bot.quote, bot.replace, bot.status, bot.cancel, bot.trade, bot.open_orders, bot.account)
+
+
+def _reads(bot: Bot) -> Caller:
+    return _in_turn(bot.book, bot.status, bot.open_orders, bot.account)
+
+
+async def _with_streams(plan: Plan, bots: list[Bot], loads: dict[str, list[Caller]]) -> dict[str, Figures]:
+    """The figures of each load, while the bots follow their streams.  Streams that lose events or lag are an error."""
     streams = [await bot.follow() for bot in bots]
-    figures = await closed_loop(plan, [*map(_in_turn, bots)], "requests")
-    async with asyncio.timeout(_DRAIN_S):
-        for bot, (own, market) in zip(bots, streams, strict=True):
-            while own.count < bot.accepted or (bot.accepted and not market.count):  # noqa: ASYNC110 - after the load
-                await asyncio.sleep(0.01)
-            own.close()
-            market.close()
-    return figures
+    rows = {}
+    for row, callers in loads.items():
+        rows[row] = await closed_loop(plan, callers, "requests")
+        async with asyncio.timeout(_DRAIN_S):
+            for bot, (own, market) in zip(bots, streams, strict=True):
+                while own.count < bot.accepted or (bot.accepted and not market.count):  # noqa: ASYNC110 - after the load
+                    await asyncio.sleep(0.01)
+    return rows
+
+
+async def _trading(plan: Plan, cluster: LocalCluster, bots: list[Bot]) -> Figures:
+    """The figures of bots that only trade.  The CPU time is that of all nodes together."""
+    began_s = cpu_s(node.pid for node in cluster.nodes)
+    earlier_orders = sum(bot.accepted for bot in bots)
+    figures = await closed_loop(plan, [bot.trade for bot in bots], "requests")
+    spent_s = cpu_s(node.pid for node in cluster.nodes) - began_s
+    orders = sum(bot.accepted for bot in bots) - earlier_orders
+    return figures | {_NODES_CPU: 1e6 * spent_s / orders}
+
+
+@dataclass(frozen=True)
+class BotVenue:
+    """The nodes of a release, with a market that settles funds."""
+
+    cluster: LocalCluster
+    client: ExchangeClient
+    release: Release
+
+    @asynccontextmanager
+    async def bots(self, count: int, *, first_account: int = 1, is_strict: bool = False) -> AsyncIterator[list[Bot]]:
+        """So many bots at a new gateway, whose accounts have funds, open orders and fills."""
+        accounts = range(first_account, first_account + count)
+        with work_directory(None) as directory:
+            keys = directory / "keys.json"
+            keys.touch(0o600)
+            keys.write_text(json.dumps([*map(_key_of, accounts)]))
+            options = [f"--keys={keys}", "--max-client-weight=0"]
+            if is_strict:
+                venue_file = directory / "venue.toml"
+                venue_file.write_text(_STRICT)
+                options.append(f"--strict={venue_file}")
+            else:
+                options += _MANY_CLIENTS
+            with running_gateway(self.cluster, self.release, "web", *options) as gateway:
+                deposits = (fundings.deposit(each, asset, "1000000000") for each in accounts for asset in _ASSETS)
+                await self.client.fund(deposits)
+                orders = await asyncio.gather(*(_open_account(self.client, account) for account in accounts))
+                yield [
+                    Bot(gateway, account, await gateway.connect(Requests), order)
+                    for account, order in zip(accounts, orders, strict=True)
+                ]
 
 
 @asynccontextmanager
-async def funded_bots(count: int, backend: ClusterEngine = ClusterEngine.MATCHENGINE) -> AsyncIterator[list[Bot]]:
-    """So many bots at a new gateway, whose accounts have funds, open orders and fills."""
-    accounts = range(1, count + 1)
-    with work_directory(None) as directory:
-        keys = directory / "keys.json"
-        keys.touch(0o600)
-        keys.write_text(json.dumps([*map(_key_of, accounts)]))
-        async with running_gateway("web", f"--keys={keys}", *_NO_LIMITS, backend=backend) as gateway:
-            await _fund(gateway.client, accounts)
-            orders = await asyncio.gather(*(_open_account(gateway.client, account) for account in accounts))
-            yield [Bot(gateway, each, await gateway.connect(Requests), orders[each - 1]) for each in accounts]
-
-
-async def _fund(client: ExchangeClient, accounts: range) -> None:
-    assets = ("COIN", "USD")
-    for asset in assets:
-        await client.add_asset(asset, 8)
-    await client.set_assets(SYMBOL, *assets, fee_account=accounts.stop, max_fee=1000)
-    await client.set_rules(SYMBOL, maker_fee=1000, taker_fee=1000)
-    await client.fund(fundings.deposit(account, asset, "1000000000") for account in accounts for asset in assets)
+async def running_venue(
+    backend: ClusterEngine = ClusterEngine.MATCHENGINE, release: Release = THIS
+) -> AsyncIterator[BotVenue]:
+    """Three new nodes; everything is gone afterwards."""
+    async with running_cluster(backend, release=release) as (cluster, client):
+        for asset in _ASSETS:
+            await client.add_asset(asset, 8)
+        await client.set_assets(SYMBOL, *_ASSETS, fee_account=_FEE_ACCOUNT, max_fee=1000)
+        await client.set_rules(SYMBOL, maker_fee=1000, taker_fee=1000)
+        yield BotVenue(cluster, client, release)
 
 
 async def _open_account(client: ExchangeClient, account: int) -> int:
@@ -157,14 +206,30 @@ async def _open_account(client: ExchangeClient, account: int) -> int:
     return (await client.send(commands))[-1].order_id
 
 
+async def _loads(plan: Plan, release: Release) -> dict[str, Figures]:
+    async with running_venue(release=release) as venue:
+        async with venue.bots(30, is_strict=True) as bots:
+            loads = {
+                "30 bots": [*map(_everything, bots)],
+                "30 bots, orders that trade": [bot.trade for bot in bots],
+                "30 bots, place then cancel": [_in_turn(bot.quote, bot.cancel) for bot in bots],
+            }
+            rows = await _with_streams(plan, bots, loads)
+        async with venue.bots(300, first_account=31) as bots:
+            rows["not strict: 30 bots, reads"] = await closed_loop(plan, [*map(_reads, bots[:30])], "requests")
+            rows["not strict: 1 bot, orders that trade"] = await closed_loop(plan, [bots[0].trade], "requests")
+            for count in (30, 300):
+                rows[f"not strict: {count} bots, orders that trade"] = await _trading(plan, venue.cluster, bots[:count])
+    return rows
+
+
 async def requests(plan: Plan) -> Rows:
-    """Bots that quote, replace, trade and poll with their streams, and bots that only trade."""
-    async with funded_bots(30) as bots:
-        yield "1 bot", await _mixed(plan, bots[:1])
-        yield "30 bots", await _mixed(plan, bots)
-        yield "30 bots, only orders", await closed_loop(plan, [bot.trade for bot in bots], "requests")
+    """Bots with their streams at a strict gateway, and bots without streams at one that is not strict."""
+    for row in (await compared_rows(plan, partial(_loads, plan))).items():
+        yield row
+    name = "30 bots, HashiCorp backend"
     result = NEEDS_GO
     if has_go_programs():
-        async with funded_bots(30, ClusterEngine.HASHICORP) as bots:
-            result = await _mixed(plan, bots)
-    yield "30 bots, HashiCorp backend", result
+        async with running_venue(ClusterEngine.HASHICORP) as venue, venue.bots(30, is_strict=True) as bots:
+            result = (await _with_streams(plan, bots, {name: [*map(_everything, bots)]}))[name]
+    yield name, result

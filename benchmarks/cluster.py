@@ -15,10 +15,12 @@ from pathlib import Path
 from subprocess import PIPE, Popen
 from typing import TypeVar
 
+import psutil
+
 from benchmarks.deep_flow import deep_flow
 from benchmarks.flow import DEEP, ROOT, SYMBOL, Flow, settings
 from benchmarks.loops import elapsed_ms
-from benchmarks.pages import Figures, Result
+from benchmarks.pages import Figures, Result, of_release
 from benchmarks.releases import THIS, Release
 from matchengine.cluster.directories import work_directory
 from matchengine.cluster.local import ClusterEngine, LocalCluster, engine_of
@@ -69,13 +71,20 @@ class Plan:
 
 
 async def compared(plan: Plan, measure: Callable[[Release], Awaitable[Figures]]) -> Figures:
-    """The figures of this version, and the rate of the earlier release if there is one.  The rate comes first."""
+    """Like :func:`compared_rows`, for one row."""
+
+    async def one_row(release: Release) -> dict[str, Figures]:
+        return {"": await measure(release)}
+
+    return (await compared_rows(plan, one_row))[""]
+
+
+async def compared_rows(plan: Plan, measure: Callable[[Release], Awaitable[dict[str, Figures]]]) -> dict[str, Figures]:
+    """The figures of this version by row, with those of the earlier release if there is one."""
     if plan.beside is None:
         return await measure(THIS)
-    figures = {release: await measure(release) for release in plan.in_turn((THIS, plan.beside))}
-    unit, rate = next(iter(figures[THIS].items()))
-    name, earlier_rate = plan.beside.name, figures[plan.beside][unit]
-    return figures[THIS] | {f"{name}, {unit}": earlier_rate, f"% of {name}": 100 * rate / earlier_rate}
+    rows = {release: await measure(release) for release in plan.in_turn((THIS, plan.beside))}
+    return {row: rows[THIS][row] | of_release(plan.beside.name, theirs) for row, theirs in rows[plan.beside].items()}
 
 
 @contextmanager
@@ -84,6 +93,12 @@ def quiet_directory() -> Iterator[Path]:
     os.sync()
     with work_directory(None) as directory:
         yield directory
+
+
+def cpu_s(pids: Iterable[int]) -> float:
+    """The CPU time that these processes have used so far."""
+    times = [psutil.Process(pid).cpu_times() for pid in pids]
+    return sum(each.user + each.system for each in times)
 
 
 def has_go_programs() -> bool:

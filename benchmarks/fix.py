@@ -12,10 +12,12 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial
 
-from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, compared_rows, has_go_programs, running_cluster
 from benchmarks.flow import SYMBOL
 from benchmarks.gateways import running_gateway
 from benchmarks.loops import Caller, closed_loop
+from benchmarks.pages import Figures
+from benchmarks.releases import THIS, Release
 from matchengine.cluster.local import ClusterEngine
 from matchengine.gateways.fix.codec import frame, pack
 from matchengine.gateways.fix.times import format_time
@@ -59,22 +61,32 @@ class _Session(asyncio.Protocol):
 
 
 @asynccontextmanager
-async def sessions(count: int, backend: ClusterEngine = ClusterEngine.MATCHENGINE) -> AsyncIterator[list[Caller]]:
-    """A caller for each session of a new gateway.  A caller can have several orders in flight."""
+async def sessions(
+    count: int, backend: ClusterEngine = ClusterEngine.MATCHENGINE, release: Release = THIS
+) -> AsyncIterator[list[Caller]]:
+    """A caller for each session of a new gateway and new nodes.  A caller can have several orders in flight."""
     accounts = range(1, count + 1)
     options = (f"--session=S{account}={account}" for account in accounts)
-    async with running_gateway("fix", *options, backend=backend) as gateway:
-        connected = [await gateway.connect(partial(_Session, f"S{account}")) for account in accounts]
-        await asyncio.gather(*(session.logged_on.wait() for session in connected))
-        yield [session.order for session in connected]
+    async with running_cluster(backend, release=release) as (cluster, _):
+        with running_gateway(cluster, release, "fix", *options) as gateway:
+            connected = [await gateway.connect(partial(_Session, f"S{account}")) for account in accounts]
+            await asyncio.gather(*(session.logged_on.wait() for session in connected))
+            yield [session.order for session in connected]
+
+
+async def _loads(plan: Plan, release: Release) -> dict[str, Figures]:
+    async with sessions(100, release=release) as callers:
+        return {
+            "1 session, 1 order in flight": await closed_loop(plan, callers[:1]),
+            "100 sessions, 1 order in flight each": await closed_loop(plan, callers),
+            "100 sessions, 32 orders in flight each": await closed_loop(plan, callers * 32),
+        }
 
 
 async def orders(plan: Plan) -> Rows:
     """From a NewOrderSingle to its first ExecutionReport."""
-    async with sessions(100) as callers:
-        yield "1 session, 1 order in flight", await closed_loop(plan, callers[:1])
-        yield "100 sessions, 1 order in flight each", await closed_loop(plan, callers)
-        yield "100 sessions, 32 orders in flight each", await closed_loop(plan, callers * 32)
+    for row in (await compared_rows(plan, partial(_loads, plan))).items():
+        yield row
     result = NEEDS_GO
     if has_go_programs():
         async with sessions(100, ClusterEngine.HASHICORP) as callers:

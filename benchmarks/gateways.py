@@ -1,28 +1,26 @@
-"""A gateway in front of three new nodes."""
+"""A gateway in front of a cluster."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TypeVar
 
-from benchmarks.cluster import running_cluster
-from matchengine.cluster.local import ClusterEngine
+from benchmarks.releases import Release
+from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import PROGRAM, ChildProcess, free_addresses
-from matchengine.venue.client.exchange import ExchangeClient
 
 P = TypeVar("P", bound=asyncio.Protocol)
 
 
 @dataclass
 class Gateway:
-    """``client`` is connected to the gateway's nodes."""
+    """Its process, and the connections that were made to it."""
 
     process: ChildProcess
     address: str
-    client: ExchangeClient
     transports: list[asyncio.Transport] = field(default_factory=list)
 
     async def connect(self, protocol: Callable[[], P]) -> P:
@@ -38,19 +36,18 @@ class Gateway:
         raise RuntimeError(f"the gateway has ended: {self.process.last_words()}")
 
 
-@asynccontextmanager
-async def running_gateway(*arguments: str, backend: ClusterEngine) -> AsyncIterator[Gateway]:
-    """The command with these arguments; everything is gone afterwards."""
+@contextmanager
+def running_gateway(cluster: LocalCluster, release: Release, *arguments: str) -> Iterator[Gateway]:
+    """The command of this release with these arguments; it ends with the block."""
     (address,) = free_addresses(1)
-    async with running_cluster(backend) as (cluster, client):
-        options = ("--listen", address, "--addresses", ",".join(cluster.addresses))
-        command = [*PROGRAM, *arguments, *options]
-        process = ChildProcess("gateway", command, cluster.nodes[0].log.with_name("gateway.log"))
-        gateway = Gateway(process, address, client)
-        process.start()
-        try:
-            yield gateway
-        finally:
-            process.kill()
-            for transport in gateway.transports:
-                transport.close()
+    _, *program = PROGRAM
+    command = release.python(*program, *arguments, "--listen", address, "--addresses", ",".join(cluster.addresses))
+    process = ChildProcess("gateway", command, cluster.nodes[0].log.with_name("gateway.log"))
+    gateway = Gateway(process, address)
+    process.start()
+    try:
+        yield gateway
+    finally:
+        process.kill()
+        for transport in gateway.transports:
+            transport.close()

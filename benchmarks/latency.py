@@ -20,7 +20,7 @@ _LOADS = (10, 30, 55, 80, 150)
 
 @asynccontextmanager
 async def _rest() -> AsyncIterator[list[Caller]]:
-    async with bots.funded_bots(_CONNECTIONS) as funded:
+    async with bots.running_venue() as venue, venue.bots(_CONNECTIONS) as funded:
         yield [bot.trade for bot in funded]
 
 

@@ -16,6 +16,8 @@ Figures = dict[str, float]
 Result = Figures | str
 Samples = dict[str, list[Result]]
 OFFERED, MEDIAN, P99 = "offered, orders/s", "median, ms", "p99, ms"
+#: In a column of an earlier release, this stands between the unit and the release.
+_AT = " @ "
 
 #: The rows of the README: their words, the part with the figures, and its rows for the two backends.
 HEADLINES = {
@@ -39,17 +41,26 @@ HEADLINES = {
 }
 
 
-def rounded(figure: float) -> str:
-    """The figure with two significant digits: runs differ by more than that."""
-    figure = float(f"{figure:.2g}")
-    decimals = 1 - math.floor(math.log10(figure)) if figure else 0
+def of_release(name: str, figures: Figures) -> Figures:
+    """The figures of an earlier release that are compared with ours.  In a closed loop, latency follows the rate."""
+    return {f"{unit}{_AT}{name}": figure for unit, figure in figures.items() if unit not in (MEDIAN, P99)}
+
+
+def rounded(figure: float, digits: int = 2) -> str:
+    """The figure with so many significant digits.  Runs differ by more than the second."""
+    figure = float(f"{figure:.{digits}g}")
+    decimals = digits - 1 - math.floor(math.log10(figure)) if figure else 0
     return f"{figure:,.{max(decimals, 0)}f}"
 
 
 def table(samples: Samples) -> str:
-    """The median of each figure, with the lowest and the highest sample unless they are equal."""
+    """The median of each figure, with the lowest and the highest sample unless they are equal.
+
+    The figures of an earlier release follow in a second table.
+    """
     measured = [row[0] for row in samples.values() if not isinstance(row[0], str)]
-    columns = list(dict.fromkeys(column for figures in measured for column in figures)) or ["result"]
+    ours = (column for figures in measured for column in figures if _AT not in column)
+    columns = list(dict.fromkeys(ours)) or ["result"]
     lines = [["", *columns], ["---"] * (1 + len(columns))]
     for name, row in samples.items():
         if not isinstance(row[0], str):
@@ -57,7 +68,25 @@ def table(samples: Samples) -> str:
         else:
             cells = [f"not run: {row[0]}", *[""] * (len(columns) - 1)]
         lines.append([name, *cells])
-    return _markdown(lines)
+    return f"{_markdown(lines)}\n\n{_comparison(samples)}".rstrip()
+
+
+def _comparison(samples: Samples) -> str:
+    """Both medians and their ratio, with enough digits that a reader who divides them gets the same."""
+    lines = []
+    release = ""
+    for name, row in samples.items():
+        if isinstance(row[0], str):
+            continue
+        for column in (each for each in row[0] if _AT in each):
+            unit, _, release = column.partition(_AT)
+            ours = median(figures[unit] for figures in row)
+            theirs = median(figures[column] for figures in row)
+            ratios = [figures[unit] / figures[column] for figures in row]
+            spread = f"{min(ratios):.2f}\N{EN DASH}{max(ratios):.2f}"
+            lines.append([name, unit, rounded(ours, 3), rounded(theirs, 3), f"{ours / theirs:.2f}", spread])
+    head = [f"beside {release}", "figure", "this version", release, "ratio", "in single rounds"]
+    return _markdown([head, ["---"] * len(head), *lines]) if lines else ""
 
 
 def _cell(samples: list[float]) -> str:

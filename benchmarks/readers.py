@@ -7,10 +7,8 @@ import time
 from collections.abc import Awaitable, Callable
 from itertools import cycle
 
-import psutil
-
 from benchmarks import flow
-from benchmarks.cluster import Plan, Rows, batch_client, program, running_cluster, submit_all
+from benchmarks.cluster import Plan, Rows, batch_client, cpu_s, program, running_cluster, submit_all
 from benchmarks.flow import BATCH, VENUE
 from benchmarks.pages import Figures
 from matchengine.cluster.local import STEP_S, LocalCluster
@@ -22,11 +20,6 @@ _NONVOTERS = {"no non-voter": 0, "1 non-voter": 1}
 _BATCHES = 15
 _READERS = 30
 _ATTEMPTS = 10
-
-
-def _cpu_s(pids: list[int]) -> float:
-    times = [psutil.Process(pid).cpu_times() for pid in pids]
-    return sum(each.user + each.system for each in times)
 
 
 async def _status(cluster: LocalCluster, node: NodeProcess) -> StatusResponse:
@@ -48,9 +41,9 @@ async def _leader_us(plan: Plan, cluster: LocalCluster, act: Callable[[], Awaita
         await _paced(act, rate, plan.warm_up_s)
         leader = await cluster.leader()
         pids, term = leader.family(), (await _status(cluster, leader)).term
-        began_s = _cpu_s(pids)
+        began_s = cpu_s(pids)
         times = await _paced(act, rate, plan.seconds)
-        took_s = _cpu_s(pids) - began_s
+        took_s = cpu_s(pids) - began_s
         if (await _status(cluster, leader)).term == term:
             return 1e6 * took_s / times
     raise RuntimeError(f"each of {_ATTEMPTS} runs had an election; the machine is too busy")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 from dataclasses import dataclass
@@ -34,7 +35,13 @@ def earlier_release(source: str) -> Release:
     interpreter = directory / ".venv" / "bin" / "python"
     if not interpreter.exists():
         raise ValueError(f"{source} has no .venv; run make venv in it")
-    return Release(directory.name, directory, str(interpreter))
+    return Release(_version_of(directory.name), directory, str(interpreter))
+
+
+def _version_of(name: str) -> str:
+    """The version of a released commit, and otherwise the name itself.  Early releases misreport their own."""
+    row = re.search(rf"^\| ([\d.]+) \| `{re.escape(name)}` \|", (ROOT / "docs/releases.md").read_text(), re.MULTILINE)
+    return row[1] if row else name
 
 
 def _built(commit: str) -> Release:

@@ -93,6 +93,3 @@ class Stream(asyncio.Protocol):
         # One text frame with a length of 16 bits.  Its mask of zeros leaves the text as it is.
         self._transport.write(struct.pack("!BBH4x", 0x81, 0x80 | 126, len(text)) + text)
         await self.expect(success)
-
-    def close(self) -> None:
-        self._transport.close()

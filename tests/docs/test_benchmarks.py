@@ -67,7 +67,7 @@ async def test_releases_swap_their_order_from_round_to_round():
     plan = cluster.Plan(flow.generated_flow(0), replace(releases.THIS, name="old"))
     for number in (1, 2):
         figures = await cluster.compared(replace(plan, round=number), measure)
-        assert figures == {"orders/s": 30, "old, orders/s": 20, "% of old": 150}
+        assert figures == {"orders/s": 30} | pages.of_release("old", {"orders/s": 20})
     assert order == ["matchengine", "old", "old", "matchengine"]
 
 
@@ -96,6 +96,28 @@ def test_a_table_has_two_digits_and_ranges_and_says_what_was_not_run():
         "| some | 5.0 |  |",
         "| theirs | not run: needs Go |  |",
     ]
+
+
+def test_a_ratio_is_that_of_the_two_medians_beside_it():
+    """The median of these rounds' own ratios is 1.5."""
+    rounds = [
+        {"orders/s": ours, pages.P99: 1} | pages.of_release("0.4.0", {"orders/s": theirs, pages.P99: 2})
+        for ours, theirs in ((1449, 966), (3000, 1451), (1000, 2000))
+    ]
+    own, comparison = pages.table({"bots": rounds, "others": ["needs Go"]}).split("\n\n")
+    assert "0.4.0" not in own
+    assert comparison.replace("\N{EN DASH}", "-").splitlines()[::2] == [
+        "| beside 0.4.0 | figure | this version | 0.4.0 | ratio | in single rounds |",
+        "| bots | orders/s | 1,450 | 1,450 | 1.00 | 0.50-2.07 |",
+    ]
+
+
+@pytest.mark.parametrize(("directory", "name"), [("263a4f69", "0.3.0"), ("b9d11634", "0.4.0"), ("other", "other")])
+def test_a_release_is_named_by_its_version(tmp_path, directory, name):
+    interpreter = tmp_path / directory / ".venv" / "bin" / "python"
+    interpreter.parent.mkdir(parents=True)
+    interpreter.touch()
+    assert releases.earlier_release(str(tmp_path / directory)).name == name
 
 
 def test_pages_are_written_together_or_not_at_all(tmp_path):
@@ -226,7 +248,7 @@ def test_the_parts_run():
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0 and "FAILED" not in done.stderr, done.stderr
     assert re.findall(r"^(\w+)\n\| ", done.stdout, re.MULTILINE) == parts
-    assert done.stdout.count(f"| % of {ROOT.name} |") == 2
+    assert done.stdout.count(f"| beside {ROOT.name} |") == 4
     for _, (row, _) in pages.HEADLINES.values():
         assert re.search(rf"^\| {row} \| [1-9]", done.stdout, re.MULTILINE)
     assert "<svg" in (ROOT / re.search(r"^drew (.*)", done.stderr, re.MULTILINE)[1]).read_text()
