@@ -221,10 +221,7 @@ def translate(row: AnyReport, report: ReportRecord, instrument: Instrument | Non
             row.trade_id, row.last_px, row.last_qty = 0, "", ""
     if isinstance(report, FullReport):
         _add_state(row, report)
-        if (held := report.balance) is not None:
-            row.balances.append(wire_balance(report.account, asset(held.asset), held.free, held.locked))
-        if (paid := report.settlement) is not None:
-            row.balances.append(wire_balance(report.account, asset(paid.received_asset), paid.free, paid.locked))
+        _add_balances(row, report, asset)
         if instrument is not None:
             _add_order(row, report, instrument)
             add_fee(row, report, instrument, asset)
@@ -284,6 +281,13 @@ def add_fee(row: AnyReport, fill: FullReport, instrument: Instrument, asset: _Fi
         row.fee, row.fee_asset = format_units(fill.settlement.fee, charged.decimals), charged.symbol
     elif fill.fee is not None:
         row.fee = format_fee(instrument, -fill.exact_fee if fill.exec_type == ExecType.TRADE_CANCEL else fill.exact_fee)
+
+
+def _add_balances(row: AnyReport, report: FullReport, asset: _FindAsset) -> None:
+    if (held := report.balance) is not None:
+        row.balances.append(wire_balance(report.account, asset(held.asset), held.free, held.locked))
+    if (settled := report.settlement) is not None:
+        row.balances.append(wire_balance(report.account, asset(settled.received_asset), settled.free, settled.locked))
 
 
 def wire_balance(account: int, asset: NamedAsset, free: int, locked: int) -> pb.Balance:
