@@ -13,11 +13,12 @@ from decimal import Decimal
 
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, TopicPartition, admin
-from exchange_under_test import TIMEOUT_S, Exchange
+from exchange_under_test import COMMAND, ENVIRONMENT, TIMEOUT_S, Exchange
 from tests.docs.page_blocks import ROOT, run_by
 from tests.export.exported_exchange import NODE, load, lose_journal, must, restore_backup, started, trade
 
 import matchengine
+from command_line import Finished
 from java_libraries import command_of, libraries
 from kafka_broker import KAFKA
 from matchengine import BUY, SELL
@@ -57,6 +58,32 @@ confluent_kafka.Producer = Producer
 from matchengine.cli.main import main
 sys.exit(main(sys.argv[1:]))
 """
+#: The exporter, for which a compacted topic of trades appears just when it creates the topic of its first argument.
+OVERTAKEN = """
+import sys
+from matchengine.cli.main import main
+from matchengine.export.kafka_connection import KafkaConnection
+
+create = KafkaConnection.create
+
+async def overtaken(connection, topic, *arguments):
+    prefix, kind = topic.split(".")
+    if kind == sys.argv[1]:
+        await create(connection, f"{prefix}.trades", 1, {"cleanup.policy": "compact"})
+    if kind != "trades":
+        await create(connection, topic, *arguments)
+
+KafkaConnection.create = overtaken
+sys.exit(main(sys.argv[2:]))
+"""
+
+
+def run_apart(exchange, line, program=COMMAND):
+    """Run a command in a process of its own, so that a hang or a crash in librdkafka fails only one test."""
+    command = [*program, *line.split(), "--addresses", exchange.address]
+    environment = os.environ | {"PYTHONPATH": ENVIRONMENT["PYTHONPATH"]}
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    return Finished(done.returncode, done.stdout, done.stderr)
 
 
 @pytest.fixture(scope="module")
@@ -93,8 +120,8 @@ class Topics:
         self.client = {"bootstrap.servers": broker.address, "log_level": 0, "reconnect.backoff.max.ms": 200}
         self.command = f"export kafka {broker.address} --prefix {prefix} --json"
 
-    def export(self, exchange, options=""):
-        return exchange.call(f"{self.command} --once --timeout {TIMEOUT_S} {options}")
+    def export(self, exchange, options="", **more):
+        return run_apart(exchange, f"{self.command} --once --timeout {TIMEOUT_S} {options}", **more)
 
     def start(self, exchange, options="", **more):
         line = f"{self.command} --addresses {exchange.address} {options}"
@@ -115,10 +142,21 @@ class Topics:
         for answer in getattr(client, call)([*items]).values():
             answer.result()
 
+    def create(self, kind, settings=None):
+        self.administer("create_topics", admin.NewTopic(f"{self.prefix}.{kind}", config=settings or {}))
+        self._until_shown(kind, exists=True)
+
     def delete(self, kind):
-        topic, client = f"{self.prefix}.{kind}", admin.AdminClient(self.client)
-        self.administer("delete_topics", topic)
-        while topic in client.list_topics(timeout=TIMEOUT_S).topics:
+        self.administer("delete_topics", f"{self.prefix}.{kind}")
+        self._until_shown(kind, exists=False)
+
+    def _until_shown(self, kind, *, exists):
+        """The controller confirms a change before the broker knows of it."""
+        topic = f"{self.prefix}.{kind}"
+        client = admin.AdminClient(self.client)
+        deadline = time.monotonic() + TIMEOUT_S
+        while (topic in client.list_topics(timeout=TIMEOUT_S).topics) != exists:
+            assert time.monotonic() < deadline, f"the broker does not show the change of {topic}"
             time.sleep(0.05)
 
     def read(self, kind, isolation="read_committed"):
@@ -223,7 +261,7 @@ async def test_the_records_have_exact_values_in_the_fields_of_the_manual(market)
 def test_the_manual_shows_a_consumer(market, broker):
     command, program, *_ = run_by(__file__, "docs/kafka.md")
     here = {"localhost:9092": broker.address}
-    must(market.call(command.changed(here).text.removeprefix("matchengine ")))
+    must(run_apart(market, command.changed(here).text.removeprefix("matchengine ")))
     shown = subprocess.check_output([sys.executable, "-c", program.changed(here).text], text=True, timeout=TIMEOUT_S)
     assert shown == "trade COIN/USD 2 at 100.00\n"
 
@@ -238,7 +276,7 @@ def test_tls_sasl_and_the_rights_of_the_manual(market, broker, topics, tmp_path,
 
     def export(password):
         monkeypatch.setenv("MATCHENGINE_KAFKA_PASSWORD", password)
-        done = market.call(f"export kafka {broker.guarded} --prefix {topics.prefix} --properties {file} --once")
+        done = run_apart(market, f"export kafka {broker.guarded} --prefix {topics.prefix} --properties {file} --once")
         assert SECRET not in done.out + done.err
         return done
 
@@ -345,7 +383,7 @@ def test_a_topic_that_was_replaced_is_filled_again_unless_it_has_records(market,
     assert "retention" not in must(topics.export(market)).err, "the exporter's own topics keep all events"
     for has_record in (True, False):
         topics.delete("trades")
-        topics.administer("create_topics", admin.NewTopic(name))
+        topics.create("trades")
         if has_record:
             with Producer(topics.client) as producer:
                 producer.produce(name, "{}", "ACME")
@@ -364,9 +402,15 @@ def test_a_topic_that_was_replaced_is_filled_again_unless_it_has_records(market,
     ],
 )
 def test_an_unfit_topic_is_refused(market, topics, kind, settings, said):
-    topics.administer("create_topics", admin.NewTopic(f"{topics.prefix}.{kind}", config=settings))
-    done = market.call(topics.command)
+    topics.create(kind, settings)
+    done = run_apart(market, topics.command)
     assert done.code == 3 and said in done.err, done.err
+
+
+@pytest.mark.parametrize("moment", ["position", "trades"])
+def test_an_unfit_topic_is_refused_also_if_it_appears_after_the_start(market, topics, moment):
+    done = topics.export(market, program=[sys.executable, "-c", OVERTAKEN, moment])
+    assert done.code == 3 and f"{topics.prefix}.trades has cleanup.policy=compact" in done.err, done.err
 
 
 def test_the_position_is_found_far_back_and_never_guessed(market, topics):

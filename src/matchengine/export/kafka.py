@@ -58,8 +58,8 @@ class KafkaTarget(ExportTarget):
             raise ValueError(f"--properties: {error}") from None
         try:
             with closing(connection):
-                topics = KafkaTopics(connection, self._prefix, self._claim)
-                await topics.open(self._on_notice)
+                topics = KafkaTopics(connection, self._prefix, self._claim, self._on_notice)
+                await topics.open()
                 self._has_connected = True
                 yield topics
         except KafkaException as error:

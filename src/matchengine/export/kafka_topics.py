@@ -4,7 +4,7 @@ Rules of this file.  Every change is one transaction that ends with the position
 topic, because the offsets of a consumer group expire.  Before its first change, a connection fences all earlier ones,
 commits a claim and reads the position again, because only the last position before the claim is final.  Until then an
 exporter disturbs no other, so it can be refused without harm.  The position has the id of each topic, and counts only
-for the topic with that id.
+for the topic with that id.  A topic may appear at any moment, so its settings are checked when its id is first seen.
 """
 
 from __future__ import annotations
@@ -60,9 +60,14 @@ def position_topic(prefix: str) -> str:
 
 
 class KafkaTopics(ExportWriter):
-    """The topics with this ``prefix``.  Methods raise KafkaException."""
+    """The topics with this ``prefix``.  Methods raise KafkaException, and DataDirError for an unfit topic.
 
-    def __init__(self, connection: KafkaConnection, prefix: str, claim: ExporterClaim) -> None:
+    ``on_notice`` is told of each topic that will delete its events.
+    """
+
+    def __init__(
+        self, connection: KafkaConnection, prefix: str, claim: ExporterClaim, on_notice: Callable[[str], None]
+    ) -> None:
         self.position = ExportPosition()
         self.generation = 1
         self.refills = {}
@@ -70,6 +75,7 @@ class KafkaTopics(ExportWriter):
         self._topics = {kind: f"{prefix}.{kind}" for kind in KEYS}
         self._positions = position_topic(prefix)
         self._claim = claim
+        self._on_notice = on_notice
         self._has_taken_over = False
         #: The position as it was read, and the ids of the topics that existed then.
         self._stored: bytes | None = None
@@ -77,17 +83,21 @@ class KafkaTopics(ExportWriter):
         #: Whether a topic is missing, or its id is not in the position yet.
         self._has_new_topics = False
 
-    async def open(self, on_notice: Callable[[str], None]) -> None:
+    async def open(self) -> None:
         """Read the position, or begin an export.
 
         RefusedError if another exporter has taken the topics from this one, DataDirError if they are unfit.
         """
-        await self._check_topics(on_notice)
+        has_positions = bool(await self._connection.partitions(self._positions))
+        # Before any change, so that a refusal does no harm.
+        await self._learn_topics()
+        if not has_positions:
+            await self._connection.create(self._positions, 1, {"cleanup.policy": "compact"})
         if self._claim.offset is None:
             self._stored = await self._position_before(await self._connection.end_offset(self._positions))
         if self._stored is None:
             self._stored = await self._take_over()
-        self._ids = await self._identities()
+        await self._learn_topics()
         if self._stored is not None:
             await self._load(self._decode(self._stored))
             return
@@ -135,21 +145,22 @@ class KafkaTopics(ExportWriter):
 
     # --- the topics ------------------------------------------------------------------------
 
-    async def _check_topics(self, on_notice: Callable[[str], None]) -> None:
-        for topic in self._topics.values():
-            if await self._connection.partitions(topic):
-                settings = await self._require_policy(topic, "delete", "only the last event of each key would stay")
-                limits = [
-                    f"{name}={settings[name]}"
-                    for name, keep in _KEEP_EVENTS.items()
-                    if settings.get(name, keep) != keep
-                ]
-                if limits:
-                    on_notice(f"{topic} has {' and '.join(limits)}, so Kafka deletes older events; -1 keeps them all")
-        if await self._connection.partitions(self._positions):
-            await self._require_policy(self._positions, "compact", "the position would expire")
-        else:
-            await self._connection.create(self._positions, 1, {"cleanup.policy": "compact"})
+    async def _learn_topics(self) -> None:
+        """Note the ids of the topics that exist now, once the new ones among them have proved fit."""
+        ids = await self._identities()
+        for topic, identity in ids.items():
+            if self._ids.get(topic) != identity:
+                await self._check_topic(topic)
+        self._ids = ids
+
+    async def _check_topic(self, topic: str) -> None:
+        if topic == self._positions:
+            await self._require_policy(topic, "compact", "the position would expire")
+            return
+        settings = await self._require_policy(topic, "delete", "only the last event of each key would stay")
+        limits = [f"{name}={settings[name]}" for name, keep in _KEEP_EVENTS.items() if settings.get(name, keep) != keep]
+        if limits:
+            self._on_notice(f"{topic} has {' and '.join(limits)}, so Kafka deletes older events; -1 keeps them all")
 
     async def _require_policy(self, topic: str, policy: str, otherwise: str) -> dict[str, str]:
         """Returns all settings of the topic."""
@@ -166,7 +177,7 @@ class KafkaTopics(ExportWriter):
         for topic in self._topics.values():
             if topic not in self._ids:
                 await self._connection.create(topic, -1, {"cleanup.policy": "delete", **_KEEP_EVENTS})
-        self._ids = await self._identities()
+        await self._learn_topics()
         await self._move(self.position)
 
     async def _load(self, stored: _StoredPosition) -> None:
