@@ -423,6 +423,8 @@ def unpack_listed(answer: bytes) -> tuple[int, int]:
 
 #: Offsets in a command.
 _ACCOUNT, _INVALID = 8, 12
+#: Offsets in a report.
+_REPORT_COMMAND, _REPORT_ACCOUNT = 4, 12
 _WORD: Final = struct.Struct("<I")
 
 
@@ -449,3 +451,13 @@ def mark_not_granted(records: bytearray, start: int, count: int, accounts: Conta
 def exec_types(reports: bytes) -> bytes:
     """The type of each report."""
     return reports[::REPORT_BYTES]
+
+
+def report_commands(reports: memoryview) -> memoryview:
+    """A view of the ``command`` of each report."""
+    return reports.cast("I")[_REPORT_COMMAND // 4 :: REPORT_BYTES // 4]
+
+
+def report_accounts(reports: bytes) -> set[int]:
+    """The accounts that reports are about."""
+    return set(memoryview(reports).cast("I")[_REPORT_ACCOUNT // 4 :: REPORT_BYTES // 4])

@@ -133,6 +133,12 @@ class Grants:
         """Whether the client may act for the account."""
         return not client.startswith(TRADER) or self.covers(_trader(client), account, account)
 
+    def allow_all(self, client: str, accounts: set[int]) -> bool:
+        """Whether the client may act for all of these accounts, of which there is at least one."""
+        if not client.startswith(TRADER) or self.covers(_trader(client), min(accounts), max(accounts)):
+            return True
+        return all(self.allow(client, account) for account in accounts)
+
     def covers(self, trader: str, first: int, last: int) -> bool:
         """Whether the trader may act for all accounts from ``first`` to ``last``."""
         ranges = self._ranges.get(trader, [])

@@ -7,6 +7,7 @@ from typing import Final, final
 
 from matchengine import compat
 from matchengine.errors import NewerVersionError
+from matchengine.exchange import batch_parts
 from matchengine.exchange.grants import first_account
 from matchengine.exchange.layout import VERSION, NewerLayoutError
 from matchengine.exchange.levels import NEWEST_LEVEL
@@ -57,6 +58,14 @@ class ExchangeStateMachine:
     def owner_of(self, command: bytes) -> int | None:
         """See :class:`matchengine.replication.contracts.state_machine.Owning`."""
         return first_account(command)
+
+    def only_parts(self, command: bytes, wanted: Sequence[range]) -> bytes:
+        """See :class:`matchengine.replication.contracts.state_machine.Divisible`."""
+        return batch_parts.only_commands(command, wanted)
+
+    def partial_answers(self, answer: Sequence[bytes], wanted: Sequence[range], max_bytes: int) -> list[bytes | None]:
+        """See :class:`matchengine.replication.contracts.state_machine.Divisible`."""
+        return batch_parts.partial_answers(answer, wanted, max_bytes)
 
     def snapshot(self) -> Iterator[bytes]:
         """See :meth:`MatchingEngine.snapshot`."""

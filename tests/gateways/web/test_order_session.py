@@ -91,7 +91,7 @@ async def test_a_command_that_has_timed_out_stays_queued_only_if_it_has_a_deadli
 )
 async def test_a_refused_cancellation_of_all_orders_tells_why(reports, code):
     async def send(_batch, *_deadlines):
-        return pb.SubmitResponse(reports=reports)
+        return reports
 
     gateway = SimpleNamespace(orders=SimpleNamespace(send=send), note_changes=lambda _reports: None)
     gateway.unfilled, gateway.reader_of = UnfilledOrders(None), lambda _call: None

@@ -30,11 +30,11 @@ def node(monkeypatch):
     """Has the last deadline that the node has seen.  While it ``is_delayed``, commands arrive after their deadlines."""
     state = SimpleNamespace(is_delayed=False, deadline_ns=0)
 
-    def deadline_in_log(_self, deadline_ns):
-        state.deadline_ns = deadline_ns
-        return 1 if state.is_delayed else 2**63 - 1
+    def deadlines_in_log(_self, deadlines_ns):
+        state.deadline_ns = deadlines_ns[-1]
+        return [1 if state.is_delayed else 2**63 - 1] * len(deadlines_ns)
 
-    monkeypatch.setattr(clock._NodeClock, "deadline_in_log", deadline_in_log)
+    monkeypatch.setattr(clock._NodeClock, "deadlines_in_log", deadlines_in_log)
     return state
 
 

@@ -551,7 +551,7 @@ def test_these_logs_meet_every_rule():
     for seed in range(50):
         log = Log(SMALL)
         statuses |= {log.put(envelope).status for envelope in some_log(seed, 1)}
-    assert statuses == set(S) - {S.MALFORMED, S.FORGOTTEN, S.LATE}
+    assert statuses == set(S) - {S.MALFORMED, S.FORGOTTEN, S.LATE, S.KEY_USED}
 
 
 def held(machine: SessionMachine) -> int:

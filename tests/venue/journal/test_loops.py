@@ -84,6 +84,17 @@ def test_sums_of_candles_do_not_overflow():
     assert candle[-4:] == [40 * MAX_INT64, 40 * MAX_INT64**2] * 2
 
 
+@pytest.mark.parametrize("module", [loops, plain_loops])
+def test_short_reports_are_completed_in_their_order_and_keep_their_command(module):
+    records = b"".join(chunk for batch in history(0)[20:32] for chunk in batch.reports)
+    wanted = [record[:4] + b"\7\0\0\0" + record[8:] for record in loops.split(records)[1::3]]
+    short = b"".join(record[:88] for record in wanted)
+    first, count, start = module.completed(records, 0, short[: 2 * 88])
+    assert (first, count) == (b"".join(wanted[:2]), 2)
+    rest = module.completed(records, start, short[2 * 88 :] + short[:88])
+    assert rest == (b"".join(wanted[2:]), len(wanted) - 2, len(records))
+
+
 @pytest.mark.parametrize("seed", [0, *nightly(range(1, 5))])
 def test_changed_bytes_are_read_or_refused_alike(seed):
     chance, batches = random.Random(seed), history(seed)[20:32]
@@ -110,6 +121,9 @@ def test_changed_bytes_are_read_or_refused_alike(seed):
             return found
 
         same(last)
+        same(lambda module, reports=reports: module.instruments_in(reports))
+        short = b"".join(record[:88] for record in chance.sample(loops.split(columns[REPORTS]), 2))
+        same(lambda module, reports=reports, short=short: module.completed(reports, 0, short))
         same(lambda module, reports=reports: (module.last_before(reports, 700), module.split(reports)))
         outcomes.add(same(lambda module, reports=reports, match=match: module.select(reports, match)) is ValueError)
         same(lambda module, books=books, match=match: (module.steps(books, match), module.trades(books, match)))

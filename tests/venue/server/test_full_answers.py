@@ -102,12 +102,12 @@ async def test_a_client_that_does_not_ask_gets_only_fees(venue):
 async def test_a_retry_and_a_repeated_key_get_the_full_reports_of_that_time(venue):
     async with venue() as (buyer, _, channel):
         first = await buyer.execute(KeyedBatch([buy("a")], key := new_key()), inf)
-        assert [(each.sequence, each.cum_notional) for each in first.reports] == [(2, ""), (3, "39.60")]
+        assert [(each.sequence, each.cum_notional) for each in first] == [(2, ""), (3, "39.60")]
         retry = pb.SubmitRequest(session_id=buyer.session.session_id, sequence=1, commands=[buy("a")], full=True)
-        assert (await OrderEntryStub(channel).Submit(retry)).reports == first.reports
+        assert (await OrderEntryStub(channel).Submit(retry)).reports == first
         await buyer.cancel("a")
         for commands in ([buy("a")], []):
-            assert (await buyer.execute(KeyedBatch(commands, key), inf)).reports == first.reports
+            assert await buyer.execute(KeyedBatch(commands, key), inf) == first
 
 
 async def test_a_trader_does_not_get_the_state_of_a_counterparty(venue, make_node, monkeypatch):
@@ -148,7 +148,7 @@ async def test_the_client_completes_new_orders_from_their_commands(venue, monkey
 async def test_the_client_completes_other_reports_from_the_journal(venue):
     async with venue() as (buyer, reader, _):
         await buyer.execute(KeyedBatch([buy("a"), buy("b")], key := new_key()), inf)
-        reports = list((await buyer.execute(KeyedBatch([], key), inf)).reports)
+        reports = list(await buyer.execute(KeyedBatch([], key), inf))
         amended, canceled = await asyncio.gather(buyer.replace("ACME", "a", "9"), buyer.cancel_all())
         assert [each.command for each in canceled] == [0, 0, 0]
         journal = (await reader.past_reports()).reports

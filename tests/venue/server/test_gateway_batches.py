@@ -119,11 +119,11 @@ async def test_an_outdated_batch_leaves_its_key_free(venue):
     async with venue() as (operator, gateway, _):
         await operator.change_instrument("ACME", "0.01")
         first = await gateway.execute(KeyedBatch([order("a", "1.01")], key), inf)
-        assert told(first.reports) == [("a", "1.01")]
+        assert told(first) == [("a", "1.01")]
         await operator.add_instrument("NEW", "1", "1")
         for commands in ([order("a", "1.01")], []):
             again = await gateway.execute(KeyedBatch(commands, key), inf)
-            assert (again.index, told(again.reports)) == (first.index, told(first.reports))
+            assert (again[0].index, told(again)) == (first[0].index, told(first))
 
 
 @pytest.mark.parametrize(("levels", "accounts"), [(Levels(4, 7), [1, 1, 1]), (Levels(5, 8), [1, 0, 2])])
@@ -132,7 +132,7 @@ async def test_a_key_belongs_to_the_account_of_the_first_command(venue, levels, 
     for command, account in zip(commands, (1, 0, 2), strict=True):
         command.account, command.new_order.display_quantity = account, "1"  # its attributes precede it in the batch
     async with venue(levels) as (operator, gateway, _):
-        firsts = [(await gateway.execute(KeyedBatch([command], key), inf)).reports for command in commands]
+        firsts = [await gateway.execute(KeyedBatch([command], key), inf) for command in commands]
         assert [reports[0].account for reports in firsts] == accounts
         assert [(await operator.apply(KeyedBatch([command], key))).reports for command in commands] == firsts
 

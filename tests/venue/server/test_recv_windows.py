@@ -118,8 +118,8 @@ async def test_a_gateway_that_is_wrong_about_the_leaders_clock_loses_no_request(
     async with venue() as address, GatewayClient(address) as gateway:
         own_clock.ahead_s = -10 * WINDOW_S
         batch = KeyedBatch(CANCEL, pb.IdempotencyKey(name=bytes(16), made_time=time.time_ns()))
-        response = await gateway.execute(batch, math.inf, own_clock.read_ns() + WINDOW_S * SECOND)
-    assert [report.reason for report in response.reports] == ["UNKNOWN_ORDER"]
+        reports = await gateway.execute(batch, math.inf, own_clock.read_ns() + WINDOW_S * SECOND)
+    assert [report.reason for report in reports] == ["UNKNOWN_ORDER"]
 
 
 async def test_only_a_read_after_the_window_waits_for_an_order_that_is_not_committed(venue, exchange_node, stamps):

@@ -26,7 +26,7 @@ from matchengine.venue.client.exchange import KeyedBatch
 from matchengine.venue.client.gateway_client import second_key
 from matchengine.venue.client.order_checks import read_status
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, known_text, read_facts
-from matchengine.venue.typed_records import REJECTIONS
+from matchengine.venue.typed_records import REJECTIONS, AnyReport
 
 logger = logging.getLogger(__name__)
 
@@ -36,20 +36,20 @@ _LATE_S: Final = 1.0
 
 async def first_answer(
     gateway: WebGateway, call: Call, step: str, commands: Sequence[pb.Command]
-) -> Sequence[pb.Report]:
+) -> Sequence[AnyReport]:
     """The reports of the first answer to a step of the call; there are none if that was to no commands."""
     call.parameters.require_all_read()
     key = call.idempotency_key(step)
     # A batch without commands only asks for an earlier answer, so it cannot be late.
     window_end_ns = call.window_end_ns if commands else 0
-    reports = (await gateway.orders.send(KeyedBatch(commands, key), call.deadline_s, window_end_ns)).reports
+    reports = await gateway.orders.send(KeyedBatch(commands, key), call.deadline_s, window_end_ns)
     # The answer to a batch without commands does not say whose it is.
     is_own = any(each.account == call.account for each in reports) if reports else not call.is_name_shared
     if not is_own:
         # An account with the same secret may have used the key first.  The cluster itself tells the two apart only
         # from library level 5 on, and only if both batches have commands.
         second = KeyedBatch(commands, second_key(key, call.account))
-        reports = (await gateway.orders.send(second, call.deadline_s, window_end_ns)).reports
+        reports = await gateway.orders.send(second, call.deadline_s, window_end_ns)
     if commands and not reports and gateway.settings.strict:
         raise rejection("REFUSED_BEFORE", "this request was refused when it first came; sign it with a new timestamp")
     gateway.note_changes(reports)
@@ -70,7 +70,7 @@ async def _level(gateway: WebGateway, call: Call) -> int:
     return gateway.orders.level
 
 
-async def send(gateway: WebGateway, call: Call, step: str, commands: Sequence[pb.Command]) -> Sequence[pb.Report]:
+async def send(gateway: WebGateway, call: Call, step: str, commands: Sequence[pb.Command]) -> Sequence[AnyReport]:
     """The reports of a step whose commands may have conditions."""
     if not commands[0].HasField("conditions"):
         return await first_answer(gateway, call, step, commands)
@@ -78,13 +78,13 @@ async def send(gateway: WebGateway, call: Call, step: str, commands: Sequence[pb
     return await older_levels.execute(commands, await _level(gateway, call), gateway.reader_of(call), sender)
 
 
-async def send_replacement(gateway: WebGateway, call: Call, command: pb.Command) -> Sequence[pb.Report]:
+async def send_replacement(gateway: WebGateway, call: Call, command: pb.Command) -> Sequence[AnyReport]:
     """The reports of a new order that cancels another one first."""
     steps = (partial(first_answer, gateway, call, step) for step in ("cancel", "order"))
     return await older_levels.cancel_and_place(command, await _level(gateway, call), gateway.reader_of(call), *steps)
 
 
-async def execute(gateway: WebGateway, call: Call, step: str, command: pb.Command) -> Sequence[pb.Report]:
+async def execute(gateway: WebGateway, call: Call, step: str, command: pb.Command) -> Sequence[AnyReport]:
     """The reports of a step with one command, or ApiError for its rejection."""
     reports = await send(gateway, call, step, [command])
     if reports[0].exec_type in REJECTIONS:
@@ -92,7 +92,7 @@ async def execute(gateway: WebGateway, call: Call, step: str, command: pb.Comman
     return reports
 
 
-async def rejection_error(gateway: WebGateway, call: Call, command: pb.Command, rejected: pb.Report) -> ApiError:
+async def rejection_error(gateway: WebGateway, call: Call, command: pb.Command, rejected: AnyReport) -> ApiError:
     """The error for a rejected command.  The figures of rules take several reads, for which bots should not wait."""
     if text := known_text(rejected):
         return rejection(rejected.reason, text)
@@ -103,7 +103,7 @@ async def rejection_error(gateway: WebGateway, call: Call, command: pb.Command, 
 
 
 async def lists_of(
-    gateway: WebGateway, call: Call, orders: Sequence[pb.Report], beside: Sequence[pb.Report]
+    gateway: WebGateway, call: Call, orders: Sequence[AnyReport], beside: Sequence[AnyReport]
 ) -> dict[int, OrderList]:
     """See :func:`read_lists`; none if a read fails.  The command has taken effect, and its caller must learn that."""
     try:

@@ -8,16 +8,22 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from typing import Final
 
-from matchengine.errors import MatchEngineError, NoLeaderError, RefusedError, SessionExpiredError, UnknownOutcomeError
+from matchengine.errors import (
+    DeadlineError,
+    MatchEngineError,
+    NoLeaderError,
+    RefusedError,
+    SessionExpiredError,
+    UnknownOutcomeError,
+)
 from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
 from matchengine.gateways.web.clocks import GatewayClock
 from matchengine.gateways.web.limits import IntervalCounts
 from matchengine.gateways.web.signatures import outside_window
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
-from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1.machine_pb2 import SESSION_STATUS_FORGOTTEN, SESSION_STATUS_LATE
 from matchengine.venue.client.exchange import KeyedBatch
-from matchengine.venue.client.gateway_client import GatewayClient
+from matchengine.venue.client.gateway_client import GatewayClient, KeyForgottenError
+from matchengine.venue.typed_records import AnyReport
 
 logger = logging.getLogger(__name__)
 
@@ -76,8 +82,8 @@ class OrderSession:
         """See :attr:`GatewayClient.level`."""
         return 0 if self._client is None else self._client.level
 
-    async def send(self, batch: KeyedBatch, deadline_s: float, window_end_ns: int) -> pb.SubmitResponse:
-        """The answer to the first batch with this key, in TIMEOUT_S and before the event loop's ``deadline_s``.
+    async def send(self, batch: KeyedBatch, deadline_s: float, window_end_ns: int) -> Sequence[AnyReport]:
+        """The reports of the first batch with this key, in TIMEOUT_S and before the event loop's ``deadline_s``.
 
         ApiError -1007 if it does not come: the commands may still take effect, once, until ``window_end_ns``.
         ApiError -1021 if they have missed that time.  ApiError -1001 if there is no session in time: nothing was sent.
@@ -92,21 +98,20 @@ class OrderSession:
         except (TimeoutError, NoLeaderError) as error:
             raise _not_sent() from error
         if not (batch.commands or has_keys(self._cluster)):
-            return pb.SubmitResponse()  # older nodes would end the session for a batch without commands
+            return []  # older nodes would end the session for a batch without commands
         batch = KeyedBatch(batch.commands, self._clock.dated(batch.key))
         for command in batch.commands:
             if command.WhichOneof("command") in _COUNTED:
                 self.counts.present()[command.account] += 1
         try:
-            answer = await self._execute(client, batch, deadline_s, window_end_ns)
+            return await self._execute(client, batch, deadline_s, window_end_ns)
+        except DeadlineError as error:
+            raise outside_window("the window ended before the request reached the log; it was not executed") from error
+        except KeyForgottenError as error:
+            raise _unknown(str(error)) from error
         except (TimeoutError, UnknownOutcomeError) as error:
             self._drop_unguarded()
             raise _unknown("the cluster has not answered in time") from error
-        if answer.status == SESSION_STATUS_LATE:
-            raise outside_window("the window ended before the request reached the log; it was not executed")
-        if answer.status == SESSION_STATUS_FORGOTTEN:
-            raise _unknown("the request is not executed now, and the cluster does not have an earlier answer any more")
-        return answer
 
     def _drop_unguarded(self) -> None:
         """End a session whose commands have no deadlines, because it would send them to the next leader at any time."""
@@ -116,7 +121,7 @@ class OrderSession:
 
     async def _execute(
         self, client: GatewayClient, batch: KeyedBatch, deadline_s: float, window_end_ns: int
-    ) -> pb.SubmitResponse:
+    ) -> Sequence[AnyReport]:
         may_repeat = has_keys(self._cluster)
         try:
             return await client.execute(batch, deadline_s, window_end_ns)
@@ -128,6 +133,8 @@ class OrderSession:
         # The commands may have been executed before the session ended.  Then the key has their answer.
         try:
             return await (await self._open(deadline_s)).execute(batch, deadline_s, window_end_ns)
+        except DeadlineError:
+            raise
         except MatchEngineError as error:
             raise _unknown(str(error)) from error
 

@@ -33,6 +33,8 @@ TIME_REPAIR: Final = 4
 OWNED_KEYS: Final = 5
 #: A command may have a deadline.
 DEADLINES: Final = 6
+#: A command may consist of several requests, each with its own key and deadline.
+REQUEST_TABLES: Final = 6
 #: The highest library level that this version can execute.
 NEWEST_LIBRARY_LEVEL: Final = 6
 #: A snapshot has two bytes for a level.

@@ -124,6 +124,22 @@ class Owning(Protocol):
 
 
 @runtime_checkable
+class Divisible(Protocol):
+    """A state machine whose commands have parts, such as orders, so that one command can carry many requests.
+
+    Parts are named by their positions.  Both methods depend only on their arguments, and never raise.
+    """
+
+    def only_parts(self, command: bytes, wanted: Sequence[range]) -> bytes:
+        """The command without its other parts."""
+        ...
+
+    def partial_answers(self, answer: Sequence[bytes], wanted: Sequence[range], max_bytes: int) -> list[bytes | None]:
+        """From the chunks of a command's answer, the answer to each range of its parts; None for a larger one."""
+        ...
+
+
+@runtime_checkable
 class Queryable(Protocol):
     """A state machine that also answers reads.  A query must not change the state."""
 

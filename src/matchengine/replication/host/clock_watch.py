@@ -72,12 +72,12 @@ class ClockWatch:
             return 0
         return now_ns
 
-    def deadline_in_log(self, deadline_ns: int) -> int:
-        """The latest stamp with which a command meets a deadline of the machine's clock."""
-        return deadline_ns
+    def deadlines_in_log(self, deadlines_ns: list[int]) -> list[int]:
+        """The latest stamps with which commands meet deadlines of the machine's clock."""
+        return deadlines_ns
 
     def overdue_before_ns(self) -> int:
-        """A command whose :meth:`deadline_in_log` is before this time may be past its deadline."""
+        """A command may be past its deadline if :meth:`deadlines_in_log` has made that earlier than this time."""
         return self.read_ns()
 
     @property

@@ -31,7 +31,7 @@ from matchengine.replication.sessions import (
     compressed_envelope,
     split_answers,
 )
-from matchengine.replication.sessions.deadlines import deadline_of
+from matchengine.replication.sessions.deadlines import earliest_deadline
 
 #: See :meth:`matchengine.replication.contracts.backend.LocalReplica.propose`.
 Propose: TypeAlias = Callable[[bytes, Done], None]
@@ -82,7 +82,7 @@ class GroupedCommands:
 
     def propose(self, command: SessionCommand, done: Done) -> None:
         """Replicate one command; ``done`` gets the outcome, whose result is the answer to this command alone."""
-        if (deadline_ns := deadline_of(command)) is not None:
+        if (deadline_ns := earliest_deadline(command)) is not None:
             done = self.deadlines.watch(deadline_ns, done)
         level = self._level()
         if len(command.payload) >= self._limits.large_bytes or level < GROUPED_COMMANDS:

@@ -34,6 +34,7 @@ from matchengine.replication.sessions import (
 )
 from matchengine.replication.sessions.deadlines import with_deadline
 from matchengine.replication.sessions.keyed import IdempotencyKey, with_key
+from matchengine.replication.sessions.request_table import RequestTable, with_table
 
 #: Random ids that are tried for one session.  A second one is needed less than once in the life of a cluster.
 _MAX_DRAWS: Final = 4
@@ -55,12 +56,18 @@ class SessionRequests:
         self._machine = machine
 
     async def propose(
-        self, request: NumberedRequest, command: bytes, key: IdempotencyKey | None = None, deadline_ns: int = 0
+        self,
+        request: NumberedRequest,
+        command: bytes,
+        key: IdempotencyKey | None = None,
+        deadline_ns: int = 0,
+        *,
+        table: RequestTable | None = None,
     ) -> PendingOutcome:
         """Propose one command of a session; the outcome may be a refusal for which there is no entry.
 
         A ``key`` and a deadline have no effect below their feature levels.  A new leader must have applied its log to
-        know those.
+        know those.  A ``table`` takes the place of both, and the caller has checked its level.
         """
         session_id, sequence, acknowledged = request.session_id, request.sequence, request.acknowledged
         status = await self._ownership(session_id)
@@ -73,6 +80,8 @@ class SessionRequests:
             if status is not SessionStatus.OK:
                 return _Refused(status)
         numbered = SessionCommand(session_id, sequence, acknowledged, command)
+        if table is not None:
+            numbered = with_table(numbered, table)
         if key is not None and self._machine.levels.library >= KEYED_COMMANDS:
             numbered = with_key(numbered, key)
         if deadline_ns and self._machine.levels.library >= DEADLINES:

@@ -17,6 +17,7 @@ from struct import Struct
 from typing import Final
 
 from matchengine.replication.sessions.envelopes import SessionCommand
+from matchengine.replication.sessions.request_table import table_of
 
 #: No command that can be executed acknowledges so many answers.
 TIMED: Final = 1 << 62
@@ -29,8 +30,13 @@ def with_deadline(command: SessionCommand, deadline_ns: int) -> SessionCommand:
     return SessionCommand(command.session_id, command.sequence, command.acknowledged | TIMED, payload)
 
 
-def deadline_of(command: SessionCommand) -> int | None:
-    """The deadline of a command of :func:`with_deadline`; None for any other command."""
+def earliest_deadline(command: SessionCommand) -> int | None:
+    """The deadline of a command, or the earliest one of its requests; None if it has none."""
+    table = table_of(command)
+    return _deadline_of(command) if table is None else min(table.deadlines)
+
+
+def _deadline_of(command: SessionCommand) -> int | None:
     if not command.acknowledged & TIMED or len(command.payload) < _DEADLINE.size:
         return None
     deadline_ns: int = _DEADLINE.unpack_from(command.payload)[0]
@@ -39,7 +45,7 @@ def deadline_of(command: SessionCommand) -> int | None:
 
 def split_deadline(command: SessionCommand) -> tuple[SessionCommand, int | None]:
     """The arguments of :func:`with_deadline`; a command without a deadline stays as it is."""
-    deadline_ns = deadline_of(command)
+    deadline_ns = _deadline_of(command)
     if deadline_ns is None:
         return command, None
     payload = command.payload[_DEADLINE.size :]

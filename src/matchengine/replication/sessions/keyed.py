@@ -11,25 +11,37 @@ request was made after all that have been forgotten.  So a repetition is refused
 From library level 5 on, a key belongs to the owner of its first command.  The command of another owner is executed
 under its :func:`second_name`.  A command without an owner gets the first answer to its key, because older gateways ask
 for their answers in that way; and the first answer to such a command is that of every owner.
+
+From library level 6 on, the requests in the table of a command have keys too.  Both kinds find each other's answers.
 """
 
 from __future__ import annotations
 
-from collections import OrderedDict
+from collections import deque
+from collections.abc import Sequence
 from hashlib import blake2b
+from itertools import repeat
 from struct import Struct
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
 from msgspec.structs import replace
 
-from matchengine.replication.sessions.envelopes import SessionCommand, SessionStatus, answered_at, encode_answer
+from matchengine.replication.contracts.state_machine import Divisible
+from matchengine.replication.sessions.envelopes import (
+    ANSWER,
+    SESSION_OK,
+    SessionCommand,
+    SessionStatus,
+    answered_at,
+    encode_answer,
+)
+from matchengine.replication.sessions.request_table import KEY_BYTES, NO_OWNER, KeyName, RequestTable, Size, parts_of
 from matchengine.replication.sessions.table import SessionLimits
-from matchengine.util.answers import Answer, size_of, whole
+from matchengine.util.answers import Answer, behind, chunks_of, size_of, whole
 
 #: No command that can be executed acknowledges so many answers.
 KEYED: Final = 1 << 63
-KEY_BYTES: Final = 16
 _KEY: Final = Struct(f"<{KEY_BYTES}sq")
 #: The web gateway accepts a signature for 61 s, and sends its commands within 8 s more.
 KEPT_NS: Final = 90 * 10**9
@@ -74,35 +86,98 @@ class FirstAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
     answer: bytes
     owner: int | None = None
 
+    @property
+    def names(self) -> Sequence[bytes]:
+        """The names under which it is found."""
+        return (self.name,)
+
     def is_for(self, owner: int | None) -> bool:
         """Whether a command of this owner may get the answer."""
         return owner is None or self.owner in (None, owner)
 
 
-class FirstAnswers:
-    """The answers by their keys.  ``forgotten_ns`` is when the latest request was made whose key is forgotten."""
+class SharedAnswer(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The answer to a command with several requests, which is divided only when one of them is repeated.
 
-    def __init__(self, limits: SessionLimits) -> None:
+    ``made_ns`` is when the latest of them was made.  The lists are columns of their :class:`RequestTable`.
+    """
+
+    names: list[KeyName]
+    made_ns: int
+    executed_ns: int
+    answer: bytes
+    owners: list[int]
+    sizes: list[Size]
+
+
+KeptAnswer: TypeAlias = FirstAnswer | SharedAnswer
+
+
+class FirstAnswers:
+    """The answers by their keys.  ``forgotten_ns`` is when the latest request was made whose key is forgotten.
+
+    Only the commands of a ``divisible`` machine can have several requests.
+    """
+
+    def __init__(self, limits: SessionLimits, divisible: Divisible | None = None) -> None:
         self.forgotten_ns = 0
-        self.kept: OrderedDict[bytes, FirstAnswer] = OrderedDict()
+        self.divisible = divisible
+        #: The oldest first.
+        self.in_order: deque[KeptAnswer] = deque()
+        self._by_name: dict[bytes, KeptAnswer] = {}
         self._limits = limits
         self._bytes = 0
+
+    # --- finding ---------------------------------------------------------------------------
+
+    def are_unknown(self, names: Sequence[bytes]) -> bool:
+        """Whether no answer is kept under any of these names, and no name is there twice."""
+        return self._by_name.keys().isdisjoint(names) and len(set(names)) == len(names)
+
+    def are_new(self, names: Sequence[bytes], made_times: Sequence[int]) -> bool:
+        """Whether no command has been executed with any of these keys, of which there is at least one.
+
+        Second names do not matter: equal names have equal times, so a key is forgotten when its first owner's is.
+        """
+        return min(made_times) > self.forgotten_ns and self.are_unknown(names)
 
     def key_of(self, key: IdempotencyKey, owner: int | None) -> IdempotencyKey:
         """The key under which the answer to a command of this owner is kept, or will be."""
         if owner is None:
             return key
-        first, second = self.kept.get(key.name), second_name(key.name, owner)
+        first = self._first_answer(key.name)
+        second = second_name(key.name, owner)
         # The other owner's key is older, and may be forgotten already.
-        if second in self.kept or (first is not None and not first.is_for(owner)):
+        if second in self._by_name or (first is not None and not first.is_for(owner)):
             return IdempotencyKey(second, key.made_ns)
         return key
 
     def find(self, key: IdempotencyKey, owner: int | None, index: int, place: int) -> Answer | None:
         """The answer to the command at this place of the log, or None if it has to be executed."""
-        if (first := self.kept.get(key.name)) is not None:
+        if (first := self._first_answer(key.name)) is not None:
             return first.answer if first.is_for(owner) else _forgotten(index, place)
         return _forgotten(index, place) if key.made_ns <= self.forgotten_ns else None
+
+    def _first_answer(self, name: bytes) -> FirstAnswer | None:
+        kept = self._by_name.get(name)
+        if not isinstance(kept, SharedAnswer):
+            return kept
+        request = kept.names.index(name)
+        (answer,) = self._divided(kept.answer, [parts_of(kept.sizes)[request]])
+        return FirstAnswer(name, kept.made_ns, kept.executed_ns, answer, _owner(kept.owners[request]))
+
+    def _divided(self, answer: Answer, wanted: Sequence[range]) -> list[bytes]:
+        """The answers to some requests of a command, as far as they may be kept."""
+        assert self.divisible is not None
+        index, place = answered_at(answer)
+        max_bytes = self._limits.first_answer_bytes - ANSWER.size
+        parts = self.divisible.partial_answers(chunks_of(behind(answer, ANSWER.size)), wanted, max_bytes)
+        return [
+            whole(_forgotten(index, place) if part is None else encode_answer(SESSION_OK, index, part, place))
+            for part in parts
+        ]
+
+    # --- keeping and forgetting ------------------------------------------------------------
 
     def remember(self, key: IdempotencyKey, owner: int | None, now_ns: int, answer: Answer) -> None:
         """Keep the answer to a command that was executed, and forget what is too old or too much."""
@@ -110,27 +185,54 @@ class FirstAnswers:
         is_large = size_of(answer) > self._limits.first_answer_bytes
         kept = _forgotten(*answered_at(answer)) if is_large else answer
         self.add(FirstAnswer(key.name, min(key.made_ns, now_ns + MAX_AHEAD_NS), now_ns, whole(kept), owner))
-        while self.kept and self._must_forget(now_ns):
-            _, oldest = self.kept.popitem(last=False)
-            self._bytes -= _OVERHEAD_BYTES + len(oldest.answer)
-            self.forgotten_ns = max(self.forgotten_ns, oldest.made_ns)
+        self._forget(now_ns)
 
-    def add(self, first: FirstAnswer) -> None:
-        """Add the newest answer, whose key is not here."""
-        self.kept[first.name] = first
-        self._bytes += _OVERHEAD_BYTES + len(first.answer)
+    def remember_all(self, table: RequestTable, now_ns: int, answer: Answer) -> None:
+        """The same for the requests of a command, which all have new keys."""
+        if size_of(answer) <= self._limits.first_answer_bytes:
+            made_ns = min(max(table.made_times), now_ns + MAX_AHEAD_NS)
+            self.add(SharedAnswer(table.keys, made_ns, now_ns, whole(answer), table.owners, table.sizes))
+            self._forget(now_ns)
+            return
+        # The requests beside a sweep through a large book keep their answers.
+        answers = self._divided(answer, parts_of(table.sizes))
+        for name, made_ns, owner, own in zip(table.keys, table.made_times, table.owners, answers, strict=True):
+            self.remember(IdempotencyKey(name, made_ns), _owner(owner), now_ns, own)
+
+    def add(self, kept: KeptAnswer) -> None:
+        """Add the newest answer, whose names are unknown."""
+        self.in_order.append(kept)
+        self._by_name.update(zip(kept.names, repeat(kept)))
+        self._bytes += _bytes_of(kept)
 
     def turn_back(self, now_ns: int) -> None:
         """The log's time has been set back.  Without this, requests could be refused until it is reached again."""
         self.forgotten_ns = min(self.forgotten_ns, now_ns)
-        self.kept = OrderedDict(
-            (name, replace(it, made_ns=min(it.made_ns, now_ns + MAX_AHEAD_NS), executed_ns=min(it.executed_ns, now_ns)))
-            for name, it in self.kept.items()
-        )
+        earlier = self.in_order
+        self.in_order = deque()
+        self._bytes = 0
+        for kept in earlier:
+            made_ns = min(kept.made_ns, now_ns + MAX_AHEAD_NS)
+            self.add(replace(kept, made_ns=made_ns, executed_ns=min(kept.executed_ns, now_ns)))
+
+    def _forget(self, now_ns: int) -> None:
+        while self.in_order and self._must_forget(now_ns):
+            oldest = self.in_order.popleft()
+            # The empty deque runs the loop without a step of Python for each name.
+            deque(map(self._by_name.pop, oldest.names), maxlen=0)
+            self._bytes -= _bytes_of(oldest)
+            self.forgotten_ns = max(self.forgotten_ns, oldest.made_ns)
 
     def _must_forget(self, now_ns: int) -> bool:
-        oldest = next(iter(self.kept.values()))
-        return self._bytes > self._limits.first_answers_bytes or now_ns - oldest.executed_ns > KEPT_NS
+        return self._bytes > self._limits.first_answers_bytes or now_ns - self.in_order[0].executed_ns > KEPT_NS
+
+
+def _owner(number: int) -> int | None:
+    return None if number == NO_OWNER else number
+
+
+def _bytes_of(kept: KeptAnswer) -> int:
+    return _OVERHEAD_BYTES * len(kept.names) + len(kept.answer)
 
 
 def _forgotten(index: int, place: int) -> Answer:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from itertools import starmap, takewhile
+from itertools import compress, starmap, takewhile
 from typing import Final, cast
 
 import msgspec
@@ -20,12 +20,14 @@ from matchengine.replication.contracts.levels import (
     KEYED_COMMANDS,
     MAX_LEVEL,
     OWNED_KEYS,
+    REQUEST_TABLES,
     SESSION_RULES,
     TIME_REPAIR,
     Levels,
     newest_levels,
 )
 from matchengine.replication.contracts.state_machine import (
+    Divisible,
     Execution,
     Interruptible,
     Owning,
@@ -56,6 +58,15 @@ from matchengine.replication.sessions.envelopes import (
 )
 from matchengine.replication.sessions.grouped import GroupedExecution, decode_commands
 from matchengine.replication.sessions.keyed import KEYED, FirstAnswers, IdempotencyKey, split_key
+from matchengine.replication.sessions.request_table import (
+    TABLED,
+    RequestTable,
+    all_executed,
+    parts_of,
+    table_of,
+    with_statuses,
+    without_table,
+)
 from matchengine.replication.sessions.snapshot import SessionSnapshotReader, snapshot_chunks
 from matchengine.replication.sessions.table import LAST_STAMP, LIMITS, Session, SessionLimits, SessionTable
 from matchengine.util.answers import ANSWER_TYPES, Answer, chunks_of, from_chunks, whole
@@ -83,9 +94,10 @@ class SessionMachine:
         self.keeper: Final = keeper_of(inner)
         self._begin_inner = _beginning_of(inner)
         self._owning = inner if isinstance(inner, Owning) else None
+        self._divisible = inner if isinstance(inner, Divisible) else None
         self._limits = limits
         self._table = self._new_table(0)
-        self._first_answers = FirstAnswers(self.limits)
+        self._first_answers = FirstAnswers(self.limits, self._divisible)
         #: The cluster's feature levels as of the last entry.
         self.levels = Levels()
         #: The highest levels that this version can execute.
@@ -219,7 +231,7 @@ class SessionMachine:
         reader = SessionSnapshotReader(chunks)
         self._require_executable(reader.levels, "snapshot")
         table, levels = self._new_table(reader.levels.library), reader.levels
-        first_answers = FirstAnswers(table.limits)
+        first_answers = FirstAnswers(table.limits, self._divisible)
         with reader.read_into(table, first_answers) as inner:
             self.inner.restore(inner)
         self._table = table
@@ -343,6 +355,10 @@ class SessionMachine:
         session = self._table.sessions.get(command.session_id)
         if session is None:
             return encode_answer(self._table.missing(command.session_id))
+        table = None
+        if command.acknowledged >= TABLED and self._takes_tables():
+            table = table_of(command)
+            command = command if table is None else without_table(command)
         is_late = False
         if command.acknowledged >= TIMED and self.levels.library >= DEADLINES:
             command, deadline_ns = split_deadline(command)
@@ -353,6 +369,8 @@ class SessionMachine:
         admission = self._table.admit(session, entry.index, command.sequence, command.acknowledged)
         if admission is not SESSION_OK:
             return encode_answer(admission) if isinstance(admission, SessionStatus) else admission
+        if table is not None:
+            return self._execute_requests(entry, session, command.payload, place, table)
         if key is not None:
             return self._execute_once(entry, session, command.payload, place, key, is_late=is_late)
         if is_late:
@@ -374,14 +392,22 @@ class SessionMachine:
             return self._table.keep(session, first)
         if is_late:
             return self._refuse_late(entry, session, place)
-        remember = partial(self._first_answers.remember, key, owner, self._table.now)
-        begun = self._execute(entry, session, payload, place)
-        if not isinstance(begun, ANSWER_TYPES):
-            return _Remembered(begun, remember)
-        remember(begun)
-        return begun
+        return _then(self._execute(entry, session, payload, place), partial(self._remember, key, owner))
+
+    def _remember(self, key: IdempotencyKey, owner: int | None, answer: Answer) -> Answer:
+        self._first_answers.remember(key, owner, self._table.now, answer)
+        return answer
 
     def _execute(self, entry: Entry, session: Session, payload: bytes, place: int) -> Answer | Execution:
+        begun = self._begin_for(session, entry, payload)
+        if isinstance(begun, bytes):
+            return self._keep(session, entry.index, place, begun)
+        return _Concluded(begun, partial(self._keep, session, entry.index, place))
+
+    def _keep(self, session: Session, index: int, place: int, payload: Answer) -> Answer:
+        return self._table.keep(session, encode_answer(SESSION_OK, index, payload, place))
+
+    def _begin_for(self, session: Session, entry: Entry, payload: bytes) -> bytes | Execution:
         command = Entry(
             entry.index,
             entry.term,
@@ -392,10 +418,51 @@ class SessionMachine:
             self.levels.machine,
             session.name,
         )
-        begun = self._begin_inner(command)
-        if isinstance(begun, bytes):
-            return self._table.keep(session, encode_answer(SESSION_OK, entry.index, begun, place))
-        return _Command(self._table, session, (entry.index, place), begun)
+        return self._begin_inner(command)
+
+    # --- commands with several requests ----------------------------------------------------
+
+    def _takes_tables(self) -> bool:
+        return self._divisible is not None and self.levels.library >= REQUEST_TABLES
+
+    def _execute_requests(
+        self, entry: Entry, session: Session, payload: bytes, place: int, table: RequestTable
+    ) -> Answer | Execution:
+        assert self._divisible is not None
+        statuses = self._statuses(table, entry.appended_at or self._table.now)
+        if SESSION_OK not in statuses:
+            return self._keep(session, entry.index, place, with_statuses(statuses, b""))
+        if statuses != all_executed(len(statuses)):
+            is_executed = [status == SESSION_OK for status in statuses]
+            payload = self._divisible.only_parts(payload, list(compress(parts_of(table.sizes), is_executed)))
+            table = table.only(is_executed)
+
+        def conclude(answer: Answer) -> Answer:
+            if table.keys:
+                shared = encode_answer(SESSION_OK, entry.index, answer, place)
+                self._first_answers.remember_all(table, self._table.now, shared)
+            return self._keep(session, entry.index, place, with_statuses(statuses, answer))
+
+        return _then(self._begin_for(session, entry, payload), conclude)
+
+    def _statuses(self, table: RequestTable, stamp: int) -> bytes:
+        """The status of each request."""
+        are_new = not table.keys or self._first_answers.are_new(table.keys, table.made_times)
+        if are_new and stamp <= min(table.deadlines):
+            return all_executed(len(table.sizes))
+        statuses = bytearray()
+        executed: set[bytes] = set()
+        for request, deadline_ns in enumerate(table.deadlines):
+            names = table.keys[request : request + 1]
+            made_times = table.made_times[request : request + 1]
+            if names and not (executed.isdisjoint(names) and self._first_answers.are_new(names, made_times)):
+                statuses.append(SessionStatus.KEY_USED)
+            elif stamp > deadline_ns:
+                statuses.append(SessionStatus.LATE)
+            else:
+                statuses.append(SESSION_OK)
+                executed.update(names)
+        return bytes(statuses)
 
 
 def _beginning_of(machine: StateMachine) -> Callable[[Entry], bytes | Execution]:
@@ -443,41 +510,24 @@ class _Answered:
         return self._chunks
 
 
-class _Remembered:
-    """The execution of a command with an idempotency key, whose answer goes to ``remember`` as well."""
+class _Concluded:
+    """A command while the inner machine executes it; meanwhile the table does not change.
 
-    __slots__ = ("_execution", "_remember")
-
-    def __init__(self, execution: Execution, remember: Callable[[Answer], None]) -> None:
-        self._execution = execution
-        self._remember = remember
-
-    def step(self) -> tuple[bytes, ...] | None:
-        """See :class:`matchengine.replication.contracts.state_machine.Execution`."""
-        chunks = self._execution.step()
-        if chunks is not None:
-            self._remember(chunks)
-        return chunks
-
-
-class _Command:
-    """A session's next command while the inner machine executes it; meanwhile the table does not change.
-
-    ``where`` is the index of its entry and its place there.
+    ``conclude`` turns the answer of ``execution`` into that of this one.
     """
 
-    __slots__ = ("_execution", "_session", "_table", "_where")
+    __slots__ = ("_conclude", "_execution")
 
-    def __init__(self, table: SessionTable, session: Session, where: tuple[int, int], execution: Execution) -> None:
-        self._table = table
-        self._session = session
-        self._where = where
+    def __init__(self, execution: Execution, conclude: Callable[[Answer], Answer]) -> None:
         self._execution = execution
+        self._conclude = conclude
 
     def step(self) -> tuple[bytes, ...] | None:
         """See :class:`matchengine.replication.contracts.state_machine.Execution`."""
         chunks = self._execution.step()
-        if chunks is None:
-            return None
-        index, place = self._where
-        return chunks_of(self._table.keep(self._session, encode_answer(SESSION_OK, index, from_chunks(chunks), place)))
+        return None if chunks is None else chunks_of(self._conclude(from_chunks(chunks)))
+
+
+def _then(begun: Answer | Execution, conclude: Callable[[Answer], Answer]) -> Answer | Execution:
+    """Pass an answer through ``conclude``, now or when it is there."""
+    return conclude(begun) if isinstance(begun, ANSWER_TYPES) else _Concluded(begun, conclude)

@@ -13,7 +13,7 @@ import msgspec
 from matchengine.replication.contracts.levels import CLUSTER_IDENTITY, KEYED_COMMANDS, Levels
 from matchengine.replication.sessions.bounded import BoundedTable, Ending
 from matchengine.replication.sessions.envelopes import ANSWER, LEVELS, MAX_SESSION_ID
-from matchengine.replication.sessions.keyed import FirstAnswer, FirstAnswers
+from matchengine.replication.sessions.keyed import FirstAnswer, FirstAnswers, KeptAnswer, SharedAnswer
 from matchengine.replication.sessions.table import LAST_STAMP, Session, SessionTable
 from matchengine.util.answers import CHUNK_BYTES, Answer, chunks_of, pieces
 from matchengine.util.chunk_reader import ChunkReader
@@ -27,6 +27,7 @@ _FRAME_INNER: Final = 3
 _FRAME_END: Final = 4
 _FRAME_ENDING: Final = 5
 _FRAME_FIRST_ANSWER: Final = 6
+_FRAME_SHARED_ANSWER: Final = 7
 _MAX_FRAME: Final = 64 * 1024 * 1024
 #: At level 0 a snapshot has the format of versions from before feature levels, so that they can read it.
 _MAGIC: Final = b"MESS\x01"
@@ -67,7 +68,7 @@ def snapshot_chunks(
     if levels.library >= KEYED_COMMANDS:
         head += _U64.pack(first_answers.forgotten_ns)
     endings = list(table.endings.values()) if isinstance(table, BoundedTable) else []
-    return _frames(head, endings, list(_frozen_sessions(table)), list(first_answers.kept.values()), inner)
+    return _frames(head, endings, list(_frozen_sessions(table)), list(first_answers.in_order), inner)
 
 
 class SessionSnapshotReader:
@@ -89,8 +90,8 @@ class SessionSnapshotReader:
         if has_keys:
             (first_answers.forgotten_ns,) = _U64.unpack(self._reader.take(_U64.size))
         kind, body = _read_sessions(self._reader, table)
-        while has_keys and kind == _FRAME_FIRST_ANSWER:
-            _read_first_answer(body, first_answers)
+        while has_keys and kind in (_FRAME_FIRST_ANSWER, _FRAME_SHARED_ANSWER):
+            _read_kept_answer(kind, body, first_answers)
             kind, body = _next_frame(self._reader)
         inner = _inner_chunks(self._reader, (kind, body))
         yield inner
@@ -137,7 +138,7 @@ def _frames(
     head: bytes,
     endings: list[Ending],
     sessions: list[tuple[_SessionRecord | _BoundedRecord, _Held]],
-    first_answers: list[FirstAnswer],
+    first_answers: list[KeptAnswer],
     inner: Iterator[bytes],
 ) -> Iterator[bytes]:
     yield head
@@ -148,14 +149,19 @@ def _frames(
         for sequence, answer in answers:
             for piece in pieces(answer, CHUNK_BYTES):
                 yield _frame(_FRAME_ANSWER, _U64.pack(sequence) + piece)
-    for first in first_answers:
-        fields = msgspec.structs.astuple(first)
-        # At library level 4 there are no owners, and the record has no such field.
-        yield _frame(_FRAME_FIRST_ANSWER, msgspec.msgpack.encode(fields[:-1] if first.owner is None else fields))
+    yield from map(_frame_of_answer, first_answers)
     for chunk in inner:
         for piece in pieces(chunk, CHUNK_BYTES):
             yield _frame(_FRAME_INNER, piece)
     yield _frame(_FRAME_END, b"")
+
+
+def _frame_of_answer(kept: KeptAnswer) -> bytes:
+    if isinstance(kept, SharedAnswer):
+        return _frame(_FRAME_SHARED_ANSWER, msgspec.msgpack.encode(kept))
+    fields = msgspec.structs.astuple(kept)
+    # At library level 4 there are no owners, and the record has no such field.
+    return _frame(_FRAME_FIRST_ANSWER, msgspec.msgpack.encode(fields[:-1] if kept.owner is None else fields))
 
 
 def _next_frame(reader: ChunkReader) -> tuple[int, bytes]:
@@ -192,12 +198,19 @@ def _read_ending(body: bytes, table: BoundedTable) -> None:
     table.note(ending)
 
 
-def _read_first_answer(body: bytes, first_answers: FirstAnswers) -> None:
-    first = _decoded(body, FirstAnswer)
-    is_valid = _are_numbers((first.made_ns, first.executed_ns)) and not _has_no_header(first.answer)
-    if not is_valid or first.name in first_answers.kept:
+def _read_kept_answer(kind: int, body: bytes, first_answers: FirstAnswers) -> None:
+    kept = _decoded(body, FirstAnswer) if kind == _FRAME_FIRST_ANSWER else _read_shared_answer(body, first_answers)
+    is_valid = _are_numbers((kept.made_ns, kept.executed_ns)) and not _has_no_header(kept.answer)
+    if not is_valid or not first_answers.are_unknown(kept.names):
         raise ValueError("snapshot: an idempotency key appears twice, has a time out of bounds, or has no answer")
-    first_answers.add(first)
+    first_answers.add(kept)
+
+
+def _read_shared_answer(body: bytes, first_answers: FirstAnswers) -> SharedAnswer:
+    shared = _decoded(body, SharedAnswer)
+    if first_answers.divisible is None or not len(shared.names) == len(shared.owners) == len(shared.sizes):
+        raise ValueError("snapshot: the answer to several requests does not fit their keys, or the state machine")
+    return shared
 
 
 def _read_session(body: bytes, table: SessionTable) -> Session:

@@ -195,9 +195,10 @@ class _NodeClock(ClockWatch):
         """See :class:`ClockWatch`."""
         return self._clock.now_ns()
 
-    def deadline_in_log(self, deadline_ns: int) -> int:
+    def deadlines_in_log(self, deadlines_ns: list[int]) -> list[int]:
         """See :class:`ClockWatch`.  A window is real time, which stamps do not show, so it is judged on arrival."""
-        return MAX_INT64 if time.time_ns() <= deadline_ns else 1
+        now_ns = time.time_ns()
+        return [MAX_INT64 if now_ns <= deadline_ns else 1 for deadline_ns in deadlines_ns]
 
     def overdue_before_ns(self) -> int:
         """See :class:`ClockWatch`.  The log does not show when a window ends, so any of them may have ended."""

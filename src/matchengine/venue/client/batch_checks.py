@@ -8,7 +8,7 @@ from typing import Final
 from matchengine.errors import RefusedError
 from matchengine.exchange.layout import MAX_BATCH_BYTES, MAX_COMMANDS
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.order_wire import Batch, GatewayBatch, KeyedBatch, TimedBatch
+from matchengine.venue.client.order_wire import Batch, GatewayBatch, KeyedBatch, RequestBatch, TimedBatch
 
 #: A command with decimal strings.  The exchange accepts none that is half as large, and a message has room for
 #: MAX_COMMANDS of this size: gRPC refuses a larger message with all its commands, also those of other callers.
@@ -30,7 +30,7 @@ def check_batch(command: Batch) -> None:
     if isinstance(command, TimedBatch):
         check_batch(command.batch)
         return
-    if isinstance(command, GatewayBatch):
+    if isinstance(command, GatewayBatch | RequestBatch):
         return  # what it was made of has been checked
     if isinstance(command, bytes):
         if len(command) > MAX_BATCH_BYTES:

@@ -8,6 +8,7 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Iterator, Sequence
 from contextlib import aclosing, asynccontextmanager
 from datetime import date
+from functools import partial
 from typing import Any, Final, Literal, Unpack, cast
 
 import grpc
@@ -49,11 +50,11 @@ from matchengine.venue.client.arguments import (
 from matchengine.venue.client.batch_checks import check_batch, check_commands, check_recv_window
 from matchengine.venue.client.complete_reports import add_log_position, complete, is_short
 from matchengine.venue.client.exchange_reads import ExchangeReads
-from matchengine.venue.client.gathering import MAX_GATHERED, Gathering, TakeSlice, too_late
+from matchengine.venue.client.gathering import MAX_GATHERED, Caller, GatheredBatch, Gathering, too_late
 from matchengine.venue.client.journal_queries import JournalQueries
 from matchengine.venue.client.order_entry_stream import OrderEntryStream
 from matchengine.venue.client.order_wire import Batch as Batch  # noqa: PLC0414
-from matchengine.venue.client.order_wire import GatewayBatch, OrderWire, TimedBatch, timed
+from matchengine.venue.client.order_wire import GatewayBatch, OrderWire, RequestBatch, TimedBatch, timed
 from matchengine.venue.client.order_wire import KeyedBatch as KeyedBatch  # noqa: PLC0414
 from matchengine.venue.client.reader import ExchangeReader as ExchangeReader  # noqa: PLC0414 - programs import it here
 from matchengine.venue.order_attributes import ATTRIBUTES
@@ -147,7 +148,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         self._leader_clock = wire.leader_clock
         self._is_packed_only = order_entry
         self._has_checked_level = False
-        self._gathering = Gathering(self._submit_gathered, is_full=full)
+        self._gathering = Gathering(self._send_gathered)
         self._is_full = full
 
     async def open(self) -> None:
@@ -194,14 +195,15 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         response = await super().apply(timed(command, self._window_end_ns()))
         if response.status == SESSION_STATUS_LATE:
             raise too_late()
-        if self._is_full and not isinstance(command, bytes | GatewayBatch | TimedBatch):
+        if self._is_full and not isinstance(command, bytes | GatewayBatch | RequestBatch | TimedBatch):
             add_log_position(response)
             commands = command.commands if isinstance(command, KeyedBatch) else command
             await self._complete(response.reports, commands)
         return response
 
-    async def _submit_gathered(self, commands: Sequence[pb.Command], deadline_ns: int, take: TakeSlice) -> None:
-        await (await self.session.submit(timed(commands, deadline_ns), take, keeps=False))
+    async def _send_gathered(self, batch: GatheredBatch) -> None:
+        take = partial(batch.take, is_full=self._is_full)
+        await (await self.session.submit(timed(batch.commands, batch.earliest_deadline_ns), take, keeps=False))
 
     async def _complete(
         self, reports: Sequence[pb.Report], commands: Sequence[pb.Command], deadline_s: float = 0
@@ -246,8 +248,8 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         try:
             for start in range(0, len(commands), most):
                 self.session.require_open()
-                part = commands[start : start + most]
-                reports += await self._gathering.add(part, start, self.timeout_s, window_end_ns)
+                caller = Caller(commands[start : start + most], start, self.timeout_s, window_end_ns)
+                reports += cast("list[pb.Report]", await self._gathering.add(caller))  # only keyed callers get rows
         except TimeoutError:
             raise self._no_answer() from None
         except DeadlineError as error:

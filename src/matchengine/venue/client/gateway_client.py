@@ -1,32 +1,43 @@
-"""The client of a gateway, which packs its commands itself, so that the leader spends no time on each.
+"""The client of a gateway, which packs the requests that are ready into one batch, so that nodes spend no time on each.
 
 Rules of this file.  The client learns instruments and level from the leader's responses.  Until it has, and with nodes
 that tell none, the leader packs.  The leader does not execute a batch that was packed by an outdated listing; it is
 packed and sent again, unless its caller has given up.  So answers are those that the commands themselves would get.  A
 later call may overtake it: who needs an order between two calls waits for the first, as both gateways do.
+
+Below feature level 6.7 a batch has no table of requests.  Then a request with a key is a batch of its own.  So is one
+whose key has been used, at every level: it only asks for the first answer.
 """
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, Final
 
+from matchengine.errors import DeadlineError, UnknownOutcomeError
 from matchengine.exchange.instruments import Instrument
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.sessions.keyed import second_name
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
+from matchengine.v1.machine_pb2 import SESSION_STATUS_FORGOTTEN, SESSION_STATUS_LATE
 from matchengine.venue.client.complete_reports import add_log_position
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.client.feed_batches import instrument_of
-from matchengine.venue.client.gathering import TakeSlice
-from matchengine.venue.client.order_wire import GatewayBatch, KeyedBatch, timed
-from matchengine.venue.typed_commands import pack_commands
+from matchengine.venue.client.gathering import Caller, GatheredBatch, Gathering, too_late
+from matchengine.venue.client.order_wire import Batch, GatewayBatch, KeyedBatch, timed
+from matchengine.venue.client.request_batches import KeyUsedError, RequestOutcomes, with_table
+from matchengine.venue.typed_commands import PACKING_GATEWAYS, pack_commands
+from matchengine.venue.typed_records import AnyReport
 
 #: How long after the deadline of a keyed batch its answer still waits for the journal.
 _LATE_S: Final = 1.0
+
+
+class KeyForgottenError(UnknownOutcomeError):
+    """A request is not executed now, but the cluster cannot tell any more whether it was executed before."""
 
 
 class GatewayClient(ExchangeClient):
@@ -35,6 +46,8 @@ class GatewayClient(ExchangeClient):
     def __init__(self, addresses: str | Sequence[str], **options: Any) -> None:
         super().__init__(addresses, full=True, **options)
         self._listing = _Listing()
+        # A row of the table is smaller than a command.
+        self._gathering = Gathering(self._send_gathered, extra_room=1)
 
     @property
     def level(self) -> int:
@@ -54,39 +67,69 @@ class GatewayClient(ExchangeClient):
     async def send_by(self, commands: Sequence[pb.Command], deadline_s: float) -> list[pb.Report]:
         """As :meth:`send`, but DeadlineError unless the commands are executed by the event loop's ``deadline_s``.
 
-        Calls that share a batch share its earliest deadline, so the error can come while there is time to send again.
-        Without :attr:`has_deadlines`, the deadline holds only until the batch is made.
+        The error can come while there is time to send again, if the client was wrong about the leader's clock.  Without
+        :attr:`has_deadlines`, the deadline holds only until the batch is made.
         """
         now_ns = time.monotonic_ns()  # first, so that a pause between the two readings cannot lengthen the window
         left_s = deadline_s - asyncio.get_running_loop().time()
         return await self._send(commands, now_ns + round(left_s * 1e9))
 
-    async def execute(self, batch: KeyedBatch, deadline_s: float, window_end_ns: int = 0) -> pb.SubmitResponse:
-        """The first answer to the batch's key, or ``LATE`` if there is none by the monotonic ``window_end_ns``.
+    async def execute(self, batch: KeyedBatch, deadline_s: float, window_end_ns: int = 0) -> Sequence[AnyReport]:
+        """The reports of the first answer to the batch's key.
 
-        TimeoutError if it has not come by the event loop's ``deadline_s``: the batch may still take effect, once.
+        DeadlineError if there is none by the monotonic ``window_end_ns``, and KeyForgottenError if there may have been
+        one.  TimeoutError if it has not come by the event loop's ``deadline_s``: the batch may still take effect, once.
         """
         self.check(batch)
+        try:
+            return await self._execute(batch, deadline_s, window_end_ns)
+        except DeadlineError:
+            if time.monotonic_ns() >= window_end_ns:
+                raise
+        # The client was wrong about the leader's clock, and has learned it from the response.
+        return await self._execute(batch, deadline_s, window_end_ns)
+
+    async def _execute(self, batch: KeyedBatch, deadline_s: float, window_end_ns: int) -> Sequence[AnyReport]:
+        if not self._has_request_tables():
+            return await self._execute_alone(batch, deadline_s, window_end_ns)
+        timeout_s = deadline_s - asyncio.get_running_loop().time()
+        try:
+            reports = await self._gathering.add(Caller(batch.commands, 0, timeout_s, window_end_ns, batch.key))
+        except KeyUsedError:
+            return await self._execute_alone(batch, deadline_s, window_end_ns)
+        if messages := [report for report in reports if type(report) is pb.Report]:
+            await self._complete(messages, batch.commands, deadline_s + _LATE_S)
+        return reports
+
+    async def _execute_alone(self, batch: KeyedBatch, deadline_s: float, window_end_ns: int) -> Sequence[pb.Report]:
         async with asyncio.timeout_at(deadline_s):
-            response = await self._submit_packed(batch, window_end_ns)
-            if response.status == SESSION_STATUS_LATE and time.monotonic_ns() < window_end_ns:
-                # The client was wrong about the leader's clock, and has learned it from this response.
-                response = await self._submit_packed(batch, window_end_ns)
+            response = pb.SubmitResponse(outdated=True)
+            while response.outdated:
+                packed = self._listing.pack(batch.commands, batch.key)
+                response = await (await self.session.submit(timed(packed, window_end_ns)))
+                self._listing.learn(response)
+        if response.status == SESSION_STATUS_LATE:
+            raise too_late()
+        if response.status == SESSION_STATUS_FORGOTTEN:
+            raise KeyForgottenError("the request is not executed now, and the cluster has no earlier answer any more")
         add_log_position(response)
         await self._complete(response.reports, batch.commands, deadline_s + _LATE_S)
-        return response
+        return response.reports
 
-    async def _submit_packed(self, batch: KeyedBatch, window_end_ns: int) -> pb.SubmitResponse:
-        while True:
-            packed = self._listing.pack(batch.commands, batch.key)
-            response = await (await self.session.submit(timed(packed, window_end_ns)))
-            self._listing.learn(response)
-            if not response.outdated:
-                return response
+    def _has_request_tables(self) -> bool:
+        # They come with the same library level as deadlines.
+        return self.has_deadlines and self.level >= PACKING_GATEWAYS
 
-    async def _submit_gathered(self, commands: Sequence[pb.Command], deadline_ns: int, take: TakeSlice) -> None:
-        batch = timed(self._listing.pack(commands), deadline_ns)
-        self._listing.learn(await (await self.session.submit(batch, take, keeps=False)))
+    async def _send_gathered(self, batch: GatheredBatch) -> None:
+        packed: Batch
+        take: Callable[[pb.SubmitResponse], None]
+        if self._has_request_tables():
+            packed = with_table(self._listing.pack(batch.commands, has_table=True), batch.callers)
+            take = RequestOutcomes(batch).take
+        else:
+            packed = timed(self._listing.pack(batch.commands), batch.earliest_deadline_ns)
+            take = partial(batch.take, is_full=True)
+        self._listing.learn(await (await self.session.submit(packed, take, keeps=False)))
 
 
 def second_key(key: pb.IdempotencyKey, account: int) -> pb.IdempotencyKey:
@@ -101,9 +144,12 @@ class _Listing:
         self.known = pb.KnownListing()
         self._by_symbol: dict[str, Instrument] = {}
 
-    def pack(self, commands: Sequence[pb.Command], key: pb.IdempotencyKey | None = None) -> GatewayBatch:
+    def pack(
+        self, commands: Sequence[pb.Command], key: pb.IdempotencyKey | None = None, *, has_table: bool = False
+    ) -> GatewayBatch:
         level = self.known.level
-        orders = pack_commands(commands, self._by_symbol.get, level, has_key=key is not None) if level else commands
+        has_key = has_table or key is not None
+        orders = pack_commands(commands, self._by_symbol.get, level, has_key=has_key) if level else commands
         return GatewayBatch(orders, key, self.known)
 
     def learn(self, response: pb.SubmitResponse) -> None:

@@ -10,10 +10,13 @@ from typing import Any, Final, TypeAlias
 
 import grpc
 
+from matchengine.exchange.full_reports import count_full_reports
 from matchengine.exchange.levels import ATTRIBUTE_FLAGS
+from matchengine.replication.sessions.request_table import NO_DEADLINE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.venue.client.leader_clock import LeaderClock
+from matchengine.venue.journal.loops import loops
 from matchengine.venue.order_attributes import ATTRIBUTES
 
 #: Nodes from before their level would ignore these.
@@ -38,6 +41,15 @@ class GatewayBatch:
 
 
 @dataclass(frozen=True, slots=True)
+class RequestBatch:
+    """A gateway's packed batch with the ``table`` of its requests.  Their deadlines are monotonic times, or 0."""
+
+    batch: GatewayBatch
+    table: pb.RequestTable
+    deadlines_ns: Sequence[int]
+
+
+@dataclass(frozen=True, slots=True)
 class TimedBatch:
     """A batch that is executed by ``deadline_ns`` of the monotonic clock, or else gets the status ``LATE``."""
 
@@ -46,7 +58,7 @@ class TimedBatch:
 
 
 #: A packed batch (see docs/layout.md), or commands with decimal strings.
-Batch: TypeAlias = bytes | Sequence[pb.Command] | KeyedBatch | GatewayBatch | TimedBatch
+Batch: TypeAlias = bytes | Sequence[pb.Command] | KeyedBatch | GatewayBatch | RequestBatch | TimedBatch
 
 
 def timed(batch: Batch, deadline_ns: int) -> Batch:
@@ -75,6 +87,13 @@ class OrderWire:
             request.deadline = self.leader_clock.translate(command.deadline_ns)
             request.sent_time = time.monotonic_ns()
             return request
+        if isinstance(command, RequestBatch):
+            request = self.request(session_id, sequence, acknowledged, command.batch, position)
+            translate = self.leader_clock.translate
+            request.requests.CopyFrom(command.table)
+            request.requests.deadlines[:] = [translate(each) if each else NO_DEADLINE for each in command.deadlines_ns]
+            request.sent_time = time.monotonic_ns()
+            return request
         key = listing = None
         if isinstance(command, GatewayBatch):
             key, listing, command = command.key, command.listing, command.orders
@@ -97,12 +116,14 @@ class OrderWire:
 
     def size(self, response: pb.SubmitResponse) -> int:
         """Bytes, or reports."""
-        return len(response.packed) or len(response.reports)
+        return len(response.packed) or len(response.reports) or count_full_reports(response.full_reports.full)
 
     def rest(self, response: pb.SubmitResponse, known: int) -> pb.SubmitResponse:
         """See :class:`matchengine.replication.client.session.Wire`."""
         response.packed = response.packed[known:]
         del response.reports[:known]
+        if full := response.full_reports.full:
+            response.full_reports.full = b"".join(loops.split(full)[known:])
         return response
 
     def answer(self, response: pb.SubmitResponse) -> pb.SubmitResponse:

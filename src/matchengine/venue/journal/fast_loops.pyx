@@ -2,9 +2,11 @@
 """The compiled loops as Python sees them; ``plain_loops.py`` says what each function returns."""
 
 cimport cython
-from libc.stdint cimport int64_t, uint64_t
+from libc.stdint cimport int64_t, uint8_t, uint64_t
+from libc.string cimport memcmp, memcpy
 
 from matchengine.exchange.kernel.codes cimport EXEC_TRADE_CANCEL
+from matchengine.exchange.kernel.records cimport Report
 from matchengine.venue.journal cimport encoding, packing, runs, selection, terms
 from matchengine.venue.journal.columns cimport *
 
@@ -128,6 +130,42 @@ def last_of_orders(bytes records not None, dict last not None):
         if order_id in last and report_of(at).exec_type != EXEC_TRADE_CANCEL:
             last[order_id] = copy_of(at, size)
         at += size
+
+
+def completed(bytes records not None, Py_ssize_t start, bytes short not None):
+    require_whole(0 <= start <= len(records))
+    cdef Record first = start_of(records), at = first + start, end = first + len(records)
+    cdef const Report* wanted = <const Report*> start_of(short)
+    cdef Py_ssize_t count = 0, most = len(short) // sizeof(Report), size, filled = 0
+    cdef bytes found = blank(min(end - at, most * 8 * MAX_WORDS))
+    cdef uint8_t* out = start_of(found)
+    cdef Report candidate
+    while at < end and count < most:
+        size = checked_size(at, end, REPORTS)
+        candidate = report_of(at)[0]
+        candidate.command = wanted[count].command
+        if memcmp(&candidate, &wanted[count], sizeof(Report)) == 0:
+            memcpy(out + filled, at, size)
+            (<Report*> (out + filled)).command = candidate.command
+            filled += size
+            count += 1
+        at += size
+    return found[:filled], count, at - first
+
+
+def instruments_in(bytes records not None):
+    cdef Record at = start_of(records), end = at + len(records)
+    cdef Py_ssize_t size
+    cdef set numbers = set()
+    cdef list others = []
+    while at < end:
+        size = checked_size(at, end, REPORTS)
+        if report_of(at).instrument:
+            numbers.add(report_of(at).instrument)
+        else:
+            others.append(copy_of(at, size))
+        at += size
+    return numbers, others
 
 
 def steps(bytes records not None, match):

@@ -18,7 +18,7 @@ from struct import pack
 from typing import Final
 
 from matchengine.exchange.full_reports import MIN_FULL_BYTES, SEARCH_FIELDS, SIZE_AT, moved_assets
-from matchengine.exchange.layout import BOOK_UPDATE, TRADE
+from matchengine.exchange.layout import BOOK_UPDATE, REPORT, TRADE
 from matchengine.exchange.types import MAX_INT64, ExecType, Side, UpdateAction
 from matchengine.venue.journal.records import (
     ACCOUNT,
@@ -49,6 +49,8 @@ _NAMING: Final = frozenset(map(int, (ExecType.NEW, ExecType.REPLACED, ExecType.R
 _NEW: Final = int(ExecType.NEW)
 _FILL: Final = int(ExecType.TRADE)
 _BUST: Final = int(ExecType.TRADE_CANCEL)
+#: The bytes of a report that have its ``command``.
+_COMMAND: Final = range(4, 8)
 
 
 def split(records: bytes, column: int = REPORTS) -> list[bytes]:
@@ -366,6 +368,37 @@ def last_of_orders(records: bytes, last: dict[int, bytes]) -> None:
     for record in split(records):
         if (order_id := SEARCH_FIELDS.unpack_from(record)[3]) in last and record[0] != _BUST:
             last[order_id] = record
+
+
+def completed(records: bytes, start: int, short: bytes) -> tuple[bytes, int, int]:
+    """The full forms of short reports, in their order, as far as the records from the byte ``start`` on have them.
+
+    Each keeps the ``command`` of its short form.  Also returns their number, and where the search has stopped.
+    """
+    if not 0 <= start <= len(records):
+        raise ValueError("the bytes are not whole records")
+    found: list[bytes] = []
+    wanted = short[: REPORT.size]
+    while start < len(records) and len(wanted) == REPORT.size:
+        end = start + _size_at(records, start, REPORTS)
+        is_same_kind = records.startswith(wanted[: _COMMAND.start], start)
+        if is_same_kind and records.startswith(wanted[_COMMAND.stop :], start + _COMMAND.stop):
+            found.append(wanted + records[start + REPORT.size : end])
+            wanted = short[len(found) * REPORT.size : (len(found) + 1) * REPORT.size]
+        start = end
+    return b"".join(found), len(found), start
+
+
+def instruments_in(records: bytes) -> tuple[set[int], list[bytes]]:
+    """The numbers of the instruments that full reports name, and the reports that name none."""
+    numbers: set[int] = set()
+    others = []
+    for record in split(records):
+        if number := SEARCH_FIELDS.unpack_from(record)[1]:
+            numbers.add(number)
+        else:
+            others.append(record)
+    return numbers, others
 
 
 def steps(records: bytes, match: Match) -> list[Step]:

@@ -1,4 +1,4 @@
-"""The reports of a typed answer.  Sessions keep only the first 88 bytes of each, and the journal has the full ones."""
+"""The reports of a response.  Sessions keep only the first 88 bytes of each, and the journal has the full ones."""
 
 from __future__ import annotations
 
@@ -8,12 +8,14 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from matchengine.exchange.client_ids import FIRST_TEXT
-from matchengine.exchange.codec import REPORT_BYTES, ReportRecord, exec_types, shortfall, unpack_report
-from matchengine.exchange.full_reports import MIN_FULL_BYTES, FullReport, unpack_full_report
+from matchengine.exchange.codec import REPORT_BYTES, ReportRecord, exec_types, report_accounts, shortfall, unpack_report
+from matchengine.exchange.full_reports import FullReport, unpack_full_report
 from matchengine.exchange.types import ExecType, Reason, Side
 from matchengine.replication.admission.caller import CALLER
 from matchengine.util.answers import Answer, pieces
 from matchengine.venue.journal import cursors
+from matchengine.venue.journal.loops import loops
+from matchengine.venue.server.packed_reports import set_packed
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
 from matchengine.venue.typed_records import add_fee, instrument_in, shortfall_text, translate
 
@@ -51,11 +53,18 @@ class AnswerReports:
         for data in pieces(records, REPORTS_AT_ONCE * REPORT_BYTES):
             if response.reports:
                 await asyncio.sleep(0)  # a sweep through a large book must not cost the leader its heartbeats
-            if self._journal is not None and (self._is_full or ExecType.TRADE in exec_types(data)):
-                batches, self._journal = await self._batches(self._journal), None
-                # The journal lacks the commands of the entry that were not executed, so it may be an earlier batch.
-                self._chunks = (chunk for it in reversed(batches) if it.index == self._index for chunk in it.reports)
+            if self._is_full or ExecType.TRADE in exec_types(data):
+                await self._look_up()
             self.add_now(response, data)
+
+    async def add_packed(self, response: pb.SubmitResponse, records: bytes) -> None:
+        """The same, but as the full reports that the kernel wrote if the caller may get them all."""
+        if records and self._is_full and self._engine.grants.allow_all(CALLER.get(), report_accounts(records)):
+            await self._look_up()
+            if full := self._full_forms(records):
+                set_packed(response.full_reports, full, self._engine)
+                return
+        await self.add(response, records)
 
     def add_now(self, response: pb.SubmitResponse, records: bytes) -> None:
         """The same without a pause, and without looking the batch up."""
@@ -85,6 +94,15 @@ class AnswerReports:
             if report.reason != Reason.ACCOUNT_NOT_GRANTED.name and engine.grants.allow(caller, report.account):
                 report.sequence = engine.account_sequence(report.account)
 
+    async def _look_up(self) -> None:
+        """Find the batch in the journal, once."""
+        if self._journal is None:
+            return
+        batches = await self._batches(self._journal)
+        self._journal = None
+        # The journal lacks the commands of the entry that were not executed, so it may be an earlier batch.
+        self._chunks = (chunk for batch in reversed(batches) if batch.index == self._index for chunk in batch.reports)
+
     async def _batches(self, journal: Journal) -> Sequence[ExecutedBatch]:
         """Those from the beginning of the entry up to the place of this batch."""
         index = self._index
@@ -96,13 +114,21 @@ class AnswerReports:
         return found.batches[: self._place + 1] if found else ()
 
     def _find(self, record: bytes) -> FullReport | None:
-        """The next full report that begins with this record."""
+        full = self._full_forms(record)
+        return unpack_full_report(full) if full else None
+
+    def _full_forms(self, records: bytes) -> bytes:
+        """Those of the next reports; empty unless the journal has them all."""
+        found = []
         while self._chunk is not None:
-            if (at := self._chunk.find(record, self._at)) >= 0:
-                self._at = at + MIN_FULL_BYTES
-                return unpack_full_report(self._chunk, at)
-            self._chunk, self._at = next(self._chunks, None), 0
-        return None
+            full, count, self._at = loops.completed(self._chunk, self._at, records)
+            found.append(full)
+            records = records[count * REPORT_BYTES :]
+            if not records:
+                return b"".join(found)
+            self._chunk = next(self._chunks, None)
+            self._at = 0
+        return b""
 
     def _asset(self, number: int) -> Asset:
         return self._engine.assets[number - 1]

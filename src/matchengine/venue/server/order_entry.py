@@ -16,7 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import grpc
-import msgspec
+from msgspec.structs import replace
 
 from matchengine.errors import ForbiddenError, NotLeaderError
 from matchengine.exchange.codec import (
@@ -37,7 +37,7 @@ from matchengine.exchange.money_codec import MoneyOutcome, pack_freeze, pack_fun
 from matchengine.exchange.types import ExecType, Listing
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.auth.identity import AccessRole
-from matchengine.replication.contracts.levels import DEADLINES
+from matchengine.replication.contracts.levels import DEADLINES, REQUEST_TABLES
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.ingress.request_stream import answer
@@ -48,7 +48,8 @@ from matchengine.replication.server.errors import unary
 from matchengine.replication.server.sessions import sessions_of, wire_status
 from matchengine.replication.server.stream_handler import answer_stream
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer, decode_answer
-from matchengine.replication.sessions.keyed import KEY_BYTES, IdempotencyKey
+from matchengine.replication.sessions.keyed import IdempotencyKey
+from matchengine.replication.sessions.request_table import KEY_BYTES, RequestTable
 from matchengine.util.answers import behind, head, size_of, whole
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryServicer, add_OrderEntryServicer_to_server
@@ -69,6 +70,7 @@ from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.market_data import find_definition, find_instrument
 from matchengine.venue.server.node_exchange import end_orders, engine_of, level_of, recorded_exchange_of
 from matchengine.venue.server.order_entry_port import OrderEntryPort
+from matchengine.venue.server.request_tables import checked_table, take_statuses, without_requests
 from matchengine.venue.server.translation import brief, execute, refusal, require_reports, used_sequence
 from matchengine.venue.typed_commands import PACKING_GATEWAYS, pack_commands
 from matchengine.venue.typed_records import reason_name
@@ -111,6 +113,7 @@ class _Batches:
             raise ForbiddenError(f"orders need the role trader; this is {CALLER.get()}")
         check_numbering(request.session_id, request.sequence, request.acknowledged)
         packed = request.packed
+        table = await self._table(request) if request.HasField("requests") else None
         if not packed:
             count = len(request.commands)
             packed = await self._pack(request)
@@ -124,18 +127,26 @@ class _Batches:
             await self.caught_up()
             if self._knows_later_listing(request.listing):
                 # Without the key, which has to stay free for the batch that is packed again.
-                return await self._requests.propose(request, _OUTDATED)
+                return await self._requests.propose(request, _OUTDATED, table=table and without_requests(table))
         delay_s = self._rate.take(request.session_id, count)
         if delay_s > 0:
             await asyncio.sleep(delay_s)  # of a stream, nothing more is read meanwhile
+        if table is not None:
+            table = replace(table, deadlines=self._node.group.clock.deadlines_in_log(table.deadlines))
+            return await self._requests.propose(request, packed, table=table)
         key = await self._key(request.key) if request.HasField("key") else None
         deadline_ns = await self._deadline(request.deadline) if request.deadline else 0
         return await self._requests.propose(request, packed, key, deadline_ns)
 
+    async def _table(self, request: pb.SubmitRequest) -> RequestTable:
+        table = checked_table(request)
+        await require_level(self._node, "batches of requests", library=REQUEST_TABLES, machine=PACKING_GATEWAYS)
+        return table
+
     async def _deadline(self, deadline_ns: int) -> int:
         require_positive("deadline", deadline_ns)
         await self.caught_up()
-        return self._node.group.clock.deadline_in_log(deadline_ns)
+        return self._node.group.clock.deadlines_in_log([deadline_ns])[0]
 
     async def _key(self, key: pb.IdempotencyKey) -> IdempotencyKey:
         if len(key.name) != KEY_BYTES:
@@ -172,7 +183,8 @@ class _Batches:
         )
         if reply.status is SESSION_OK:
             response.exchange_time = answer_header(head(reply.payload, ANSWER_HEADER_BYTES)).exchange_time
-        if request.deadline and self._node.feature_levels.library_level >= DEADLINES:
+        has_deadline = bool(request.deadline) or request.HasField("requests")
+        if has_deadline and self._node.feature_levels.library_level >= DEADLINES:
             response.sent_time = request.sent_time
             response.leader_time = time.time_ns()
         return response
@@ -200,7 +212,7 @@ class _Batches:
             self._caught_up_in = leadership
 
     async def slices(self, request: pb.SubmitRequest, outcome: Outcome) -> AsyncIterator[pb.SubmitResponse]:
-        reply = decode_answer(outcome.result)
+        statuses, reply = take_statuses(request, decode_answer(outcome.result))
         if _wants_packed(request) or reply.status is not SESSION_OK:
             for data, position, more in slices(request, reply):
                 yield self._response(request, reply, packed=data, position=position, more=more)
@@ -210,19 +222,20 @@ class _Batches:
             return
         require_reports(request.sequence, reply.payload)
         if request.brief:
-            reply = msgspec.structs.replace(reply, payload=await brief(reply.payload))
+            reply = replace(reply, payload=await brief(reply.payload))
         reports = self._reports(request, reply)
+        add_reports = reports.add_packed if statuses else reports.add
         for data, position, more in slices(
             request, reply, header=ANSWER_HEADER_BYTES, unit=REPORT_BYTES, size=REPORTS_PER_SLICE
         ):
-            response = self._typed_response(request, reply, position=position, more=more)
-            await reports.add(response, data)
+            response = self._typed_response(request, reply, position=position, more=more, statuses=statuses)
+            await add_reports(response, data)
             if request.brief and request.full:
                 reports.add_sequences(response)
             yield response
 
     async def whole(self, request: pb.SubmitRequest, outcome: Outcome, limit: int) -> pb.SubmitResponse:
-        reply = decode_answer(outcome.result)
+        statuses, reply = take_statuses(request, decode_answer(outcome.result))
         if reply.status is not SESSION_OK:
             return self._response(request, reply)
         require_fits(request.sequence, size_of(reply.payload), limit)
@@ -232,7 +245,7 @@ class _Batches:
             response = self._typed_response(request, reply, outdated=True)
         else:
             require_reports(request.sequence, reply.payload)
-            response = self._typed_response(request, reply)
+            response = self._typed_response(request, reply, statuses=statuses)
             await self._reports(request, reply).add(response, behind(reply.payload, ANSWER_HEADER_BYTES))
         require_fits(request.sequence, response.ByteSize(), limit)
         return response

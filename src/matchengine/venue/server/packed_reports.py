@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from matchengine.exchange.full_reports import SIZE_AT, unpack_full_report
+from matchengine.exchange.full_reports import unpack_full_report
+from matchengine.venue.journal.loops import loops
 from matchengine.venue.server.balances import assets_of, wire_asset
 from matchengine.venue.server.instrument_status import wire_instrument
 
@@ -13,10 +14,6 @@ if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
     from matchengine.exchange.queries import Asset
     from matchengine.v1 import exchange_pb2 as pb
-
-#: Where a full report has its instrument and its size, in words of four bytes.
-_INSTRUMENT_WORD: Final = 2
-_SIZE_WORD: Final = SIZE_AT // 4
 
 
 def set_packed(packed: pb.PackedReports, records: bytes, engine: MatchingEngine) -> None:
@@ -29,13 +26,9 @@ def set_packed(packed: pb.PackedReports, records: bytes, engine: MatchingEngine)
 
 def named_in(engine: MatchingEngine, records: bytes) -> tuple[list[Instrument], dict[int, Asset]]:
     """The instruments and the assets that full reports name."""
-    words, numbers, assets, at = memoryview(records).cast("I"), set[int](), {}, 0
-    while at < len(words):
-        if number := words[at + _INSTRUMENT_WORD]:
-            numbers.add(number)
-        elif balance := unpack_full_report(records, 4 * at).balance:
-            assets[balance.asset] = engine.assets[balance.asset - 1]
-        at += (words[at + _SIZE_WORD] & 0xFFFF) >> 2
+    numbers, others = loops.instruments_in(records)
+    balances = [unpack_full_report(record).balance for record in others]
+    assets = {balance.asset: engine.assets[balance.asset - 1] for balance in balances if balance}
     instruments = [found for number in sorted(numbers) if (found := engine.instrument(number)) is not None]
     for each in instruments:
         assets |= assets_of(engine, each.number)

@@ -1,0 +1,135 @@
+"""Commands that consist of the requests of several clients of a gateway; from library level 6 on.
+
+Such a command has :data:`TABLED` in its ``acknowledged``, so it fits every envelope.  Its payload is::
+
+    u32 size of the table | the table, in MessagePack | one command of the machine, with the parts of all requests
+
+The payload of its answer is::
+
+    u16 number of requests | the status of each | the machine's answer
+
+Rules of this file.  Each request is judged as a command with its key and its deadline would be.  The machine gets only
+the parts of the requests with the status OK, and nothing at all if there is none.  A request with a used key gets
+KEY_USED and not its first answer, which may be large: its gateway asks for that with a command of its own.  If all
+requests are new and in time, which is usual, Python takes no step for any of them.
+"""
+
+from __future__ import annotations
+
+from itertools import accumulate, compress, pairwise
+from struct import Struct
+from typing import Annotated, Final, TypeAlias
+
+import msgspec
+
+from matchengine.replication.sessions.envelopes import SessionCommand, SessionStatus
+from matchengine.replication.sessions.table import LAST_STAMP
+from matchengine.util.answers import Answer, behind, chunks_of, from_chunks, head
+
+#: No command that can be executed acknowledges so many answers.
+TABLED: Final = 1 << 61
+KEY_BYTES: Final = 16
+NO_DEADLINE: Final = LAST_STAMP
+NO_OWNER: Final = -1
+MAX_REQUESTS: Final = 4096
+
+_TABLE_SIZE: Final = Struct("<I")
+_COUNT: Final = Struct("<H")
+
+Size: TypeAlias = Annotated[int, msgspec.Meta(ge=0, lt=2**16)]
+KeyName: TypeAlias = Annotated[bytes, msgspec.Meta(min_length=KEY_BYTES, max_length=KEY_BYTES)]
+_Time: TypeAlias = Annotated[int, msgspec.Meta(gt=0, le=LAST_STAMP)]
+
+
+class RequestTable(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The requests of a command, as columns.  ``sizes`` has how many parts of the command each one has.
+
+    The last three columns are all empty if the requests have no idempotency keys.
+    """
+
+    sizes: Annotated[list[Size], msgspec.Meta(min_length=1, max_length=MAX_REQUESTS)]
+    deadlines: list[_Time]
+    keys: list[KeyName] = []
+    made_times: list[_Time] = []
+    owners: list[int] = []
+
+    def __post_init__(self) -> None:
+        """Raise ValueError for columns of different lengths."""
+        count = len(self.sizes)
+        if len(self.deadlines) != count:
+            raise ValueError(f"deadlines: {len(self.deadlines)} are not one for each of {count} requests")
+        key_counts = {len(self.keys), len(self.made_times), len(self.owners)}
+        if key_counts not in ({0}, {count}):
+            raise ValueError(f"keys, made_times and owners: they must all be empty, or all have {count} values")
+
+    def only(self, wanted: list[bool]) -> RequestTable:
+        """The table of some of the requests."""
+        columns = msgspec.structs.astuple(self)
+        return RequestTable(*[list(compress(column, wanted)) for column in columns])
+
+
+def parts_of(sizes: list[int]) -> list[range]:
+    """The positions of each request's parts in the command."""
+    return [range(start, stop) for start, stop in pairwise(accumulate(sizes, initial=0))]
+
+
+# --- commands ------------------------------------------------------------------------------
+
+_decode_table: Final = msgspec.msgpack.Decoder(RequestTable).decode
+
+
+def pack_table(table: RequestTable) -> bytes:
+    """What stands before the machine's command."""
+    packed = msgspec.msgpack.encode(table)
+    return _TABLE_SIZE.pack(len(packed)) + packed
+
+
+def with_table(command: SessionCommand, table: RequestTable) -> SessionCommand:
+    """The command as the log has it."""
+    payload = pack_table(table) + command.payload
+    return SessionCommand(command.session_id, command.sequence, command.acknowledged | TABLED, payload)
+
+
+def table_of(command: SessionCommand) -> RequestTable | None:
+    """The table of a command of :func:`with_table`; None for any other command."""
+    has_only_this_flag = TABLED <= command.acknowledged < 2 * TABLED
+    if not has_only_this_flag or len(command.payload) < _TABLE_SIZE.size:
+        return None
+    try:
+        return _decode_table(command.payload[_TABLE_SIZE.size : _end_of_table(command)])
+    except (msgspec.DecodeError, RecursionError):
+        return None
+
+
+def without_table(command: SessionCommand) -> SessionCommand:
+    """The first argument of :func:`with_table`."""
+    payload = command.payload[_end_of_table(command) :]
+    return SessionCommand(command.session_id, command.sequence, command.acknowledged - TABLED, payload)
+
+
+def _end_of_table(command: SessionCommand) -> int:
+    size: int = _TABLE_SIZE.unpack_from(command.payload)[0]
+    return _TABLE_SIZE.size + size
+
+
+# --- answers -------------------------------------------------------------------------------
+
+
+def all_executed(count: int) -> bytes:
+    """The statuses of so many requests that are all OK."""
+    return bytes([SessionStatus.OK]) * count
+
+
+def with_statuses(statuses: bytes, answer: Answer) -> Answer:
+    """The payload of the answer to a command with a table."""
+    first, *others = chunks_of(answer)
+    return from_chunks((_COUNT.pack(len(statuses)) + statuses + first, *others))
+
+
+def split_statuses(payload: Answer, count: int) -> tuple[bytes, Answer] | None:
+    """The arguments of :func:`with_statuses`; None if this is not the answer to so many requests."""
+    size = _COUNT.size + count
+    beginning = head(payload, size)
+    if len(beginning) < size or not beginning.startswith(_COUNT.pack(count)):
+        return None
+    return beginning[_COUNT.size :], behind(payload, size)
