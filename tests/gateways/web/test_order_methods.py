@@ -42,7 +42,7 @@ class Gateway:
 
     async def send(self, batch, *_deadlines):
         self.steps += [command.WhichOneof("command") for command in batch.commands]
-        return pb.SubmitResponse(reports=next(self._answers))
+        return next(self._answers)
 
     async def order(self, **_name):
         await asyncio.Event().wait()
