@@ -8,7 +8,7 @@ from random_batches import BANDS, DAY, EDGES, FEES, GTC, IOC, PHASE, SCHEDULE, S
 from matchengine.exchange.codec import Conditions, pack_batch_header
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import COMMAND, KIND_TIME, TERMS_FLAGS_AT
-from matchengine.exchange.levels import BALANCES, CONDITIONS, KEPT_CHOICES
+from matchengine.exchange.levels import BALANCES, CONDITIONS, KEPT_CHOICES, OPEN_ORDER_LIMITS
 from matchengine.exchange.money_codec import (
     AssetNaming,
     FundingRequest,
@@ -36,6 +36,7 @@ from matchengine.exchange.types import (
 BASE, QUOTE = 1, 2
 DAYS = (Rule.CALENDAR, Rule.END_DAY)
 STATUSES = (ConditionFlag.ONLY_NEW, ConditionFlag.ONLY_PARTIALLY_FILLED)
+LIMIT_FIELDS = ("max_orders", "max_stop_orders", "max_oco_pairs")
 MINIMUMS = (Rule.MIN_QUANTITY, Rule.MIN_AMOUNT)
 
 
@@ -133,8 +134,12 @@ class MoneyMarket(Market):
     def _with(self, records, *flags, **fields):
         """The records of a command with conditions, which have each of ``flags`` by chance."""
         fields["flags"] = fields.get("flags", 0) | sum(flag for flag in flags if self.chance.random() < 0.3)
+        # The histories of lower levels have stored digests, so those draw the same numbers as without limits.
+        limits = LIMIT_FIELDS if self.level >= OPEN_ORDER_LIMITS else ()
+        if limits and records[-COMMAND.size] == CommandType.NEW and self.chance.random() < 0.4:
+            fields |= {name: self.pick((0, 0, 1, 2, 3, 8, 2**32 - 1)) for name in limits}
         if self._is_odd():
-            name = self.pick(Conditions.__struct_fields__)
+            name = self.pick(("flags", "order_id", "orig_cl_ord_id", "other_leg_price", *limits))
             fields[name] = self.pick(EDGES if name == "other_leg_price" else (0, 1, self.chance.randrange(512)))
         return records[: -COMMAND.size] + Conditions(**fields).pack() + records[-COMMAND.size :]
 

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import pytest
 from exchange_tools import BUY, SELL, amend, batch, cancel, limits_batch, listed, new, reduce, replace, reports, terms
 from implementations import every_build
 from money_tools import ACME, USD
 
 from matchengine.exchange.codec import COMMAND_BYTES, Conditions
-from matchengine.exchange.levels import CONDITIONS
+from matchengine.exchange.levels import CONDITIONS, OPEN_ORDER_LIMITS
 from matchengine.exchange.types import (
     AttributeFlag,
     CommandType,
@@ -175,6 +177,45 @@ def test_it_counts_once_for_the_rate_and_cancels_beyond_that_only_if_asked_to(ve
     venue.execute(limits_batch(1, (Limit.MAX_RATE, 1)))
     orders = (only_if(new(old + 1, BUY, 1, 98), CANCEL_FIRST | flags, orig_cl_ord_id=old) for old in (7, 8))
     assert send(*orders) == ["0 CANCELED #7", "0 NEW #8", *first, "1 REJECTED #9 TOO_FAST"]
+
+
+# --- limits of open orders -----------------------------------------------------------------
+
+
+def test_an_order_needs_room_among_the_open_orders_of_its_own_account(send):
+    send(new(2, BUY, 1, 90, account=2), new(3, BUY, 1, 90, account=2))
+    orders = (only_if(new(name, BUY, 1, 90), max_orders=2) for name in (8, 9))
+    assert send(*orders) == ["0 NEW #8", "1 REJECTED #9 MAX_ORDERS_REACHED"]
+    assert send(cancel(8), only_if(new(9, BUY, 1, 90), max_orders=2))[1] == "1 NEW #9"
+
+
+def test_the_order_that_is_cancelled_first_still_counts(send):
+    replacement = partial(only_if, new(8, BUY, 1, 90), CANCEL_FIRST, order_id=BID)
+    assert send(replacement(max_orders=1)) == ["0 REJECTED #8 MAX_ORDERS_REACHED"]
+    assert send(replacement(max_orders=2)) == ["0 CANCELED #7", "0 NEW #8"]
+
+
+def test_the_limit_of_stop_orders_counts_and_holds_only_for_stop_orders(send):
+    orders = (stop(8, SELL, 80), stop(9, SELL, 80), new(10, BUY, 1, 90))
+    told = send(*(only_if(each, max_stop_orders=1) for each in orders))
+    assert told == ["0 NEW #8", "1 REJECTED #9 MAX_STOP_ORDERS_REACHED", "2 NEW #10"]
+
+
+def test_the_first_leg_of_a_pair_needs_room_for_the_pair_and_for_both_legs(send):
+    send(*order_list(90, 110))
+    first_leg = partial(only_if, stop(30, SELL, 80))
+    assert send(first_leg(max_oco_pairs=1)) == ["0 REJECTED #30 MAX_OCO_PAIRS_REACHED"]
+    assert send(first_leg(max_oco_pairs=2, max_orders=4)) == ["0 REJECTED #30 MAX_ORDERS_REACHED"]
+    assert send(first_leg(max_oco_pairs=2, max_orders=5)) == ["0 NEW #30"]
+
+
+@every_build
+@pytest.mark.parametrize("level", [CONDITIONS, OPEN_ORDER_LIMITS])
+def test_limits_hold_in_one_instrument_and_from_their_level_on(build, level):
+    engine = listed(build(level=level), 2)
+    engine.execute(batch(*(new(name, BUY, 1, 90, instrument=2) for name in range(10, 110))), 1)
+    told = reports(engine.execute(batch(*(only_if(new(name, BUY, 1, 90), max_orders=1) for name in (1, 2))), 1))
+    assert [each.reason for each in told] == [0, Reason.MAX_ORDERS_REACHED if level == OPEN_ORDER_LIMITS else 0]
 
 
 # --- OCO lists -----------------------------------------------------------------------------

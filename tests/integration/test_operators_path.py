@@ -169,7 +169,7 @@ class Site:
             self.trader.goes_on()
         self.gateway.run(RESTART_OTHERS.text)
         self.trader.goes_on()
-        assert re.search(r"4\.7.* 6\.8", self.operator.run(block_with("cluster upgrade").text))
+        assert re.search(r"4\.7.* 6\.9", self.operator.run(block_with("cluster upgrade").text))
 
     def start_exporters(self):
         self.exporter = machine = self.machine("exporter", "10.0.1.3")

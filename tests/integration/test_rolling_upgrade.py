@@ -247,6 +247,13 @@ async def commands_have_conditions(cluster, _channel):
     return report.reason != "UNKNOWN_COMMAND"
 
 
+async def conditions_limit_open_orders(cluster, _channel):
+    async with ExchangeClient(cluster.addresses) as client:
+        (report,) = await client.cancel(conditions=pb.Conditions(order_id=2**62, max_orders=1))
+    # Only a new order may have this condition.
+    return report.reason == "TERMS_NOT_ALLOWED"
+
+
 FEATURES = [
     Feature("the level in force is told", Levels(1, 0), level_is_told),
     Feature("session ids are random", Levels(1, 0), session_ids_are_random),
@@ -276,6 +283,7 @@ FEATURES = [
     Feature("calendars have special days", Levels(0, 8), calendars_have_special_days),
     Feature("accounts are frozen", Levels(0, 8), accounts_are_frozen),
     Feature("commands have conditions", Levels(0, 8), commands_have_conditions),
+    Feature("conditions limit open orders", Levels(0, 9), conditions_limit_open_orders),
 ]
 
 

@@ -135,7 +135,7 @@ def other_update(history):
         (lambda h: h.change(5, command=batch(new(4, Side.BUY, 7, 105))), (5, "side", "SELL", "BUY")),
         (lambda h: h.change(5, command=batch()), (5, "the record", "there", "missing")),
         (lambda h: h.batches.pop(5), (6, "order_id", "5", "4")),
-        (lambda h: h.change(5, level=6), (5, "level", "6", "8")),
+        (lambda h: h.change(5, level=6), (5, "level", "6", str(NEWEST_LEVEL))),
         (lambda h: h.change(5, appended_at=0), (5, "exchange_time", f"{START + 5}{0:09}", f"{START + 4}{0:09}")),
         (lambda h: h.change_report(6, -1, entry_time=0), (6, "entry_time", "0", f"{START + 3}{0:09}")),
         (other_update, (5, "price", "106", "105")),

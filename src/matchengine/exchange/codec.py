@@ -155,19 +155,30 @@ class Conditions(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True)
     ``order_id`` is the exchange's id of the order to cancel or amend.  A NEW that first cancels an order names it by
     ``order_id``, ``orig_cl_ord_id`` or both.  ``other_leg_price`` is the limit price of the OCO leg that follows a new
     stop order.
+
+    From level 9 on, a NEW can limit what its account has open in the instrument, itself included; 0 is no limit.  An
+    order with ``max_oco_pairs`` begins a pair, and counts as two orders.
     """
 
     flags: int = 0
     order_id: int = 0
     orig_cl_ord_id: int = 0
     other_leg_price: int = 0
+    max_orders: int = 0
+    max_stop_orders: int = 0
+    max_oco_pairs: int = 0
+
+    @property
+    def has_limits(self) -> bool:
+        """Whether the conditions limit the account's open orders."""
+        return bool(self.max_orders or self.max_stop_orders or self.max_oco_pairs)
 
     def pack(self) -> bytes:
         """Return the packed record, which precedes the command."""
         try:
             return CONDITION_RECORD.pack(CommandType.TERMS, CONDITIONS_MARK, *msgspec.structs.astuple(self))
         except struct.error:
-            raise _misfit(self, "IQQq") from None
+            raise _misfit(self, "IQQqIII") from None
 
 
 def unpack_conditions(records: bytes, start: int) -> Conditions:

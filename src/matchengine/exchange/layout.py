@@ -95,11 +95,12 @@ TERMS: Final = Struct("<BBBxiqqqqQ")
 TERMS_FLAGS_AT: Final = 3
 
 #: type (TERMS), CONDITIONS_MARK, flags (:class:`~matchengine.exchange.types.ConditionFlag`),
-#: order_id, the cl_ord_id of the order that a NEW cancels first, the price of the other OCO leg
+#: order_id, the cl_ord_id of the order that a NEW cancels first, the price of the other OCO leg,
+#: and from level 9 on the maximums of open orders, of stop orders and of OCO pairs
 #:
 #: From level 8 on, a second kind of record before a command, behind its attributes: what must hold for its execution.
 #: Lower levels take it for attributes with an unknown ``trail``, and reject the command.
-CONDITION_RECORD: Final = Struct("<BBxxIQQq16x")
+CONDITION_RECORD: Final = Struct("<BBxxIQQqIII4x")
 CONDITIONS_MARK: Final = ord("C")
 
 #: action, side, reserved, instrument, order_id, price, quantity, trade_id

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 #: The highest level that this version can execute.
-NEWEST_LEVEL: Final = 8
+NEWEST_LEVEL: Final = 9
 #: The lowest level that the kernel executes.  The reference book executes all.
 KERNEL_LEVEL: Final = 6
 
@@ -125,3 +125,6 @@ KEPT_CHOICES: Final = 8
 CONDITIONS: Final = 8
 #: Two OCO legs count once for a position limit.
 LEGS_COUNT_ONCE: Final = 8
+
+#: The conditions of a new order can limit the account's open orders, stop orders and OCO pairs in its instrument.
+OPEN_ORDER_LIMITS: Final = 9

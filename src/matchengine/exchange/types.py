@@ -482,6 +482,10 @@ class Reason(IntEnum):
     INVALID_LEG_PRICES = 96
     #: The order that a linked command depends on is not open.
     NOT_ATTEMPTED = 97
+    #: The account has as many open orders, stop orders or OCO pairs in the instrument as the conditions allow.
+    MAX_ORDERS_REACHED = 98
+    MAX_STOP_ORDERS_REACHED = 99
+    MAX_OCO_PAIRS_REACHED = 100
 
 
 #: What a command may have in ``invalid``.  This is replicated behaviour: reasons of higher levels are not added.

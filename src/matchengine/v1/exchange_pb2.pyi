@@ -356,7 +356,7 @@ class ReplaceOrder(_message.Message):
     def __init__(self, orig_cl_ord_id: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., price: _Optional[str] = ..., quantity: _Optional[str] = ..., quantity_is_leaves: _Optional[bool] = ..., lose_place: _Optional[bool] = ..., post_only: _Optional[bool] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., orig_text_id: _Optional[str] = ..., text_id: _Optional[str] = ..., stop_price: _Optional[str] = ..., keep_post_only: _Optional[bool] = ..., keep_self_trade: _Optional[bool] = ..., set_choices: _Optional[bool] = ...) -> None: ...
 
 class Conditions(_message.Message):
-    __slots__ = ("order_id", "required_status", "only_lower", "reject_if_reached", "other_leg_price", "linked", "cancel_first", "allow_cancel_failure", "cancel_if_too_fast")
+    __slots__ = ("order_id", "required_status", "only_lower", "reject_if_reached", "other_leg_price", "linked", "cancel_first", "allow_cancel_failure", "cancel_if_too_fast", "max_orders", "max_stop_orders", "max_oco_pairs")
     ORDER_ID_FIELD_NUMBER: _ClassVar[int]
     REQUIRED_STATUS_FIELD_NUMBER: _ClassVar[int]
     ONLY_LOWER_FIELD_NUMBER: _ClassVar[int]
@@ -366,6 +366,9 @@ class Conditions(_message.Message):
     CANCEL_FIRST_FIELD_NUMBER: _ClassVar[int]
     ALLOW_CANCEL_FAILURE_FIELD_NUMBER: _ClassVar[int]
     CANCEL_IF_TOO_FAST_FIELD_NUMBER: _ClassVar[int]
+    MAX_ORDERS_FIELD_NUMBER: _ClassVar[int]
+    MAX_STOP_ORDERS_FIELD_NUMBER: _ClassVar[int]
+    MAX_OCO_PAIRS_FIELD_NUMBER: _ClassVar[int]
     order_id: int
     required_status: RequiredStatus
     only_lower: bool
@@ -375,7 +378,10 @@ class Conditions(_message.Message):
     cancel_first: CancelOrder
     allow_cancel_failure: bool
     cancel_if_too_fast: bool
-    def __init__(self, order_id: _Optional[int] = ..., required_status: _Optional[_Union[RequiredStatus, str]] = ..., only_lower: _Optional[bool] = ..., reject_if_reached: _Optional[bool] = ..., other_leg_price: _Optional[str] = ..., linked: _Optional[bool] = ..., cancel_first: _Optional[_Union[CancelOrder, _Mapping]] = ..., allow_cancel_failure: _Optional[bool] = ..., cancel_if_too_fast: _Optional[bool] = ...) -> None: ...
+    max_orders: int
+    max_stop_orders: int
+    max_oco_pairs: int
+    def __init__(self, order_id: _Optional[int] = ..., required_status: _Optional[_Union[RequiredStatus, str]] = ..., only_lower: _Optional[bool] = ..., reject_if_reached: _Optional[bool] = ..., other_leg_price: _Optional[str] = ..., linked: _Optional[bool] = ..., cancel_first: _Optional[_Union[CancelOrder, _Mapping]] = ..., allow_cancel_failure: _Optional[bool] = ..., cancel_if_too_fast: _Optional[bool] = ..., max_orders: _Optional[int] = ..., max_stop_orders: _Optional[int] = ..., max_oco_pairs: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
     __slots__ = ("account", "new_order", "cancel", "reduce", "replace", "cancel_all", "newer", "conditional", "symbol", "conditions", "session", "session_commands", "trader")

@@ -80,6 +80,7 @@ _PERCENT: Final = Instrument(0, "%", 2, 0, 1, 1)
 _UNKNOWN_TRAIL: Final = 255
 _ACTIONS: Final = frozenset(SessionAction)
 _attributes_of: Final = attrgetter(*ATTRIBUTES)
+_limits_of: Final = attrgetter("max_orders", "max_stop_orders", "max_oco_pairs")
 
 #: The instrument, the first reason against a price or a quantity, and both in its units.
 _Amounts: TypeAlias = tuple[int, int, int, int]
@@ -326,9 +327,14 @@ def _record(command: pb.Command, batch: _Batch) -> CommandRecord:
         return _record(getattr(command, kind), batch)
     if not command.HasField("conditions"):
         return _COMMANDS[kind](command, batch)
-    if batch.level < levels.CONDITIONS:
+    if batch.level < level_of_conditions(command.conditions):
         return _nothing(command, batch)
     return _with_conditions(_COMMANDS[kind](command, batch), command, batch)
+
+
+def level_of_conditions(given: pb.Conditions) -> int:
+    """The machine level that a command with these conditions needs."""
+    return levels.OPEN_ORDER_LIMITS if any(_limits_of(given)) else levels.CONDITIONS
 
 
 def _with_conditions(record: CommandRecord, command: pb.Command, batch: _Batch) -> CommandRecord:
@@ -341,11 +347,11 @@ def _with_conditions(record: CommandRecord, command: pb.Command, batch: _Batch) 
     flags += sum([_CONDITION_FLAGS.get(field.name, 0) for field, _ in given.ListFields()])
     if is_new:
         _, reason, leg_price, _ = batch.amounts(command.new_order.symbol, given.other_leg_price or None, None)
-        conditions = Conditions(flags, given.order_id, name, leg_price)
+        conditions = Conditions(flags, given.order_id, name, leg_price, *_limits_of(given))
         return replace(record, invalid=record.invalid or reason, conditions=conditions)
     if command.symbol:
         record = replace(record, instrument=batch.amounts(command.symbol, None, None)[0] or _NO_INSTRUMENT)
-    flags |= _UNKNOWN_CONDITION if given.other_leg_price else 0
+    flags |= _UNKNOWN_CONDITION if given.other_leg_price or any(_limits_of(given)) else 0
     return replace(record, orig_cl_ord_id=name, conditions=Conditions(flags, given.order_id))
 
 

@@ -5,7 +5,7 @@
 
 from libc.stdint cimport INT64_MAX, UINT32_MAX, int64_t, uint8_t, uint32_t, uint64_t
 
-from matchengine.exchange.kernel cimport book, money, names, pegs, reserve, rules
+from matchengine.exchange.kernel cimport book, money, names, pegs, reserve, rules, tally
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.records cimport *
 from matchengine.exchange.kernel.state cimport *
@@ -431,8 +431,9 @@ cdef inline uint8_t conditions(const State* state) noexcept:
     """Why a command with conditions is rejected before it looks for an order, or cancels one."""
     if not _has_right_conditions(&state.command, &state.conditions):
         return TERMS_NOT_ALLOWED
-    if not state.conditions.flags & CANCEL_FIRST:
-        return 0
+    cdef uint8_t reason = tally.excess(state, is_stop(&state.command))
+    if reason or not state.conditions.flags & CANCEL_FIRST:
+        return reason
     cdef const Account* account = account_at(state, names.find_account(state, state.command.account))
     cdef bint must_wait = _has_used_up_rate(state, account) and not state.conditions.flags & CANCEL_IF_TOO_FAST
     return _form_of_new(state) or _filters(state) or (TOO_FAST if must_wait else 0)
@@ -441,6 +442,8 @@ cdef inline uint8_t conditions(const State* state) noexcept:
 cdef inline bint _has_right_conditions(const Command* command, const Conditions* given) noexcept:
     """Whether each condition applies to the command."""
     cdef uint32_t statuses = ONLY_NEW | ONLY_PARTIALLY_FILLED, flags = given.flags
+    if command.type != NEW and (given.max_orders or given.max_stop_orders or given.max_oco_pairs):
+        return False
     if given.other_leg_price and not (command.type == NEW and is_stop(command) and given.other_leg_price > 0):
         return False
     if command.type == NEW and flags & CANCEL_FIRST:

@@ -7,7 +7,7 @@ from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memset
 
 from matchengine.exchange.kernel cimport (
-    auction, book, check, fill_check, lookahead, mass_cancel, match, names, report, reserve, rules, triggers,
+    auction, book, check, fill_check, lookahead, mass_cancel, match, names, report, reserve, rules, tally, triggers,
 )
 from matchengine.exchange.kernel.codes cimport *
 from matchengine.exchange.kernel.ladder cimport Level
@@ -53,6 +53,8 @@ cdef inline void _go_on_with_task(State* state) noexcept:
         auction.go_on(state)
     elif state.tasks & TRIGGERING:
         triggers.go_on(state)
+    elif state.tasks & TALLYING:
+        tally.go_on(state)
     else:
         _expire_next(state)
 
@@ -63,10 +65,14 @@ cdef inline void _decode(State* state) noexcept:
     if record >= state.unfetched and state.end - record > 1:
         state.unfetched = record + min(state.end - record, WINDOW)
         lookahead.fetch_rows(state, record, state.unfetched - record)
-    state.unread += 1
     if record.type == TERMS:
+        state.unread += 1
         _read_terms(state, record)
         return
+    # The record is read again after the count.
+    if state.conditions.type and tally.begin(state, record):
+        return
+    state.unread += 1
     state.command, state.command_position = record[0], state.commands_read
     state.commands_read += 1
     if not state.conditions.flags & LINKED:
@@ -94,6 +100,8 @@ cdef inline void _decode(State* state) noexcept:
 cdef inline void _read_terms(State* state, const Command* record) noexcept:
     if record.side == CONDITIONS_MARK and state.level >= CONDITIONS:
         state.conditions = (<const Conditions*> record)[0]
+        if state.level < OPEN_ORDER_LIMITS:
+            _forget_limits(state)
         return
     state.attributes = (<const Attributes*> record)[0]
     if state.level < ATTRIBUTE_FLAGS:
@@ -103,6 +111,11 @@ cdef inline void _read_terms(State* state, const Command* record) noexcept:
 cdef inline void _forget_terms(State* state) noexcept:
     memset(&state.attributes, 0, sizeof(Attributes))
     memset(&state.conditions, 0, sizeof(Conditions))
+    memset(&state.tally, 0, sizeof(Tally))
+
+
+cdef inline void _forget_limits(State* state) noexcept:
+    state.conditions.max_orders = state.conditions.max_stop_orders = state.conditions.max_oco_pairs = 0
 
 
 # --- conditions ------------------------------------------------------------------------------
@@ -126,6 +139,7 @@ cdef inline void _conditional(State* state) noexcept:
         state.commands_read -= 1
         state.conditions.flags &= REJECT_IF_REACHED
         state.conditions.order_id = state.conditions.orig_cl_ord_id = 0
+        _forget_limits(state)
         return
     if first and not is_accepted:
         book.cancel(state, order_at(state, first), PARTNER_DONE, 0)

@@ -36,6 +36,7 @@ cdef packed struct Conditions:
     uint32_t flags
     uint64_t order_id, orig_cl_ord_id
     int64_t other_leg_price
+    uint32_t max_orders, max_stop_orders, max_oco_pairs
 
 cdef packed struct TextHeader:
     uint32_t account

@@ -179,7 +179,7 @@ cdef struct Market:
 # What comes before the next command, the lowest bit first: a task may cause those before it.
 cdef enum:
     MATCHING = 1, AIMING = 2, COUNTING = 4, CHECKING_FILL = 8, CANCELING = 16, AUCTIONING = 32, TRIGGERING = 64
-    EXPIRING = 128
+    EXPIRING = 128, TALLYING = 256
 
 cdef struct Taker:
     uint32_t order
@@ -221,6 +221,12 @@ cdef struct MassCancel:
     # The next of the account's orders to survey; and by kind, the instruments that may have any, as bits modulo 64.
     uint32_t unsurveyed
     uint64_t instruments[KINDS]
+
+# An account's open orders in the instrument of the next command, as far as they have been counted.
+cdef struct Tally:
+    bint is_begun
+    uint32_t instrument, next_order
+    uint32_t orders, stop_orders, oco_pairs
 
 # One side of a book, as far as it has not been paired: what is left at a price, or 0, and the next level.
 cdef struct Crossing:
@@ -296,6 +302,7 @@ cdef struct State:
     Taker taker
     FillCheck fill_check
     MassCancel mass_cancel
+    Tally tally
     Auction auction
     # The position that counts its open orders, and the next order to look at.
     uint32_t counted_position, counted_order

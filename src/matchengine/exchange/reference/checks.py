@@ -14,7 +14,7 @@ from matchengine.exchange import levels
 from matchengine.exchange.bounds import HIGHEST_LIMITS, is_rule_value
 from matchengine.exchange.codec import Attributes, Conditions
 from matchengine.exchange.reference.accounts import INSTRUMENT_LIMITS
-from matchengine.exchange.reference.commands import IMMEDIATE, LASTING, NO_ATTRIBUTES, DecodedCommand
+from matchengine.exchange.reference.commands import IMMEDIATE, LASTING, NO_ATTRIBUTES, STOPS, DecodedCommand
 from matchengine.exchange.reference.funds import cost, is_fee_rate, own_hold
 from matchengine.exchange.reference.order_book import OrderBook
 from matchengine.exchange.reference.orders import AT_MARKET, BUY, NO_REASON, SELL, WHOLE_PRICE, Order, opposite
@@ -396,11 +396,26 @@ class Checks:
         """Why a command with conditions is rejected before it looks for an order, or cancels one."""
         if not _has_right_conditions(command, given):
             return Reason.TERMS_NOT_ALLOWED
+        if given.has_limits and (reason := self._open_orders(command, given)):
+            return reason
         if not command.has_condition(ConditionFlag.CANCEL_FIRST):
             return NO_REASON
         is_too_fast = self._state.accounts.has_used_up_rate(command.account, self._state.time)
         must_wait = is_too_fast and not command.has_condition(ConditionFlag.CANCEL_IF_TOO_FAST)
         return self.filters(command) or (Reason.TOO_FAST if must_wait else NO_REASON)
+
+    def _open_orders(self, command: DecodedCommand, given: Conditions) -> Reason:
+        """The first limit that a new order would exceed.  An order that it is to cancel first still counts."""
+        present = [each for each in self._state.orders_of(command.account) if each.instrument == command.instrument]
+        added = 2 if given.max_oco_pairs else 1
+        if 0 < given.max_orders < len(present) + added:
+            return Reason.MAX_ORDERS_REACHED
+        # Orders count as they were sent: also a stop that is triggered, and a second leg that has outlasted the first.
+        if 0 < given.max_oco_pairs <= sum(bool(each.attributes and each.attributes.oco_leg) for each in present):
+            return Reason.MAX_OCO_PAIRS_REACHED
+        if command.is_stop and 0 < given.max_stop_orders <= sum(each.ord_type in STOPS for each in present):
+            return Reason.MAX_STOP_ORDERS_REACHED
+        return NO_REASON
 
     # --- mass cancellations ----------------------------------------------------------------
 
@@ -483,7 +498,7 @@ def _has_flags_of_new(command: DecodedCommand) -> bool:
 def _has_right_conditions(command: DecodedCommand, given: Conditions) -> bool:
     """Whether each condition applies to the command."""
     is_new = command.type == CommandType.NEW
-    if command.type not in _CONDITION_FLAGS:
+    if command.type not in _CONDITION_FLAGS or (given.has_limits and not is_new):
         return False
     if given.other_leg_price and not (is_new and command.is_stop and given.other_leg_price > 0):
         return False

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from matchengine.exchange import levels
 from matchengine.exchange.codec import (
     BATCH_HEADER_BYTES,
@@ -32,7 +34,7 @@ from matchengine.exchange.types import (
 NO_ATTRIBUTES: Final = Attributes()
 AMENDMENTS: Final = (CommandType.CANCEL, CommandType.REDUCE, CommandType.REPLACE)
 
-_STOPS: Final = (OrdType.STOP, OrdType.STOP_LIMIT)
+STOPS: Final = (OrdType.STOP, OrdType.STOP_LIMIT)
 _LIMITS: Final = (OrdType.LIMIT, OrdType.STOP_LIMIT)
 LASTING: Final = (TimeInForce.DAY, TimeInForce.GTC, TimeInForce.GTD)
 IMMEDIATE: Final = (TimeInForce.IOC, TimeInForce.FOK)
@@ -54,7 +56,7 @@ class DecodedCommand(CommandRecord, frozen=True, gc=False):
     @property
     def is_stop(self) -> bool:
         """Whether the order waits for a stop price."""
-        return self.ord_type in _STOPS
+        return self.ord_type in STOPS
 
     @property
     def has_limit(self) -> bool:
@@ -140,6 +142,8 @@ def decode(batch: bytes, level: int) -> Iterator[DecodedCommand]:
             attributes = conditions = None
         elif side == CONDITIONS_MARK and level >= levels.CONDITIONS:
             conditions = unpack_conditions(batch, start)
+            if level < levels.OPEN_ORDER_LIMITS:
+                conditions = replace(conditions, max_orders=0, max_stop_orders=0, max_oco_pairs=0)
         elif level < levels.LINKED_ORDERS:
             attributes = Attributes(0, 0, 0, *TERMS.unpack_from(batch, start)[4:-1])
         elif level < levels.ATTRIBUTE_FLAGS:

@@ -22,6 +22,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import DAY, FOK, ExchangeReader
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.order_attributes import ATTRIBUTES
+from matchengine.venue.typed_commands import level_of_conditions
 
 #: What is wrong with a price or a quantity, by the end of the reason's name.
 _OF_NUMBERS: Final = {
@@ -102,6 +103,9 @@ _RULES: Final = {
     "QUANTITY_UNCHANGED": "quantity {quantity} is the order's present quantity, and the change may only lower it",
     "QUANTITY_INCREASED": "quantity {quantity} is above the order's present quantity, and the change may only lower it",
     "STOP_PRICE_REACHED": "the last trade{last} has already reached the price {trigger} that the order would wait for",
+    "MAX_ORDERS_REACHED": "account {account} may have at most {max_orders} open orders in {symbol}",
+    "MAX_STOP_ORDERS_REACHED": "account {account} may have at most {max_stop_orders} open stop orders in {symbol}",
+    "MAX_OCO_PAIRS_REACHED": "account {account} may have at most {max_oco_pairs} open OCO pairs in {symbol}",
     "INVALID_LEG_PRICES": (
         "the last trade{last} is not between stop {stop} and the limit price {leg_price}; the stop is the lower one of "
         "a sale, and the higher one of a purchase"
@@ -222,7 +226,7 @@ class _Rejected:
         is_for_auction = order.time_in_force in (pb.TIME_IN_FORCE_AT_THE_OPENING, pb.TIME_IN_FORCE_AT_THE_CLOSE)
         is_market = order.ord_type == pb.ORD_TYPE_MARKET
         found = (
-            (self._command.HasField("conditions"), "a condition", levels.CONDITIONS),
+            (self._command.HasField("conditions"), "a condition", level_of_conditions(self._command.conditions)),
             *((getattr(order, field), each.words, each.level) for field, each in ATTRIBUTES.items()),
             (change.stop_price, "a new stop price", levels.STOP_AMENDMENTS),
             (is_market and is_for_auction, "a market order for an auction", levels.MARKET_AUCTIONS),
@@ -301,6 +305,9 @@ class _Rejected:
             "last": _figures(at=status.last_price),
             "trigger": self._stop_price or order.activation_price,
             "leg_price": conditions.other_leg_price,
+            "max_orders": conditions.max_orders,
+            "max_stop_orders": conditions.max_stop_orders,
+            "max_oco_pairs": conditions.max_oco_pairs,
             "partner": _shown(order.partner_text_id or str(order.partner)),
             "type": _name("ORD_TYPE_", pb.OrdType.items(), order.ord_type),
             "time_in_force": _name("TIME_IN_FORCE_", pb.TimeInForce.items(), order.time_in_force),
