@@ -102,11 +102,21 @@ async def acme_trader(rules="maker_fee = 1000, taker_fee = 2000"):
 
 
 @contextlib.asynccontextmanager
-async def another_gateway(directory, node):
-    """A trader at one more gateway in this process."""
-    trader = Trader(directory, *free_addresses(1), node)
-    async with serving(Settings([node], KeyFile(directory / KEYS)), listen(trader.address)):
+async def another_gateway(directory, node, strict=None, kind=Trader):
+    """A trader at one more gateway in this process, which is its ``gateway``."""
+    trader = kind(directory, *free_addresses(1), node)
+    settings = Settings([node], KeyFile(directory / KEYS), strict=strict)
+    async with serving(settings, listen(trader.address)) as trader.gateway:
         yield trader
+
+
+async def until_followed(trader, has_arrived=lambda _terms: True):
+    """What a strict gateway follows of ACME, as soon as it judges orders by that and something has arrived."""
+    trader.gateway.follow_terms("ACME")
+    async with asyncio.timeout(60):
+        while not ((terms := await trader.gateway.current_terms("ACME")) and has_arrived(terms)):
+            await trader.ask("ping")
+    return terms
 
 
 def shorten_journal(monkeypatch, max_bytes):

@@ -10,13 +10,18 @@ from decimal import Decimal
 
 import pytest
 from bot_day import bot_day, code_of, sign
-from running_gateway import LIMIT, Trader, acme_trader, signed_request
+from running_gateway import LIMIT, Trader, acme_trader, another_gateway, found_at, signed_request, until_followed
 from websockets.asyncio.client import connect
 
-from matchengine.gateways.web import operations, order_counts, order_refusals
+from matchengine.exchange.levels import CONDITIONS
+from matchengine.gateways.web import operations, order_counts, order_refusals, terms_feed
 from matchengine.gateways.web.limits import IntervalCounts
+from matchengine.gateways.web.order_session import OrderSession
 from matchengine.gateways.web.signatures import payloads_of
 from matchengine.gateways.web.signatures import sign as signature_of
+from matchengine.gateways.web.strict import MarketFilters, StrictRules
+from matchengine.gateways.web.terms_feed import TermsFeed
+from matchengine.replication.contracts.levels import Levels
 from matchengine.testing import Venue
 from matchengine.venue.client.exchange import BUY, SELL
 
@@ -50,12 +55,15 @@ class Bot(Trader):
     async def send(self, route, **values):
         return await sign(self, route, **ACME | values)()
 
-    async def by_socket(self, method, **values):
+    def message(self, method, **values):
         values = {**ACME, **{name: str(value) for name, value in values.items()}}
         values |= {"apiKey": self.own_key.key, "timestamp": time.time_ns() // 1_000_000}
         values["signature"] = signature_of(self.own_key.secret, payloads_of(values)[0])
+        return json.dumps({"method": method, "params": values})
+
+    async def by_socket(self, method, **values):
         async with connect(f"ws://{self.address}/ws-api/v3") as socket:
-            await socket.send(json.dumps({"method": method, "params": values}))
+            await socket.send(self.message(method, **values))
             return json.loads(await socket.recv())
 
     async def filters(self):
@@ -270,7 +278,7 @@ async def test_a_repetition_gets_the_first_answer_whatever_the_count_is_now():
         assert await first() == await first()
         assert code_of(await second()) == -1013
         await bot.clear()
-        assert code_of(await second()) == -2010
+        assert code_of(await second()) == -1013
         assert (await place(bot, BID))["status"] == "NEW"
 
 
@@ -286,6 +294,108 @@ async def test_the_limits_of_an_account_are_in_its_own_filters():
         assert (await place(bot, BID | {"quantity": 4}))["msg"] == "Filter failure: MAX_POSITION"
         await place(bot, BID)
         assert (await place(bot, BID))["msg"] == "Filter failure: EXCHANGE_MAX_NUM_ORDERS"
+
+
+async def test_the_limit_of_open_orders_holds_across_two_gateways():
+    strict = StrictRules(filters=MarketFilters(max_num_orders=5))
+    async with (
+        market("{ max_num_orders = 5 }") as (bot, _),
+        another_gateway(bot.directory, bot.node, strict, Bot) as two,
+    ):
+        answers = await asyncio.gather(*(place(each, BID) for each in (bot, two) * 8))
+        assert [answer["msg"] for answer in answers if code_of(answer)] == ["Filter failure: MAX_NUM_ORDERS"] * 11
+        assert len(await bot.ask("openOrders")) == 5
+
+
+@pytest.mark.parametrize("level", [CONDITIONS - 1, CONDITIONS])
+@pytest.mark.parametrize("name", [*COUNTED][:3])
+async def test_reads_replace_the_limits_of_open_orders_below_their_level(monkeypatch, level, name):
+    found_at(monkeypatch, Levels(5, level))
+    route, terms = COUNTED[name]
+    async with market(f"{{ {name.lower()} = 2 }}") as (bot, _):
+        answers = await asyncio.gather(*(bot.send(route, **terms) for _ in range(4)))
+        assert [answer["msg"] for answer in answers if code_of(answer)] == [f"Filter failure: {name}"] * 2
+        if route == "POST order":
+            old = (await bot.ask("openOrders"))[0]["orderId"]
+            refused = await bot.send(REPLACE, **terms, cancelReplaceMode="STOP_ON_FAILURE", cancelOrderId=old)
+            assert (refused["msg"], len(await bot.ask("openOrders"))) == (f"Filter failure: {name}", 2)
+
+
+# --- requests that are sent together -------------------------------------------------------
+
+
+async def test_no_request_overtakes_an_earlier_one_of_its_connection():
+    async with market() as (bot, _), connect(f"ws://{bot.address}/ws-api/v3") as socket:
+        # The first order waits for reads, and later ones do not.
+        for number in range(3):
+            old, new = f"old-{number}", f"new-{number}"
+            replacement = {"cancelReplaceMode": "STOP_ON_FAILURE", "cancelOrigClientOrderId": old}
+            requests = (
+                ("order.place", BID | {"newClientOrderId": old, "quantity": 3}),
+                ("order.amend.keepPriority", {"origClientOrderId": old, "newQty": 2}),
+                ("order.cancelReplace", BID | replacement | {"newClientOrderId": new}),
+                ("order.cancel", {"origClientOrderId": new}),
+            )
+            for method, values in requests:
+                await socket.send(bot.message(method, **values))
+            assert [json.loads(await socket.recv()).get("error") for _ in requests] == [None] * 4
+
+
+async def test_an_order_does_not_wait_for_the_response_to_an_earlier_one(monkeypatch):
+    async with followed_market() as (bot, _), asyncio.timeout(60):
+        await place(bot, BID)
+        send, both_are_sent = OrderSession.send, asyncio.Barrier(2)
+
+        async def send_with_another(*arguments):
+            answer = await send(*arguments)
+            await both_are_sent.wait()
+            return answer
+
+        monkeypatch.setattr(OrderSession, "send", send_with_another)
+        assert [*map(code_of, await asyncio.gather(place(bot, BID), place(bot, BID)))] == [None, None]
+
+
+# --- what is followed ----------------------------------------------------------------------
+
+
+@asynccontextmanager
+async def followed_market():
+    """As ``market``, at a gateway that has only its feeds."""
+    async with market() as (first, other), another_gateway(first.directory, first.node, StrictRules(), Bot) as bot:
+        await until_followed(bot)
+        yield bot, other
+
+
+async def test_followed_filters_change_with_the_rules():
+    async with followed_market() as (bot, other):
+        await other.set_rules("ACME", min_amount="500")
+        await until_followed(bot, lambda terms: terms.status.rules.min_amount.startswith("500"))
+        assert (await place(bot, SALE | {"quantity": 1}))["msg"] == "Filter failure: NOTIONAL"
+        await other.set_rules("ACME", min_amount="5")
+        assert (await place(bot, SALE | {"quantity": 1}))["status"] == "FILLED"
+
+
+async def test_a_bot_is_judged_by_its_own_trade_before_the_feed_has_it(monkeypatch):
+    async with followed_market() as (bot, _):
+        monkeypatch.setattr(TermsFeed, "note_status", lambda *_: None)
+        await place(bot, BID | {"price": 101, "quantity": 900})
+        assert (await place(bot, BID | {"price": 20}))["msg"] == "Filter failure: PERCENT_PRICE_BY_SIDE"
+
+
+async def test_a_feed_that_is_silent_for_too_long_judges_no_order(monkeypatch):
+    async with followed_market() as (bot, other):
+        monkeypatch.setattr(TermsFeed, "note_status", lambda *_: None)
+        monkeypatch.setattr(terms_feed, "_MAX_SILENCE_S", 0)
+        await other.set_rules("ACME", min_amount="500")
+        assert (await place(bot, SALE | {"quantity": 1}))["msg"] == "Filter failure: NOTIONAL"
+
+
+async def test_a_test_venue_judges_by_a_change_at_once():
+    async with market() as (bot, other):
+        for _ in range(3):
+            await place(bot, BID)
+        await other.set_rules("ACME", min_amount="500")
+        assert (await place(bot, SALE | {"quantity": 1}))["msg"] == "Filter failure: NOTIONAL"
 
 
 # --- rates ---------------------------------------------------------------------------------
@@ -332,6 +442,24 @@ async def test_the_first_fill_of_an_order_gives_its_place_back():
         assert [code_of(await place(bot, BID | {"price": 100, "quantity": 5})) for _ in range(3)] == [None, None, -1015]
         for name in "ab":
             await other.new_order("ACME", SELL, "1", "100", cl_ord_id=name)
+        assert [code_of(await place(bot, BID)) for _ in range(2)] == [None, -1015]
+
+
+@pytest.mark.usefixtures("seconds")
+async def test_orders_in_flight_that_are_filled_take_no_place():
+    async with market("{ orders_per_10s = 2 }") as (bot, _):
+        answers = await asyncio.gather(*(place(bot, SALE | {"quantity": 1}) for _ in range(8)))
+        assert [answer["status"] for answer in answers] == ["FILLED"] * 8
+
+
+async def test_a_fill_that_is_read_late_earns_nothing_for_a_later_interval(seconds):
+    async with market("{ orders_per_10s = 2 }") as (bot, other):
+        await place(bot, BID | {"price": 100})
+        await other.new_order("ACME", SELL, "1", "100", cl_ord_id="first")
+        await place(bot, BID)
+        seconds[0] = 10
+        assert [code_of(await place(bot, BID | {"price": 100})) for _ in range(3)] == [None, None, -1015]
+        await other.new_order("ACME", SELL, "1", "100", cl_ord_id="second")
         assert [code_of(await place(bot, BID)) for _ in range(2)] == [None, -1015]
 
 

@@ -40,6 +40,9 @@ class Gateway:
     def note_changes(self, _reports):
         pass
 
+    def pass_turn(self, _call, _new_orders):
+        pass
+
     async def send(self, batch, *_deadlines):
         self.steps += [command.WhichOneof("command") for command in batch.commands]
         return next(self._answers)

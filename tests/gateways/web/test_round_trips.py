@@ -1,12 +1,16 @@
 """Each usual signed request is one round trip to the cluster, and the public data of a quiet market is none."""
 
+import asyncio
+
 import pytest
 from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, STOP, A, code_of, open_market, sign
-from running_gateway import Trader, acme_trader
+from running_gateway import acme_trader, another_gateway, until_followed
 
+from matchengine.gateways.web.strict import StrictRules
 from matchengine.replication.client.command_queue import CommandQueue
 from matchengine.replication.client.read_queue import ReadQueue
 from matchengine.testing import Venue
+from matchengine.venue.client.exchange import BUY, ExchangeClient
 
 OLD_OCO = ACME | {"side": "SELL", "quantity": 1, "price": 110, "stopPrice": 80, "limitClientOrderId": "profit"}
 SIGNED = {
@@ -30,6 +34,16 @@ SIGNED = {
     "the cancellation of one of its legs": ("DELETE order", ACME | {"origClientOrderId": "profit"}),
     "the account": ("GET account", {}),
 }
+STRICTLY_SIGNED = (
+    "a resting order",
+    "a replacement",
+    "a cancellation",
+    "an order that trades",
+    "a stop",
+    "the cancellation of a stop",
+    "a list in the old form",
+    "the cancellation of one of its legs",
+)
 PUBLIC = ("depth", "ticker/bookTicker", "ticker/price", "ticker/24hr", "avgPrice", "trades", "aggTrades", "klines")
 MORE = {"klines": {"interval": "1m"}}
 
@@ -71,13 +85,21 @@ async def test_a_signed_request_is_one_round_trip(trips):
         assert await least_trips(trips, requests) == dict.fromkeys(SIGNED, 1)
 
 
-async def test_a_strict_gateway_adds_one_round_trip_to_an_order(trips):
-    async with Venue("venue.strict = true\ninstruments.ACME = {}", clock_start="2030-01-07T12:00:00Z") as venue:
-        trader = Trader(venue.directory, venue.url.removeprefix("http://"), venue.address)
-        await open_market(trader.node)
-        orders = {"one that trades": BID | {"price": 100, "quantity": 1}, "a resting one": BID}
-        requests = {name: lambda it=it: sign(trader, "POST order", **it)() for name, it in orders.items()}
-        assert await least_trips(trips, requests) == dict.fromkeys(orders, 2)
+@pytest.mark.parametrize("open_orders", [0, 150])
+# After midnight, the day's prices do not include all trades of the average price.
+@pytest.mark.parametrize("start", ["12:00", "00:01"])
+async def test_an_order_at_a_strict_gateway_is_one_round_trip(trips, open_orders, start):
+    file = "venue.strict = true\ninstruments.ACME = {}"
+    async with Venue(file, clock_start=f"2030-01-07T{start}:00Z") as venue, asyncio.timeout(120):
+        await open_market(venue.address)
+        async with ExchangeClient(venue.address, account=7) as own:
+            for number in range(open_orders):
+                await own.new_order("ACME", BUY, "1", "50", cl_ord_id=f"grid-{number}")
+        async with another_gateway(venue.directory, venue.address, StrictRules()) as trader:
+            assert len(await trader.ask("openOrders")) == open_orders
+            await until_followed(trader)
+            requests = {name: lambda it=SIGNED[name]: sign(trader, it[0], **it[1])() for name in STRICTLY_SIGNED}
+            assert await least_trips(trips, requests) == dict.fromkeys(STRICTLY_SIGNED, 1)
 
 
 async def test_a_list_is_found_by_its_id_in_one_round_trip(trips):

@@ -1,12 +1,13 @@
 """The filters of a market: what ``exchangeInfo`` announces, and what fails them.
 
 Rules of this file.  A check knows only the announced row of its filter, and each announced row has a check.  A strict
-gateway runs them all.  Any other gateway announces only the filters that the exchange itself enforces.
+gateway runs them all, but for those of open orders, which it sends as conditions.  Any other gateway announces only the
+filters that the exchange itself enforces.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal
 from itertools import pairwise
 from typing import Any, Final, NamedTuple, TypeAlias
@@ -55,8 +56,18 @@ def of_market(status: pb.InstrumentStatusResponse, strict: StrictRules | None) -
     if strict:
         found |= _strict_filters(strict.filters_of(listed.symbol), most)
         # Programs find a filter by its position, so a strict gateway has Binance's order.
-        found = {name: found[name] for name in sorted(found, key=[*_CHECKS].index)}
+        found = {name: found[name] for name in sorted(found, key=_ORDER.index)}
     return [{"filterType": name, **fields} for name, fields in found.items()]
+
+
+def of_terms(status: pb.InstrumentStatusResponse, strict: StrictRules) -> list[Row]:
+    """Those of a market's filters that concern the terms of an order, and count nothing."""
+    return [row for row in of_market(status, strict) if row["filterType"] in _CHECKS]
+
+
+def follow_the_price(rules: pb.InstrumentRules) -> bool:
+    """Whether the filters depend on the last price, as they do with a tick table."""
+    return bool(rules.price_steps or rules.price_digits)
 
 
 def of_account(market: Market, strict: StrictRules | None, account: pb.AccountResponse) -> Row:
@@ -150,21 +161,26 @@ def _text(units: int, unit: Decimal) -> str:
 class Proposal(NamedTuple):
     """What a request would add: new ``orders``, or the changed terms of one.
 
-    ``price`` is the market's average price, or 0 if it has none.  ``counts`` has what the account would have then,
-    by the name of each filter whose count the request raises.
+    ``price`` is the market's average price, or 0 if it has none.
     """
 
     orders: Sequence[pb.NewOrder]
     price: Decimal
-    counts: Mapping[str, int]
 
 
 def first_failure(rows: Sequence[Row], proposal: Proposal) -> ApiError | None:
-    """The error for the first of a market's filters that a proposal with well-formed numbers fails."""
+    """The error for the first of the filters :func:`of_terms` that a proposal with well-formed numbers fails."""
     for row in rows:
         if detail := next(_CHECKS[row["filterType"]](row, proposal), ""):
             return filter_failure(row["filterType"], detail)
     return None
+
+
+def passes_between(rows: Sequence[Row], orders: Sequence[pb.NewOrder], low: Decimal, high: Decimal) -> bool:
+    """Whether orders pass at each average price in a range.  What passes at two prices passes between them."""
+    if first_failure(rows, Proposal(orders, low)):
+        return False
+    return not first_failure([row for row in rows if row["filterType"] in _BY_AVERAGE], Proposal(orders, high))
 
 
 def _outside(
@@ -235,12 +251,6 @@ def _check_notional(row: Row, proposal: Proposal) -> Iterator[str]:
         yield from _outside("the notional", notional, low, high)
 
 
-def _check_count(row: Row, proposal: Proposal) -> Iterator[str]:
-    name, limit = row.values()
-    if (count := proposal.counts.get(name, 0)) > limit:
-        yield f"this would be number {count}, and the maximum is {limit}"
-
-
 #: Each yields what is wrong.  They are in Binance's order.
 _CHECKS: Final[dict[str, Callable[[Row, Proposal], Iterator[str]]]] = {
     "PRICE_FILTER": _check_prices,
@@ -250,8 +260,7 @@ _CHECKS: Final[dict[str, Callable[[Row, Proposal], Iterator[str]]]] = {
     "TRAILING_DELTA": _check_trail,
     "PERCENT_PRICE_BY_SIDE": _check_percent,
     "NOTIONAL": _check_notional,
-    "MAX_NUM_ORDERS": _check_count,
-    "MAX_NUM_ORDER_LISTS": _check_count,
-    "MAX_NUM_ALGO_ORDERS": _check_count,
-    "MAX_NUM_ORDER_AMENDS": _check_count,
 }
+#: Those that depend on the average price.
+_BY_AVERAGE: Final = ("MARKET_LOT_SIZE", "PERCENT_PRICE_BY_SIDE", "NOTIONAL")
+_ORDER: Final = (*_CHECKS, "MAX_NUM_ORDERS", "MAX_NUM_ORDER_LISTS", "MAX_NUM_ALGO_ORDERS", "MAX_NUM_ORDER_AMENDS")

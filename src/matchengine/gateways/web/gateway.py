@@ -12,6 +12,7 @@ from functools import lru_cache, partial
 from typing import Final, NamedTuple, TypeVar
 
 from matchengine.errors import MatchEngineError, RefusedError
+from matchengine.exchange.levels import OPEN_ORDER_LIMITS
 from matchengine.gateways.web.account_feed import AccountFeed, AllReports
 from matchengine.gateways.web.all_markets_feed import AllMarketsFeed
 from matchengine.gateways.web.api_errors import not_listed
@@ -28,6 +29,8 @@ from matchengine.gateways.web.order_session import OrderSession
 from matchengine.gateways.web.profit import Contest
 from matchengine.gateways.web.shared_feed import ANOTHER_CLUSTER, SharedFeed, SharedFeeds
 from matchengine.gateways.web.strict import StrictRules
+from matchengine.gateways.web.terms_feed import TermsFeed
+from matchengine.gateways.web.turns import Turns
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
@@ -41,6 +44,8 @@ logger = logging.getLogger(__name__)
 _MAX_FEEDS: Final = 256
 #: With so many books, requests start no more feeds, and leave the others to streams.
 _MAX_POLLED: Final = 32
+#: Feeds of what a strict gateway needs of markets.  Orders in further markets are judged by reads.
+_MAX_TERMS: Final = 128
 #: They share one call, but each counts for the 5,000 subscriptions that a node allows a client by default.
 _MAX_ACCOUNTS: Final = 2000
 #: An instrument that is not known is looked for again, but not more often than this.
@@ -59,7 +64,8 @@ class Settings(NamedTuple):
     """The settings of a gateway.  ``quote`` is the asset of prices where a symbol does not name one.
 
     The profits of the accounts in ``ranking`` are public; see :class:`profit.Contest`.  With ``strict`` rules, it
-    refuses what Binance refuses.
+    refuses what Binance refuses.  A test venue gives ``local_status``, which tells the present status of a market
+    without a call, so that no result depends on how fast a feed is.
     """
 
     addresses: Sequence[str]
@@ -71,6 +77,7 @@ class Settings(NamedTuple):
     ranking_asset: str = ""
     strict: StrictRules | None = None
     clock: GatewayClock = MACHINE_CLOCK
+    local_status: Callable[[str], Awaitable[pb.InstrumentStatusResponse]] | None = None
 
 
 class WebGateway:
@@ -92,6 +99,7 @@ class WebGateway:
         self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
         self.trades = SharedFeeds[str, TradeFeed](partial(TradeFeed, self.reader, self.history, clock), _MAX_FEEDS)
         self.books = SharedFeeds[str, BookFeed](partial(BookFeed, self.reader, clock), _MAX_FEEDS)
+        self._terms = SharedFeeds(self._terms_feed, _MAX_TERMS)
         self.all_markets = SharedFeeds(self._feed_of_all_markets, 1)
         self.accounts = SharedFeeds(self._account_feed, _MAX_ACCOUNTS)
         self._all_reports = SharedFeeds(self._feed_of_all_accounts, 1)
@@ -103,8 +111,8 @@ class WebGateway:
         self.on_revoked: set[Callable[[], None]] = set()
         self.limiter = RequestLimiter(settings.limits, clock.limits_s)
         self.unfilled = UnfilledOrders(settings.strict, clock.limits_s)
-        #: By account; a strict gateway holds it during a request that changes something.
-        self.turns = defaultdict[int, asyncio.Lock](asyncio.Lock)
+        #: By account, at a strict gateway.
+        self.turns = defaultdict[int, Turns](Turns)
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
         self._symbols: list[str] = []
         #: Those of delisted markets as well.
@@ -113,6 +121,9 @@ class WebGateway:
         self._polled_s: dict[str, float] = {}
         self._recent: list[pb.InstrumentStatusResponse] = []
         self._recent_s = -_RECENT_S
+
+    def _terms_feed(self, symbol: str) -> TermsFeed:
+        return TermsFeed(self.reader, self.history, self.clock, self.settings.strict or StrictRules(), symbol)
 
     def _feed_of_all_markets(self, _key: None) -> AllMarketsFeed:
         return AllMarketsFeed(self.reader, self.history, self.read_each, self.clock)
@@ -137,6 +148,11 @@ class WebGateway:
         """The feed of a signed call's account.  Each trader has its own, which the nodes end with its grant."""
         return self.accounts.get((call.account, call.trader))
 
+    def pass_turn(self, call: Call, new_orders: int, *, is_sent_by_tasks: bool = False) -> None:
+        """See :meth:`Turns.pass_on`.  Where reads replace the conditions of commands, a request keeps its turn."""
+        if self.settings.strict and self.orders.level >= OPEN_ORDER_LIMITS:
+            self.turns[call.account].pass_on(new_orders, is_sent_by_tasks=is_sent_by_tasks)
+
     async def close(self) -> None:
         """End all feeds, and close all connections to the cluster."""
         await self._leave_cluster("the gateway stops")
@@ -145,6 +161,7 @@ class WebGateway:
     async def _leave_cluster(self, reason: str) -> None:
         await asyncio.gather(self.trades.close(reason), self.books.close(reason), self.accounts.close(reason))
         await asyncio.gather(self.all_markets.close(reason), self._all_reports.close(reason), self.orders.close())
+        await self._terms.close(reason)
 
     async def keep_to_cluster(self) -> None:
         """Keep to the cluster that answers first, and then to each that replaces it, until cancelled."""
@@ -186,6 +203,7 @@ class WebGateway:
         await self.symbols()
         self._recent_s = -_RECENT_S
         self.contest.forget()
+        await self._with_each(self.unfilled.counted_accounts(), self._read_fills)
         await self._with_each([*self.accounts, *self.books, *self.trades], _settle)
         # Alone, so that it holds none of the turns of read_each that its own reads need.
         await self._with_each([*self.all_markets], _settle)
@@ -198,6 +216,10 @@ class WebGateway:
     async def tell_ended_candles(self) -> None:
         """Send the candles that have ended by the clock, without waiting for the next tick."""
         await self._with_each([*self.trades], TradeFeed.tell_ended_candles)
+
+    async def _read_fills(self, account: int) -> None:
+        reader = self._reader_for(account, "")
+        await self.unfilled.read_fills(reader, await reader.last_report())
 
     async def _with_each(self, feeds: Sequence[K], act: Callable[[K], Awaitable[None]]) -> None:
         async def unless_refused(feed: K) -> None:
@@ -243,21 +265,43 @@ class WebGateway:
         raise not_listed(name)
 
     def note_changes(self, reports: Iterable[AnyReport]) -> None:
-        """Call this before a client is told of reports, so that :meth:`depth` includes them from then on."""
+        """Call this before a client is told of reports, so that :meth:`depth` includes them from then on.
+
+        The same holds for :meth:`current_terms`.
+        """
         for report in reports:
+            if report.exec_type == ReportType.TRADE and (terms := self._terms.find(report.symbol)):
+                terms.note_trade(report.last_px, report.index)
             feed = self.books.find(report.symbol)
             if feed is not None and changes_order(report) and report.exec_type != ReportType.REJECTED:
                 feed.due_index = max(feed.due_index, report.index)
 
-    async def depth(self, symbol: str, levels: int = 1) -> pb.DepthResponse:
-        """The best levels of a book, which include all that the gateway has told any account."""
+    def follow_terms(self, symbol: str) -> None:
+        """Begin to follow a listed market for :meth:`current_terms`, if there is room."""
+        if len(self._terms) < _MAX_TERMS:
+            self._terms.get(symbol)
+
+    async def current_terms(self, symbol: str) -> TermsFeed | None:
+        """What a strict gateway follows of a market; None if it does not, or if that may be out of date."""
+        if self._terms.find(symbol) is None:
+            return None
+        terms = self._terms.get(symbol)
+        if self.settings.local_status:
+            try:
+                terms.note_status(await self.settings.local_status(symbol))
+            except MatchEngineError:  # the read that follows has the error for the client
+                return None
+        return terms if terms.is_current else None
+
+    async def depth(self, symbol: str, levels: int = 1, *, min_index: int = 0) -> pb.DepthResponse:
+        """The best levels of a book after ``min_index``, and with all that the gateway has told any account."""
         if self.books.find(symbol) is None:
             before_s = self._polled_s.get(symbol, -math.inf)
             self._polled_s[symbol] = now_s = asyncio.get_running_loop().time()
             # A feed would save no read for a book that is asked for so seldom.
             if now_s - before_s > CONFIRMED_S or len(self.books) >= _MAX_POLLED:
                 return await self.reader.depth(symbol, levels)
-        return await self.books.get(symbol).depth(levels, self._accounts_reader.read_index)
+        return await self.books.get(symbol).depth(levels, max(min_index, self._accounts_reader.read_index))
 
     async def sequence_of(self, symbol: str) -> int | None:
         """A sequence of a market that is as current as :meth:`depth`; None unless its book is followed anyway."""

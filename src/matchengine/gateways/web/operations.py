@@ -34,6 +34,8 @@ COINS: Final = "/sapi/v1/capital/config/getall"
 _IGNORING_PARAMETERS: Final = ("ping", "time", COINS)
 #: ccxt signs some requests that need no key.
 _OF_SIGNATURES: Final = ("apiKey", "signature", "timestamp", "recvWindow")
+#: At a strict gateway, these need not wait for the responses to the account's earlier requests.  Others read first.
+_OVERLAPPING: Final = (order.place, order.cancel, order.cancel_and_place)
 
 
 class ApiOperation(NamedTuple):
@@ -66,15 +68,15 @@ class ApiOperation(NamedTuple):
         check_parameters(self.path, call.parameters)
         if self.method == "GET" or self.is_for_operators:
             return await self.handle(gateway, call)
-        # Otherwise orders that are sent together would all be checked against the same counts, and a cancellation
-        # would overtake its order.
-        turn = gateway.turns[call.account]
-        async with before_sending(call.deadline_s):
-            await turn.acquire()
+        turns = gateway.turns[call.account]
+        await turns.take(call.deadline_s)
         try:
+            if self.handle not in _OVERLAPPING:
+                async with before_sending(call.deadline_s):
+                    await turns.wait_for_earlier()
             return await self.handle(gateway, call)
         finally:
-            turn.release()
+            turns.end()
 
 
 OPERATIONS: Final = (

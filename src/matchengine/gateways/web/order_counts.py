@@ -1,22 +1,26 @@
 """Binance's limits of unfilled orders, which a strict gateway counts for each account.
 
 Rules of this file.  An accepted order adds one to the count of each interval, and the first fill of an order takes one
-off.  Fills are read before the count is judged or raised, so a fill never earns credit for a later order.  The
-journal is read only if the account has reports that were in no response, such as the fills of its resting orders.
+off.  Responses tell both, but not the fills of resting orders, so a count may be too high.  Those fills are read from
+the journal before an order is refused, and otherwise only now and then.  They count at their place among the account's
+reports, so a fill never earns credit for a later order.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
-from typing import Any, NamedTuple
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Final, NamedTuple
 
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.limits import IntervalCounts, too_many
 from matchengine.gateways.web.strict import StrictRules
-from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.reader import ExchangeReader
-from matchengine.venue.typed_records import ReportType
+from matchengine.venue.typed_records import AnyReport, ReportType
+
+#: After reports that were in no response, the journal is read when so many more have changed the count.
+_MAX_UNCHECKED: Final = 50
 
 
 class _OrderLimit(NamedTuple):
@@ -28,6 +32,17 @@ class _OrderLimit(NamedTuple):
     counts: IntervalCounts
 
 
+class _Progress:
+    """How far the reports of an account have been counted."""
+
+    def __init__(self) -> None:
+        #: The first report that has not been seen, or 0 before the first response.
+        self.unread = 0
+        self.last_order_id = 0
+        #: What later reports have added to the counts, by their sequences.
+        self.unchecked: dict[int, int] = {}
+
+
 class UnfilledOrders:
     """The counts of all accounts at this gateway; without ``strict`` rules there are none."""
 
@@ -36,9 +51,7 @@ class UnfilledOrders:
         short = _OrderLimit(10, "SECOND", rules.orders_per_10s, IntervalCounts(10, clock))
         daily = _OrderLimit(1, "DAY", rules.orders_per_day, IntervalCounts(86_400, clock))
         self._limits = [each for each in (short, daily) if each.limit]
-        #: By account: the first report that has not been seen, and the last order that has been counted.
-        self._unread: dict[int, int] = {}
-        self._counted: dict[int, int] = {}
+        self._progress = defaultdict[int, _Progress](_Progress)
 
     def rate_limits(self, account: int | None = None) -> list[dict[str, Any]]:
         """The limits as Binance announces them, with what an ``account`` has used of them."""
@@ -51,24 +64,44 @@ class UnfilledOrders:
     async def read_fills(self, reader: ExchangeReader, last_report: int) -> None:
         """Lower the counts of the reader's account by the orders that have begun to trade up to its ``last_report``."""
         account = reader.account
-        first = self._unread.setdefault(account, last_report + 1)
-        if first <= last_report and self._limits:
-            page = await reader.executions(first=first)
-            if self._unread[account] == first:  # otherwise another request has read them meanwhile
-                # Fills beyond one page earn nothing, because they would count for later orders.
-                self._unread[account] = max(page.next, last_report + 1)
-                self._add(account, -sum(map(_is_first_fill, page.reports)))
+        progress = self._progress[account]
+        if not 0 < progress.unread <= last_report:
+            return
+        page = await reader.executions(first=progress.unread)
+        # Other requests may have counted some of them meanwhile.
+        fills = {each.sequence for each in page.reports if _is_first_fill(each) and each.sequence >= progress.unread}
+        for each in self._limits:
+            counts = each.counts.present()
+            counts[account] = _recount(counts[account], progress.unchecked, fills)
+        # Fills beyond one page earn nothing, because they would count for later orders.
+        progress.unread = max(progress.unread, page.next, last_report + 1)
+        progress.unchecked = {at: added for at, added in progress.unchecked.items() if at >= progress.unread}
 
-    def note(self, account: int, reports: Iterable[pb.Report]) -> None:
+    def note(self, account: int, reports: Iterable[AnyReport]) -> None:
         """Count the new orders and the fills in a response, unless it is that to a repetition."""
-        for report in (each for each in reports if each.account == account) if self._limits else ():
-            if report.exec_type == ReportType.NEW and report.order_id > self._counted.get(account, 0):
-                self._counted[account] = report.order_id
-                self._add(account, 1)
-            # After a report that was in no response, the journal has to tell the rest.
-            if report.sequence == self._unread.get(account):
-                self._unread[account] += 1
-                self._add(account, -_is_first_fill(report))
+        if not self._limits:
+            return
+        progress = self._progress[account]
+        for report in (each for each in reports if each.account == account):
+            progress.unread = progress.unread or report.sequence
+            is_unseen = report.sequence >= progress.unread and report.sequence not in progress.unchecked
+            added = -1 if is_unseen and _is_first_fill(report) else 0
+            if report.exec_type == ReportType.NEW and report.order_id > progress.last_order_id:
+                progress.last_order_id = report.order_id
+                added = 1
+            self._add(account, added)
+            if report.sequence == progress.unread:
+                progress.unread += 1
+            elif added and is_unseen:
+                progress.unchecked[report.sequence] = added
+
+    def has_room(self, account: int, new_orders: int) -> bool:
+        """Whether an account may place so many orders without :meth:`read_fills` before."""
+        return len(self._progress[account].unchecked) < _MAX_UNCHECKED and not self.excess(account, new_orders)
+
+    def counted_accounts(self) -> list[int]:
+        """The accounts whose counts a fill could lower."""
+        return [*{account for each in self._limits for account, count in each.counts.present().items() if count}]
 
     def excess(self, account: int, new_orders: int) -> ApiError | None:
         """The error if an account may not place so many orders now."""
@@ -84,5 +117,16 @@ class UnfilledOrders:
             counts[account] = max(counts[account] + orders, 0)
 
 
-def _is_first_fill(report: pb.Report) -> bool:
+def _recount(count: int, counted: Mapping[int, int], fills: Iterable[int]) -> int:
+    """A count that includes the ``counted`` changes, with ``fills`` among them.  Both are by sequence."""
+    running = count - sum(counted.values())
+    for sequence in sorted({*counted, *fills}):
+        if running < 0:  # the changes so far are from an earlier interval
+            running += counted.get(sequence, 0)
+        else:
+            running = max(running + counted.get(sequence, -1), 0)
+    return min(count, max(running, 0))
+
+
+def _is_first_fill(report: AnyReport) -> bool:
     return report.exec_type == ReportType.TRADE and report.cum_qty == report.last_qty

@@ -70,8 +70,9 @@ async def _send_legs(
     if name != stop.text_id:
         renaming = pb.ReplaceOrder(orig_text_id=name, text_id=stop.text_id)
         commands.append(call.command(symbol=stop.symbol, replace=renaming, conditions=_LINKED))
+    refusals.limit_open_orders(gateway, commands[0], begins_list=True)
     refusal = await refusals.of_orders(gateway, call, stop, limit) or await _refusal(gateway, call, name, stop, limit)
-    await refuse(gateway, call, "pair", refusal or gateway.unfilled.excess(call.account, 2))
+    await refuse(gateway, call, "pair", refusal or await refusals.of_rate(gateway, call, 2))
     reports = await send(gateway, call, "pair", commands)
     rejected = next((report for report in reports if report.exec_type in REJECTIONS), None)
     if rejected is None:

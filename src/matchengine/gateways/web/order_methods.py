@@ -52,11 +52,13 @@ async def place(gateway: WebGateway, call: Call) -> dict[str, Any]:
     call = call if call.parameters.has("newClientOrderId") else call.as_new()
     request = _new_order(gateway, call)
     response_type = requests.response_type(call.parameters)
-    refusal = await refusals.of_orders(gateway, call, request) or gateway.unfilled.excess(call.account, 1)
-    await refuse(gateway, call, "order", refusal)
     command = call.command(new_order=request)
     if request.stop_price or request.activation_price:
         command.conditions.reject_if_reached = True
+    refusals.limit_open_orders(gateway, command)
+    refusal = await refusals.of_orders(gateway, call, request) or await refusals.of_rate(gateway, call, 1)
+    await refuse(gateway, call, "order", refusal)
+    gateway.pass_turn(call, 1)
     return placed(gateway, await execute(gateway, call, "order", command), request, response_type)
 
 
@@ -69,9 +71,10 @@ async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
     _, market = await asyncio.gather(gateway.require_grant(call), read_status(reader, request.symbol))
     if market is None:
         raise not_listed(request.symbol)
-    if failure := await refusals.of_orders(gateway, call, request) or refusals.broken_term(
-        gateway, call, request, market
-    ):
+    command = call.command(new_order=request)
+    refusals.limit_open_orders(gateway, command)
+    failure = await refusals.of_orders(gateway, call, request) or await refusals.of_open_orders(gateway, call, command)
+    if failure := failure or refusals.broken_term(gateway, call, request, market):
         raise failure
     if is_reached(request, market.last_price):
         rule = f"has been reached: the last price is {market.last_price}"
@@ -121,6 +124,7 @@ async def cancel(gateway: WebGateway, call: Call) -> dict[str, Any]:
     parameters = call.parameters
     target, name = requests.target(parameters), parameters.optional("newClientOrderId")
     command = cancel_command(call, target, requests.required_status(parameters))
+    gateway.pass_turn(call, 0)
     return await canceled(gateway, call, await execute(gateway, call, "cancel", command), name)
 
 
@@ -201,14 +205,18 @@ async def cancel_and_place(gateway: WebGateway, call: Call) -> dict[str, Any]:
         reject_if_reached=True,
     )
     command = call.command(new_order=request, conditions=conditions)
+    refusals.limit_open_orders(gateway, command)
     refusal = await refusals.of_orders(gateway, call, request)
-    too_fast = gateway.unfilled.excess(call.account, 1)
+    too_fast = await refusals.of_rate(gateway, call, 1)
+    if too_fast and not refusal:
+        refusal = await refusals.of_open_orders(gateway, call, command)
     await refuse(gateway, call, "cancel", refusal or (None if must_cancel else too_fast))
     if too_fast:
         # The response to a repetition has the new order too, in one of the two steps.
         reports = [*await send(gateway, call, "cancel", [cancel_command(call, target, conditions.required_status)])]
         reports += await first_answer(gateway, call, "order", [])
     else:
+        gateway.pass_turn(call, 1, is_sent_by_tasks=True)
         reports = [*await send_replacement(gateway, call, command)]
     start = next((place for place, report in enumerate(reports) if report.exec_type in _ENTRIES), len(reports))
     if not start:

@@ -33,7 +33,7 @@ _PAUSE_S: Final = 1.0
 _LINGER_S: Final = 2.0
 #: It stays so many times as long as a caller has waited for it, because a large book costs a node much to send.
 _LINGER_FACTOR: Final = 100
-_MAX_LINGER_S: Final = 60.0
+MAX_LINGER_S: Final = 60.0
 #: The sequence of a feed that has yet to learn where the exchange is.
 NOT_BEGUN: Final = -1
 ANOTHER_CLUSTER: Final = "the nodes answer for another cluster"
@@ -73,6 +73,9 @@ class SharedFeed(ABC):
     ``sequence`` is how far it has come.  A subscription is confirmed behind :meth:`catch_up`, so that it misses nothing
     that happens after the confirmation.
     """
+
+    #: For how long it stays at least after its last use.
+    min_linger_s = _LINGER_S
 
     def __init__(self, sequence: int = 0) -> None:
         self.sequence = sequence
@@ -292,7 +295,7 @@ class SharedFeeds(Generic[K, F]):
         if self._feeds.get(key) is not feed:
             return
         loop = asyncio.get_running_loop()
-        linger_s = min(max(_LINGER_S, _LINGER_FACTOR * feed.waited_s), _MAX_LINGER_S)
+        linger_s = min(max(feed.min_linger_s, _LINGER_FACTOR * feed.waited_s), MAX_LINGER_S)
         if feed.is_in_use or loop.time() - feed.used_s < linger_s:
             loop.call_later(_LINGER_S, self._end_if_unused, key, feed)
         else:

@@ -38,8 +38,11 @@ from matchengine.tools.up.directory import VenueAddresses, locked, settle_addres
 from matchengine.tools.up.events import OnEvent
 from matchengine.tools.up.past import exchange_node
 from matchengine.tools.venue_file.model import VenueFile
+from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import ranked_accounts
-from matchengine.venue.server.node_exchange import pass_time
+from matchengine.venue.server.instrument_status import InstrumentStatuses
+from matchengine.venue.server.market_data import find_instrument
+from matchengine.venue.server.node_exchange import engine_of, pass_time
 
 #: The only voter has no leader to wait for before it stands for election, and no majority to lose.
 _ALONE: Final = replace(FAST, heartbeat_interval_ms=10, heartbeat_timeout_ms=20, leader_lease_timeout_ms=20)
@@ -116,6 +119,11 @@ class EmbeddedVenue(DeclaredVenue):
             await self.fix_gateway.settle()
         await self._flush_proxy()
 
+    async def _status_of(self, symbol: str) -> pb.InstrumentStatusResponse:
+        """The present status of a market, from the node itself."""
+        status, _ = await InstrumentStatuses(self.node).now(find_instrument(engine_of(self.node), symbol))
+        return status
+
     async def _catch_up(self) -> None:
         """Send the events that have happened, before the clock moves on and they would get a later time."""
         await self.gateway.catch_up()
@@ -153,6 +161,7 @@ class EmbeddedVenue(DeclaredVenue):
             ranking_asset=up.ranking_asset,
             strict=up.strict,
             clock=MovableClock(clock.now_ns, clock.speed),
+            local_status=self._status_of,
         )
         await self._serve_web(stack, settings, certificate)
         if self.fix:

@@ -1,6 +1,6 @@
 """The one adapter for the conditions of commands: below their feature level, reads and plain commands replace them.
 
-It rejects what the exchange would reject, but a trade can come between a read and its command.
+It rejects what the exchange would reject, but a trade or another order can come between a read and its command.
 
 Rules of this file.  A request may be repeated at another level, or at a gateway from before conditions.  So each step
 has the same idempotency key at all levels, and a cancellation with a new order takes both of its keys.  What is read
@@ -16,10 +16,10 @@ from itertools import pairwise
 from typing import TypeAlias
 
 from matchengine.exchange.full_reports import ReportType
-from matchengine.exchange.levels import CONDITIONS
+from matchengine.exchange.levels import CONDITIONS, OPEN_ORDER_LIMITS
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import report_of
-from matchengine.venue.client.order_checks import broken_rule, find_order, is_reached, read_status
+from matchengine.venue.client.order_checks import broken_rule, exceeded_limit, find_order, is_reached, read_status
 from matchengine.venue.client.order_tracker import client_id
 from matchengine.venue.client.reader import ExchangeReader
 
@@ -30,7 +30,10 @@ Step: TypeAlias = Callable[[Sequence[pb.Command]], Awaitable[Sequence[pb.Report]
 async def execute(commands: Sequence[pb.Command], level: int, reader: ExchangeReader, step: Step) -> list[pb.Report]:
     """The reports of a command with conditions, and of those that are linked to it, at this machine level."""
     first, reason = commands[0], ""
-    if level < CONDITIONS:
+    if level < OPEN_ORDER_LIMITS:
+        reason = await exceeded_limit(reader, first)
+        commands = [_without_limits(command) for command in commands]
+    if level < CONDITIONS and not reason:
         commands, reason = await (_plain_orders if first.HasField("new_order") else _plain_change)(commands, reader)
     return [*await step([] if reason else commands)] or [_rejection(first, reason)]
 
@@ -39,6 +42,10 @@ async def cancel_and_place(
     command: pb.Command, level: int, reader: ExchangeReader, cancel_step: Step, order_step: Step
 ) -> list[pb.Report]:
     """The reports of a new order with ``cancel_first``."""
+    if level < OPEN_ORDER_LIMITS:
+        if (reason := await exceeded_limit(reader, command)) and not await cancel_step([]):
+            return [_rejection(command, reason)]
+        command = _without_limits(command)
     wanted, order = command.conditions, pb.Command(account=command.account, trader=command.trader)
     cancel = pb.Command(account=command.account, trader=command.trader, symbol=command.new_order.symbol)
     cancel.MergeFrom(pb.Command(cancel=wanted.cancel_first, conditions=wanted))
@@ -66,6 +73,13 @@ def _rejection(command: pb.Command, reason: str = "") -> pb.Report:
         return pb.Report(exec_type=ReportType.CANCEL_REJECTED, reason=reason or "UNKNOWN_ORDER")
     usual = "INVALID_LEG_PRICES" if command.conditions.other_leg_price else "STOP_PRICE_REACHED"
     return pb.Report(exec_type=ReportType.REJECTED, reason=reason or usual)
+
+
+def _without_limits(command: pb.Command) -> pb.Command:
+    copy = pb.Command.FromString(command.SerializeToString())
+    for limit in ("max_orders", "max_stop_orders", "max_oco_pairs") if copy.HasField("conditions") else ():
+        copy.conditions.ClearField(limit)
+    return copy
 
 
 def _without_conditions(commands: Sequence[pb.Command]) -> list[pb.Command]:

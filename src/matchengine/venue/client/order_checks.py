@@ -13,16 +13,17 @@ from matchengine.exchange.bounds import RULE_UNITS
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.decimals import PARSERS, parse_price
 from matchengine.exchange.instruments import Instrument
-from matchengine.exchange.levels import NEWEST_LEVEL
+from matchengine.exchange.levels import NEWEST_LEVEL, OPEN_ORDER_LIMITS
 from matchengine.exchange.reference.checks import Checks
-from matchengine.exchange.reference.commands import decode
+from matchengine.exchange.reference.commands import STOPS, decode
 from matchengine.exchange.reference.rules import Rules
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import Rule
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feed_batches import instrument_of
+from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
-from matchengine.venue.typed_commands import pack_commands
+from matchengine.venue.typed_commands import level_of_conditions, pack_commands
 from matchengine.venue.typed_records import reason_name
 
 T = TypeVar("T")
@@ -60,6 +61,23 @@ async def unless_refused(reading: Awaitable[T], nothing: T) -> T:
 async def read_status(reader: ExchangeReader, symbol: str) -> pb.InstrumentStatusResponse | None:
     """The rules and the last price of an instrument; None if it is not listed."""
     return await unless_refused(reader.instrument_status(symbol), None)
+
+
+async def exceeded_limit(reader: ExchangeReader, command: pb.Command) -> str:
+    """The reason for which the exchange would reject a new order for its limits of open orders; or ``""``."""
+    wanted, order = command.conditions, command.new_order
+    if level_of_conditions(wanted) < OPEN_ORDER_LIMITS:
+        return ""
+    pages = reader.order_pages(packed=True)
+    present = [row async for page in pages for row in open_rows(page) if row.symbol == order.symbol]
+    added = 2 if wanted.max_oco_pairs else 1
+    if 0 < wanted.max_orders < len(present) + added:
+        return "MAX_ORDERS_REACHED"
+    if 0 < wanted.max_oco_pairs <= sum(bool(each.partner) for each in present):
+        return "MAX_OCO_PAIRS_REACHED"
+    if order.ord_type in STOPS and 0 < wanted.max_stop_orders <= sum(each.ord_type in STOPS for each in present):
+        return "MAX_STOP_ORDERS_REACHED"
+    return ""
 
 
 def has_valid_id(order: pb.NewOrder) -> bool:
