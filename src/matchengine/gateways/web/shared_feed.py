@@ -75,7 +75,7 @@ class SharedFeed(ABC):
     """
 
     #: For how long it stays at least after its last use.
-    min_linger_s = _LINGER_S
+    min_linger_s = 0.0
 
     def __init__(self, sequence: int = 0) -> None:
         self.sequence = sequence
@@ -295,7 +295,7 @@ class SharedFeeds(Generic[K, F]):
         if self._feeds.get(key) is not feed:
             return
         loop = asyncio.get_running_loop()
-        linger_s = min(max(feed.min_linger_s, _LINGER_FACTOR * feed.waited_s), MAX_LINGER_S)
+        linger_s = min(max(_LINGER_S, feed.min_linger_s, _LINGER_FACTOR * feed.waited_s), MAX_LINGER_S)
         if feed.is_in_use or loop.time() - feed.used_s < linger_s:
             loop.call_later(_LINGER_S, self._end_if_unused, key, feed)
         else:
