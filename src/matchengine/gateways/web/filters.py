@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from matchengine.gateways.web.api_errors import ApiError, filter_failure
 from matchengine.gateways.web.market_tickers import AVERAGE_MINUTES
 from matchengine.gateways.web.markets import Market
-from matchengine.gateways.web.numbers import EXACT, ZERO, fixed, plain
+from matchengine.gateways.web.numbers import EXACT, ZERO, decimal, fixed, plain
 from matchengine.gateways.web.order_requests import MAX_TRAILING_DELTA, WITH_PRICE
 from matchengine.gateways.web.strict import MarketFilters, StrictRules
 from matchengine.v1 import exchange_pb2 as pb
@@ -180,20 +180,23 @@ def passes_between(rows: Sequence[Row], orders: Sequence[pb.NewOrder], low: Deci
     """Whether orders pass at each average price in a range.  What passes at two prices passes between them."""
     if first_failure(rows, Proposal(orders, low)):
         return False
-    return not first_failure([row for row in rows if row["filterType"] in _BY_AVERAGE], Proposal(orders, high))
+    by_average = [row for row in rows if row["filterType"] in _BY_AVERAGE]
+    return not first_failure(by_average, Proposal(orders, high))
 
 
-def _outside(
-    name: str, value: str | Decimal, low: str | Decimal, high: str | Decimal, step: str = "0"
-) -> Iterator[str]:
+def _outside(name: str, value: str | Decimal, low: str | Decimal, high: str | Decimal, step: str = "") -> Iterator[str]:
     """What is wrong with a value, if the order has one."""
     if not value:
         return
     number = Decimal(value)
-    if not Decimal(low) <= number <= Decimal(high):
+    if not _bound(low) <= number <= _bound(high):
         yield f"{name} {_short(number)} is not from {_short(low)} to {_short(high)}"
-    elif Decimal(step) and EXACT.remainder(number, Decimal(step)):
+    elif step and decimal(step) and EXACT.remainder(number, decimal(step)):
         yield f"{name} {_short(number)} is not a multiple of {_short(step)}"
+
+
+def _bound(value: str | Decimal) -> Decimal:
+    return decimal(value) if isinstance(value, str) else value
 
 
 def _short(value: str | Decimal) -> str:
@@ -236,7 +239,8 @@ def _check_trail(row: Row, proposal: Proposal) -> Iterator[str]:
 def _check_percent(row: Row, proposal: Proposal) -> Iterator[str]:
     for order in proposal.orders if proposal.price else ():
         side = "bid" if order.side == pb.SIDE_BUY else "ask"
-        low, high = (EXACT.multiply(proposal.price, Decimal(row[f"{side}Multiplier{end}"])) for end in ("Down", "Up"))
+        low = EXACT.multiply(proposal.price, decimal(row[f"{side}MultiplierDown"]))
+        high = EXACT.multiply(proposal.price, decimal(row[f"{side}MultiplierUp"]))
         for fault in _outside("price", order.price, low, high):
             yield f"{fault}: the average price is {_short(proposal.price)}"
 

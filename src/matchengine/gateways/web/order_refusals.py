@@ -8,6 +8,7 @@ the account's earlier requests, and is judged by reads.
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Sequence
 from contextlib import suppress
 from decimal import Decimal
@@ -78,25 +79,27 @@ async def of_orders(gateway: WebGateway, call: Call, *orders: pb.NewOrder) -> Ap
     if (strict := gateway.settings.strict) is None:
         return None
     symbol = orders[0].symbol
+    if (status := await _status_if_passing(gateway, call, orders)) is not None:
+        return _last_checks(gateway, call, status)
     async with before_sending(call.deadline_s):
-        status = await _status_if_passing(gateway, orders)
-        failure = None
-        if status is None:
-            await gateway.turns[call.account].wait_for_earlier()
-            if (status := await read_status(gateway.reader_of(call), symbol)) is None:
-                return None  # the exchange rejects it
-            gateway.follow_terms(symbol)
-            failure = await _failure(gateway, status, filters.of_terms(status, strict), orders)
+        await gateway.turns[call.account].wait_for_earlier()
+        if (status := await read_status(gateway.reader_of(call), symbol)) is None:
+            return None  # the exchange rejects it
+        gateway.follow_terms(symbol)
+        failure = await _failure(gateway, status, filters.of_terms(status, strict), orders)
     return _last_checks(gateway, call, status) or failure
 
 
-async def _status_if_passing(gateway: WebGateway, orders: Sequence[pb.NewOrder]) -> pb.InstrumentStatusResponse | None:
+async def _status_if_passing(
+    gateway: WebGateway, call: Call, orders: Sequence[pb.NewOrder]
+) -> pb.InstrumentStatusResponse | None:
     """The followed status of the market, if that shows that the orders pass."""
     if (terms := await gateway.current_terms(orders[0].symbol)) is None:
         return None
     if terms.high:
         return terms.status if filters.passes_between(terms.filters, orders, terms.low, terms.high) else None
-    book = await unless_refused(gateway.depth(terms.symbol, min_index=terms.status.index), None)
+    async with before_sending(call.deadline_s):
+        book = await unless_refused(gateway.depth(terms.symbol, min_index=terms.status.index), None)
     if book is None or book.last_price != "0":
         return None
     proposal = filters.Proposal(orders, _middle(book, orders[0]))
@@ -171,7 +174,8 @@ async def _failure(
 
 def _last_checks(gateway: WebGateway, call: Call, status: pb.InstrumentStatusResponse) -> ApiError | None:
     # Binance checks the window again before it forwards a request.
-    require_recent(call.parameters, gateway.clock.signer_ms(call.parameters))
+    if time.monotonic_ns() >= call.window_end_ns:
+        require_recent(call.parameters, gateway.clock.signer_ms(call.parameters))
     return _too_precise(call.parameters, _market(gateway, status))
 
 
