@@ -56,7 +56,7 @@ class Bot(Trader):
         return await sign(self, route, **ACME | values)()
 
     def message(self, method, **values):
-        values = {**ACME, **{name: str(value) for name, value in values.items()}}
+        values = {name: str(value) for name, value in (ACME | values).items() if value is not None}
         values |= {"apiKey": self.own_key.key, "timestamp": time.time_ns() // 1_000_000}
         values["signature"] = signature_of(self.own_key.secret, payloads_of(values)[0])
         return json.dumps({"method": method, "params": values})
@@ -321,6 +321,18 @@ async def test_reads_replace_the_limits_of_open_orders_below_their_level(monkeyp
             assert (refused["msg"], len(await bot.ask("openOrders"))) == (f"Filter failure: {name}", 2)
 
 
+async def test_an_order_beyond_the_limit_of_open_orders_has_no_event():
+    async with market("{ max_num_orders = 1 }") as (bot, _), connect(f"ws://{bot.address}/ws-api/v3") as socket:
+        await socket.send(bot.message("userDataStream.subscribe.signature", symbol=None))
+        assert json.loads(await socket.recv())["status"] == 200
+        assert [code_of(await place(bot, BID)) for _ in range(2)] == [None, -1013]
+        await bot.clear()
+        told = []
+        while "CANCELED" not in told:
+            told += filter(None, [json.loads(await socket.recv())["event"].get("x")])
+        assert told == ["NEW", "CANCELED"]
+
+
 # --- requests that are sent together -------------------------------------------------------
 
 
@@ -450,6 +462,15 @@ async def test_orders_in_flight_that_are_filled_take_no_place():
     async with market("{ orders_per_10s = 2 }") as (bot, _):
         answers = await asyncio.gather(*(place(bot, SALE | {"quantity": 1}) for _ in range(8)))
         assert [answer["status"] for answer in answers] == ["FILLED"] * 8
+
+
+@pytest.mark.usefixtures("seconds")
+async def test_the_count_has_the_fills_of_resting_orders_when_the_gateway_has_settled():
+    async with followed_market() as (bot, other):
+        await place(bot, BID | {"price": 100})
+        await other.new_order("ACME", SELL, "1", "100", cl_ord_id="taker")
+        await bot.gateway.settle()
+        assert (await bot.by_socket("order.place", **BID))["rateLimits"][0]["count"] == 1
 
 
 async def test_a_fill_that_is_read_late_earns_nothing_for_a_later_interval(seconds):

@@ -12,7 +12,6 @@ from functools import lru_cache, partial
 from typing import Final, NamedTuple, TypeVar
 
 from matchengine.errors import MatchEngineError, RefusedError
-from matchengine.exchange.levels import OPEN_ORDER_LIMITS
 from matchengine.gateways.web.account_feed import AccountFeed, AllReports
 from matchengine.gateways.web.all_markets_feed import AllMarketsFeed
 from matchengine.gateways.web.api_errors import not_listed
@@ -34,6 +33,7 @@ from matchengine.gateways.web.turns import Turns
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
+from matchengine.venue.client.older_levels import needs_no_reads
 from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import AnyReport, ReportType
@@ -150,7 +150,7 @@ class WebGateway:
 
     def pass_turn(self, call: Call, new_orders: int, *, is_sent_by_tasks: bool = False) -> None:
         """See :meth:`Turns.pass_on`.  Where reads replace the conditions of commands, a request keeps its turn."""
-        if self.settings.strict and self.orders.level >= OPEN_ORDER_LIMITS:
+        if self.settings.strict and needs_no_reads(self.orders.level):
             self.turns[call.account].pass_on(new_orders, is_sent_by_tasks=is_sent_by_tasks)
 
     async def close(self) -> None:

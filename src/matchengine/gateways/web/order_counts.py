@@ -101,7 +101,8 @@ class UnfilledOrders:
 
     def counted_accounts(self) -> list[int]:
         """The accounts whose counts a fill could lower."""
-        return [*{account for each in self._limits for account, count in each.counts.present().items() if count}]
+        counts = [each.counts.present() for each in self._limits]
+        return [account for account in self._progress if any(each[account] for each in counts)]
 
     def excess(self, account: int, new_orders: int) -> ApiError | None:
         """The error if an account may not place so many orders now."""

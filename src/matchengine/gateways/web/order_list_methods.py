@@ -30,7 +30,7 @@ from matchengine.venue.client.order_checks import find_order, has_valid_id, read
 from matchengine.venue.client.order_tracker import is_open
 from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
-from matchengine.venue.typed_records import REJECTIONS, ReportType
+from matchengine.venue.typed_records import REJECTIONS, AnyReport, ReportType
 
 #: A request with one of these can be told from an equal one.
 _CLIENT_IDS: Final = tuple(f"{owner}ClientOrderId" for owner in ("list", "above", "below", "limit", "stop"))
@@ -61,7 +61,7 @@ async def place(gateway: WebGateway, call: Call, *, is_old_form: bool = False) -
 
 async def _send_legs(
     gateway: WebGateway, call: Call, name: str, stop: pb.NewOrder, limit: pb.NewOrder
-) -> Sequence[pb.Report]:
+) -> Sequence[AnyReport]:
     """The reports if both orders are accepted; otherwise ApiError, and neither stays open."""
     between = pb.Conditions(other_leg_price=limit.price, reject_if_reached=not limit.price)
     commands = [call.command(new_order=stop, conditions=between), call.command(new_order=limit, conditions=_LINKED)]
@@ -100,7 +100,7 @@ async def _refusal(
     return None
 
 
-async def _take_back(gateway: WebGateway, call: Call, accepted: pb.Report, reason: str) -> None:
+async def _take_back(gateway: WebGateway, call: Call, accepted: AnyReport, reason: str) -> None:
     """Cancel an order that has outlasted the rejection of its list; ApiError if it has traded, or may still be open."""
     with suppress(ApiError, MatchEngineError):
         command = cancel_command(call, Target(accepted.symbol, accepted.order_id, ""))
@@ -159,7 +159,7 @@ async def all_lists(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The lists of the account from an id or a time on, or the latest.  It searches all orders of that range."""
     reader, parameters = gateway.reader_of(call), call.parameters
     first, (since, until) = first_id(parameters, "fromId"), period(parameters)
-    seconds: deque[pb.Report] = deque(maxlen=parameters.limit(DEFAULT_ROWS, MAX_ROWS))
+    seconds: deque[AnyReport] = deque(maxlen=parameters.limit(DEFAULT_ROWS, MAX_ROWS))
     has_beginning = bool(first) or since is not None
     # The second leg tells that there is a list.
     query = reader.pages(reader.past_orders, first_order_id=first and first + 1, since=since, until=until)

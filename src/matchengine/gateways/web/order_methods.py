@@ -28,7 +28,7 @@ from matchengine.gateways.web.outcome import api_error_of
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_checks import is_reached, read_status
 from matchengine.venue.client.rejections import known_text
-from matchengine.venue.typed_records import REJECTIONS, ReportType
+from matchengine.venue.typed_records import REJECTIONS, AnyReport, ReportType
 
 _MAX_COUNTDOWN_MS: Final = 86_400_000
 #: Whether the new order is sent although the cancellation has failed.
@@ -83,7 +83,7 @@ async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 
 def placed(
-    gateway: WebGateway, reports: Sequence[pb.Report], request: pb.NewOrder, response_type: str
+    gateway: WebGateway, reports: Sequence[AnyReport], request: pb.NewOrder, response_type: str
 ) -> dict[str, Any]:
     """The order of the first of ``reports`` after the command, in the form that the caller has chosen."""
     order_id = reports[0].order_id
@@ -107,13 +107,13 @@ def cancel_command(call: Call, target: Target, status: pb.RequiredStatus | None 
     )
 
 
-async def _lists_of_canceled(gateway: WebGateway, call: Call, reports: Sequence[pb.Report]) -> dict[int, OrderList]:
+async def _lists_of_canceled(gateway: WebGateway, call: Call, reports: Sequence[AnyReport]) -> dict[int, OrderList]:
     # A waiting stop needs no read: the other leg of its list would be cancelled with it, and be among the reports.
     orders = [each for each in reports if each.exec_type == ReportType.CANCELED and not each.waiting]
     return await lists_of(gateway, call, [each for each in orders if each.account == call.account], reports)
 
 
-async def canceled(gateway: WebGateway, call: Call, reports: Sequence[pb.Report], name: str) -> dict[str, Any]:
+async def canceled(gateway: WebGateway, call: Call, reports: Sequence[AnyReport], name: str) -> dict[str, Any]:
     """The answer to the cancellation of one order, which the caller may have given a ``name``."""
     lists = await _lists_of_canceled(gateway, call, reports)
     return answers.canceled(reports[0], lists.get(reports[0].order_id), name or call.client_id("cancel"))
@@ -157,7 +157,7 @@ async def cancel_all_later(gateway: WebGateway, call: Call) -> dict[str, Any]:
 
 async def _amend(
     gateway: WebGateway, call: Call, target: Target, terms: dict[str, Any], *, only_lower: bool = False
-) -> tuple[pb.Report, OrderList | None]:
+) -> tuple[AnyReport, OrderList | None]:
     conditions = pb.Conditions(order_id=target.number, only_lower=only_lower, reject_if_reached=True)
     changes = pb.ReplaceOrder(orig_text_id=target.client_id, keep_post_only=True, keep_self_trade=True, **terms)
     await refuse(gateway, call, "amend", await refusals.of_amendment(gateway, call, target, changes))
@@ -224,7 +224,7 @@ async def cancel_and_place(gateway: WebGateway, call: Call) -> dict[str, Any]:
             raise unsupported(wrong(_RATE_MODE, "DO_NOTHING", known_text(reports[0]).removeprefix("this ")))
         raise await rejection_error(gateway, call, command, reports[0])
 
-    async def failure(report: pb.Report) -> ApiError | None:
+    async def failure(report: AnyReport) -> ApiError | None:
         if report.exec_type not in REJECTIONS:
             return None
         return api_error_of(await rejection_error(gateway, call, command, report))

@@ -22,12 +22,18 @@ from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.order_checks import broken_rule, exceeded_limit, find_order, is_reached, read_status
 from matchengine.venue.client.order_tracker import client_id
 from matchengine.venue.client.reader import ExchangeReader
+from matchengine.venue.typed_records import AnyReport
 
 #: Sends commands under the idempotency key of one step, and returns the reports of the first answer to that key.
-Step: TypeAlias = Callable[[Sequence[pb.Command]], Awaitable[Sequence[pb.Report]]]
+Step: TypeAlias = Callable[[Sequence[pb.Command]], Awaitable[Sequence[AnyReport]]]
 
 
-async def execute(commands: Sequence[pb.Command], level: int, reader: ExchangeReader, step: Step) -> list[pb.Report]:
+def needs_no_reads(level: int) -> bool:
+    """Whether the exchange checks all conditions itself at this machine level."""
+    return level >= OPEN_ORDER_LIMITS
+
+
+async def execute(commands: Sequence[pb.Command], level: int, reader: ExchangeReader, step: Step) -> list[AnyReport]:
     """The reports of a command with conditions, and of those that are linked to it, at this machine level."""
     first, reason = commands[0], ""
     if level < OPEN_ORDER_LIMITS:
@@ -40,7 +46,7 @@ async def execute(commands: Sequence[pb.Command], level: int, reader: ExchangeRe
 
 async def cancel_and_place(
     command: pb.Command, level: int, reader: ExchangeReader, cancel_step: Step, order_step: Step
-) -> list[pb.Report]:
+) -> list[AnyReport]:
     """The reports of a new order with ``cancel_first``."""
     if level < OPEN_ORDER_LIMITS:
         if (reason := await exceeded_limit(reader, command)) and not await cancel_step([]):
@@ -67,7 +73,7 @@ async def cancel_and_place(
     return reports + await execute([order], level, reader, order_step)
 
 
-def _rejection(command: pb.Command, reason: str = "") -> pb.Report:
+def _rejection(command: pb.Command, reason: str = "") -> AnyReport:
     """Without a ``reason``, the first execution of the request was rejected after a read, and has left no report."""
     if not command.HasField("new_order"):
         return pb.Report(exec_type=ReportType.CANCEL_REJECTED, reason=reason or "UNKNOWN_ORDER")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable
 from decimal import Decimal
-from typing import TypeVar
+from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
@@ -15,7 +15,7 @@ from matchengine.exchange.decimals import PARSERS, parse_price
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.levels import NEWEST_LEVEL, OPEN_ORDER_LIMITS
 from matchengine.exchange.reference.checks import Checks
-from matchengine.exchange.reference.commands import STOPS, decode
+from matchengine.exchange.reference.commands import decode
 from matchengine.exchange.reference.rules import Rules
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import Rule
@@ -25,6 +25,8 @@ from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_commands import level_of_conditions, pack_commands
 from matchengine.venue.typed_records import reason_name
+
+_STOPS: Final = (pb.ORD_TYPE_STOP, pb.ORD_TYPE_STOP_LIMIT)
 
 T = TypeVar("T")
 
@@ -75,7 +77,7 @@ async def exceeded_limit(reader: ExchangeReader, command: pb.Command) -> str:
         return "MAX_ORDERS_REACHED"
     if 0 < wanted.max_oco_pairs <= sum(bool(each.partner) for each in present):
         return "MAX_OCO_PAIRS_REACHED"
-    if order.ord_type in STOPS and 0 < wanted.max_stop_orders <= sum(each.ord_type in STOPS for each in present):
+    if order.ord_type in _STOPS and 0 < wanted.max_stop_orders <= sum(each.ord_type in _STOPS for each in present):
         return "MAX_STOP_ORDERS_REACHED"
     return ""
 
