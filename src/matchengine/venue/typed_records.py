@@ -23,7 +23,7 @@ from matchengine.exchange.decimals import (
     format_units,
 )
 from matchengine.exchange.full_reports import REJECTIONS as REJECTIONS  # noqa: PLC0414 - for the web gateway
-from matchengine.exchange.full_reports import WAITS, FullReport, unpack_full_reports
+from matchengine.exchange.full_reports import WAITS, FullReport
 from matchengine.exchange.full_reports import ReportStatus as ReportStatus  # noqa: PLC0414
 from matchengine.exchange.full_reports import ReportType as ReportType  # noqa: PLC0414
 from matchengine.exchange.instruments import Instrument
@@ -31,6 +31,7 @@ from matchengine.exchange.layout import TRADE
 from matchengine.exchange.queries import Asset
 from matchengine.exchange.types import FLOATING, AttributeFlag, ExecType, Reason, Trail
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.journal.loops import loops
 
 if TYPE_CHECKING:
     from google.protobuf.internal.containers import RepeatedCompositeFieldContainer
@@ -151,11 +152,21 @@ def brief_rows(packed: pb.PackedReports, instruments: Iterable[Instrument]) -> l
 
 
 def full_rows(
-    records: bytes | memoryview, instruments: Iterable[Instrument], assets: Assets = NO_ASSETS
+    records: bytes | memoryview,
+    instruments: Iterable[Instrument],
+    assets: Assets = NO_ASSETS,
+    *,
+    with_balances: bool = True,
 ) -> list[ReportRow]:
-    """Packed full reports, translated; ValueError for other bytes, LookupError for a missing instrument or asset."""
+    """Packed full reports, translated; ValueError for other bytes, LookupError for a missing instrument or asset.
+
+    The balances take a third of the time.
+    """
     find = {each.number: each for each in instruments}.get
-    return [full_row(report, instrument_in(report, find), assets) for report in unpack_full_reports(records)]
+    return [
+        full_row(report, instrument_in(report, find), assets, with_balances=with_balances)
+        for report in loops.unpacked(bytes(records))
+    ]
 
 
 def add_reports(reports: RepeatedCompositeFieldContainer[pb.Report], rows: Iterable[ReportRow]) -> None:
@@ -175,9 +186,13 @@ def instrument_in(report: ReportRecord, find: Callable[[int], Instrument | None]
     return instrument
 
 
-def full_row(report: FullReport, instrument: Instrument | None, assets: Assets = NO_ASSETS) -> ReportRow:
+def full_row(
+    report: FullReport, instrument: Instrument | None, assets: Assets = NO_ASSETS, *, with_balances: bool = True
+) -> ReportRow:
     """One full report of a feed or of the journal, which may be a movement of money."""
     translate(row := ReportRow(), report, instrument, assets.__getitem__)
+    if with_balances:
+        add_balances(row, report, assets.__getitem__)
     if (moved := report.movement) is not None and report.balance is not None:
         row.change = pb.BalanceChange(
             kind=cast("pb.ChangeKind", moved.kind),
@@ -190,7 +205,10 @@ def full_row(report: FullReport, instrument: Instrument | None, assets: Assets =
 
 
 def translate(row: AnyReport, report: ReportRecord, instrument: Instrument | None, asset: _FindAsset) -> None:
-    """Write a report, full or not, into an empty row or message.  Without an instrument, it has no amounts."""
+    """Write a report, full or not, into an empty row or message, except for its balances.
+
+    Without an instrument, it has no amounts.
+    """
     kind = report.exec_type
     row.exec_type = chr(kind)
     row.side = report.side
@@ -221,7 +239,6 @@ def translate(row: AnyReport, report: ReportRecord, instrument: Instrument | Non
             row.trade_id, row.last_px, row.last_qty = 0, "", ""
     if isinstance(report, FullReport):
         _add_state(row, report)
-        _add_balances(row, report, asset)
         if instrument is not None:
             _add_order(row, report, instrument)
             add_fee(row, report, instrument, asset)
@@ -283,7 +300,8 @@ def add_fee(row: AnyReport, fill: FullReport, instrument: Instrument, asset: _Fi
         row.fee = format_fee(instrument, -fill.exact_fee if fill.exec_type == ExecType.TRADE_CANCEL else fill.exact_fee)
 
 
-def _add_balances(row: AnyReport, report: FullReport, asset: _FindAsset) -> None:
+def add_balances(row: AnyReport, report: FullReport, asset: _FindAsset) -> None:
+    """Write what the account has after a report of the assets that its order pays and receives."""
     if (held := report.balance) is not None:
         row.balances.append(wire_balance(report.account, asset(held.asset), held.free, held.locked))
     if (settled := report.settlement) is not None:

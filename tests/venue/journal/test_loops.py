@@ -3,9 +3,12 @@
 import random
 
 import pytest
+from funded_flow import executed, funded_flow
 from histories import SECOND, history
+from msgspec.structs import replace
 
 from matchengine.exchange.layout import TRADE
+from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import MAX_INT64
 from matchengine.venue.journal import plain_loops
 from matchengine.venue.journal.loops import loops
@@ -84,6 +87,22 @@ def test_sums_of_candles_do_not_overflow():
     assert candle[-4:] == [40 * MAX_INT64, 40 * MAX_INT64**2] * 2
 
 
+def test_reports_with_money_are_unpacked_alike():
+    engine = MatchingEngine(is_recorded=True)
+    reports = [report for index, command in enumerate(funded_flow(0), 1) for report in executed(engine, command, index)]
+    extreme = {
+        "position": -(2**190),
+        "fee": 2**127,
+        "cum_notional": 2**128 - 1,
+        "text_id": "a",
+        "orig_text_id": "b" * 36,
+    }
+    reports += [replace(report, **extreme, fee_rounding=999_999) for report in reports]
+    assert min(report.settlement.fee for report in reports if report.settlement) < 0
+    records = b"".join(report.pack() for report in reports)
+    assert same(lambda module: module.unpacked(records)) == reports
+
+
 @pytest.mark.parametrize("module", [loops, plain_loops])
 def test_short_reports_are_completed_in_their_order_and_keep_their_command(module):
     records = b"".join(chunk for batch in history(0)[20:32] for chunk in batch.reports)
@@ -121,6 +140,7 @@ def test_changed_bytes_are_read_or_refused_alike(seed):
             return found
 
         same(last)
+        same(lambda module, reports=reports: module.unpacked(reports))
         same(lambda module, reports=reports: module.instruments_in(reports))
         short = b"".join(record[:88] for record in chance.sample(loops.split(columns[REPORTS]), 2))
         same(lambda module, reports=reports, short=short: module.completed(reports, 0, short))

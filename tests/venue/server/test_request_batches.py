@@ -60,7 +60,11 @@ def together(gateway, requests):
 
 
 def messages(reports):
-    return [each.message() if isinstance(each, ReportRow) else each for each in reports]
+    """Without their balances, which no response of a gateway needs."""
+    found = [each.message() if isinstance(each, ReportRow) else each for each in reports]
+    for each in found:
+        each.ClearField("balances")
+    return found
 
 
 def told(reports):
@@ -79,7 +83,7 @@ async def test_requests_that_are_ready_share_a_batch_and_get_the_reports_of_the_
         kept = [each for each in (await reader.past_reports()).reports if each.order_id]
         for report in (*bought, *kept):
             report.command = 0
-        assert messages(bought) == kept
+        assert messages(bought) == messages(kept)
 
 
 @pytest.mark.parametrize("levels", [None, Levels(5, 8)])

@@ -23,6 +23,7 @@ from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.sessions.keyed import second_name
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import SESSION_STATUS_FORGOTTEN, SESSION_STATUS_LATE
+from matchengine.venue.client.batch_checks import check_commands
 from matchengine.venue.client.complete_reports import add_log_position
 from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.client.feed_batches import instrument_of
@@ -80,7 +81,7 @@ class GatewayClient(ExchangeClient):
         DeadlineError if there is none by the monotonic ``window_end_ns``, and KeyForgottenError if there may have been
         one.  TimeoutError if it has not come by the event loop's ``deadline_s``: the batch may still take effect, once.
         """
-        self.check(batch)
+        check_commands(batch.commands)
         try:
             return await self._execute(batch, deadline_s, window_end_ns)
         except DeadlineError:

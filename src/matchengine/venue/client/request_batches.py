@@ -48,9 +48,10 @@ class RequestOutcomes:
         if not response.HasField("full_reports"):
             batch.take(response, is_full=True)
             return
-        rows = _rows_in(response.full_reports)
-        # Callers without a key have come through the methods of ExchangeClient, which return messages.
+        # Callers without a key have come through the methods of ExchangeClient, which return whole messages.  No
+        # response of the web gateway has balances.
         has_keys = batch.callers[0].key is not None
+        rows = _rows_in(response.full_reports, with_balances=not has_keys)
         batch.deliver(rows if has_keys else [row.message() for row in rows], has_more=response.more)
 
     def _refuse(self, statuses: bytes) -> None:
@@ -66,10 +67,10 @@ class RequestOutcomes:
         self._batch.callers = executed
 
 
-def _rows_in(packed: pb.PackedReports) -> list[ReportRow]:
+def _rows_in(packed: pb.PackedReports, *, with_balances: bool) -> list[ReportRow]:
     """The reports of an answer.  Unlike those of a feed, they may be rejections for funds, which get their text."""
     assets = {each.asset: each for each in packed.assets}
-    rows = full_rows(packed.full, map(instrument_of, packed.instruments), assets)
+    rows = full_rows(packed.full, map(instrument_of, packed.instruments), assets, with_balances=with_balances)
     reason = Reason.INSUFFICIENT_FUNDS.name
     if any(row.reason == reason for row in rows):
         for row, record in zip(rows, loops.split(packed.full), strict=True):

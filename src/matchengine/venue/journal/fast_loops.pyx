@@ -7,9 +7,10 @@ from libc.string cimport memcmp, memcpy
 
 from matchengine.exchange.kernel.codes cimport EXEC_TRADE_CANCEL
 from matchengine.exchange.kernel.records cimport Report
-from matchengine.venue.journal cimport encoding, packing, runs, selection, terms
+from matchengine.venue.journal cimport encoding, packing, runs, selection, terms, unpacking
 from matchengine.venue.journal.columns cimport *
 
+from matchengine.exchange import full_reports
 from matchengine.venue.journal.records import Encoded, Step
 
 
@@ -130,6 +131,10 @@ def last_of_orders(bytes records not None, dict last not None):
         if order_id in last and report_of(at).exec_type != EXEC_TRADE_CANCEL:
             last[order_id] = copy_of(at, size)
         at += size
+
+
+def unpacked(bytes records not None):
+    return unpacking.full_reports_in(records, full_reports)
 
 
 def completed(bytes records not None, Py_ssize_t start, bytes short not None):

@@ -17,7 +17,14 @@ from itertools import groupby
 from struct import pack
 from typing import Final
 
-from matchengine.exchange.full_reports import MIN_FULL_BYTES, SEARCH_FIELDS, SIZE_AT, moved_assets
+from matchengine.exchange.full_reports import (
+    MIN_FULL_BYTES,
+    SEARCH_FIELDS,
+    SIZE_AT,
+    FullReport,
+    moved_assets,
+    unpack_full_reports,
+)
 from matchengine.exchange.layout import BOOK_UPDATE, REPORT, TRADE
 from matchengine.exchange.types import MAX_INT64, ExecType, Side, UpdateAction
 from matchengine.venue.journal.records import (
@@ -368,6 +375,11 @@ def last_of_orders(records: bytes, last: dict[int, bytes]) -> None:
     for record in split(records):
         if (order_id := SEARCH_FIELDS.unpack_from(record)[3]) in last and record[0] != _BUST:
             last[order_id] = record
+
+
+def unpacked(records: bytes) -> list[FullReport]:
+    """The full reports in whole records."""
+    return list(unpack_full_reports(records))
 
 
 def completed(records: bytes, start: int, short: bytes) -> tuple[bytes, int, int]:

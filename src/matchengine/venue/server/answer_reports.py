@@ -17,7 +17,7 @@ from matchengine.venue.journal import cursors
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.server.packed_reports import set_packed
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
-from matchengine.venue.typed_records import add_fee, instrument_in, shortfall_text, translate
+from matchengine.venue.typed_records import add_balances, add_fee, instrument_in, shortfall_text, translate
 
 if TYPE_CHECKING:
     from matchengine.exchange.matching_engine import MatchingEngine
@@ -78,6 +78,8 @@ class AnswerReports:
             report = full if is_shown and full else unpack_report(records, at)
             instrument = instrument_in(report, engine.instrument)
             translate(typed, report, instrument, self._asset)
+            if isinstance(report, FullReport):
+                add_balances(typed, report, self._asset)
             if not is_shown and (report.cl_ord_id >= FIRST_TEXT or report.orig_cl_ord_id >= FIRST_TEXT):
                 typed.text_id = engine.text_id(report.account, report.cl_ord_id)
                 typed.orig_text_id = engine.text_id(report.account, report.orig_cl_ord_id)
