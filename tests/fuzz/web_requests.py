@@ -7,7 +7,7 @@ from matchengine.gateways.web.connection import parse_request
 from matchengine.gateways.web.order_requests import new_order
 from matchengine.gateways.web.parameters import Parameters, parse_form
 from matchengine.gateways.web.request_connection import texts_of
-from matchengine.gateways.web.signatures import ApiKey, authenticate, payloads_of, sign, unsigned
+from matchengine.gateways.web.signatures import ApiKey, authenticate, payloads_of, require_recent, sign, unsigned
 from matchengine.gateways.web.stream_names import parse_stream
 
 ALLOWED = (ApiError,)
@@ -24,7 +24,8 @@ REQUESTS = (
 def check(payloads: list[str], values: dict[str, str]) -> None:
     """Whatever was sent, its signature is right."""
     parameters = Parameters({**values, "signature": sign("secret", payloads[-1])})
-    authenticate(ApiKey("", "secret", 1), payloads, parameters, 5)
+    authenticate(ApiKey("", "secret", 1), payloads, parameters)
+    require_recent(parameters, 5)
 
 
 def run_form(data: bytes) -> None:

@@ -10,7 +10,15 @@ from private_keys import pem_of, signed_by
 
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.parameters import Parameters, parse_form
-from matchengine.gateways.web.signatures import ApiKey, authenticate, parse_public_key, payloads_of, sign, unsigned
+from matchengine.gateways.web.signatures import (
+    ApiKey,
+    authenticate,
+    parse_public_key,
+    payloads_of,
+    require_recent,
+    sign,
+    unsigned,
+)
 
 #: From Binance's documentation of signed endpoints.
 SECRET = "NhqPtmdSJYdKjVHjA7PZj4Mge3R5YNiP1e3UZjInClVN65XAbvqqM6A7H5fATj0j"
@@ -23,7 +31,10 @@ KEY = ApiKey("name", SECRET, 7)
 
 
 def account_of(form, key=KEY, now_ms=NOW_MS):
-    return authenticate(key, [unsigned(form)], Parameters(parse_form(form)), now_ms).account
+    parameters = Parameters(parse_form(form))
+    found = authenticate(key, [unsigned(form)], parameters)
+    require_recent(parameters, now_ms)
+    return found.account
 
 
 @pytest.mark.parametrize("form", ["", "&&a&", "a=&=b", "a=b=c;d", "a+b=c+d&%41=%2B%26", "a=%ff%zz%&é=%C3%A9"])
@@ -109,7 +120,7 @@ def test_requests_by_websocket_may_be_signed_as_they_are():
     values = {"symbol": "BTC/EUR", "timestamp": str(NOW_MS)}
     for payload in ("symbol=BTC%2FEUR&timestamp={}", "symbol=BTC/EUR&timestamp={}"):
         signed = {**values, "signature": sign(SECRET, payload.format(NOW_MS))}
-        assert authenticate(KEY, payloads_of(signed), Parameters(signed), NOW_MS) == KEY
+        assert authenticate(KEY, payloads_of(signed), Parameters(signed)) == KEY
     assert len(payloads_of({"symbol": "A&side=BUY"})) == 1, "this is another text than that of two parameters"
 
 

@@ -80,6 +80,8 @@ class RequestLimiter:
         self._max_weight = limits.max_client_weight * _MINUTE_S
         self._weights = IntervalCounts(_MINUTE_S, clock)
         self._in_flight: dict[str, int] = {}
+        self._all_in_flight = 0
+        self._unsigned_in_flight = 0
         self._large_reads = WeakValueDictionary[str, asyncio.Semaphore]()
 
     def large_reads(self, client: str) -> asyncio.Semaphore:
@@ -109,18 +111,24 @@ class RequestLimiter:
     def admitted(self, client: str, weight: int, *, is_signed: bool = False) -> Iterator[None]:
         """Charge a request, and count it as in flight during the block."""
         self.charge(client, weight)
-        most, in_flight = self._limits.max_requests, self._in_flight
-        groups = {client: most // CLIENT_SHARE, "all clients": most}
-        if not is_signed:
-            groups["clients without a key"] = most // 2
-        for group, limit in groups.items():
-            if in_flight.get(group, 0) >= limit:
-                raise too_many(-1003, f"Too many requests queued; current limit is {limit} for {group}.")
-        for group in groups:
-            in_flight[group] = in_flight.get(group, 0) + 1
+        most = self._limits.max_requests
+        if self._in_flight.get(client, 0) >= most // CLIENT_SHARE:
+            raise _too_many_queued(most // CLIENT_SHARE, client)
+        if self._all_in_flight >= most:
+            raise _too_many_queued(most, "all clients")
+        if not is_signed and self._unsigned_in_flight >= most // 2:
+            raise _too_many_queued(most // 2, "clients without a key")
+        self._in_flight[client] = self._in_flight.get(client, 0) + 1
+        self._all_in_flight += 1
+        self._unsigned_in_flight += not is_signed
         try:
             yield
         finally:
-            for group in groups:
-                if left := in_flight.pop(group) - 1:
-                    in_flight[group] = left
+            self._all_in_flight -= 1
+            self._unsigned_in_flight -= not is_signed
+            if left := self._in_flight.pop(client) - 1:
+                self._in_flight[client] = left
+
+
+def _too_many_queued(limit: int, whose: str) -> ApiError:
+    return too_many(-1003, f"Too many requests queued; current limit is {limit} for {whose}.")

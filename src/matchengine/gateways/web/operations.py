@@ -24,7 +24,7 @@ from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.large_reads import in_turn
 from matchengine.gateways.web.order_session import TIMEOUT_S, before_sending
 from matchengine.gateways.web.parameters import Parameters
-from matchengine.gateways.web.signatures import ApiKey, authenticate, require_recent, window_left_ns
+from matchengine.gateways.web.signatures import ApiKey, authenticate, require_recent
 from matchengine.gateways.web.strict import check_parameters
 
 #: The weight of a method that answers with up to 1,000 rows.
@@ -147,7 +147,7 @@ def signed_call(gateway: WebGateway, key: str, payloads: Sequence[str], values: 
     if not key:
         raise ApiError(-2014, "API-key format invalid.", 401)
     parameters, keys = Parameters(values), gateway.settings.keys
-    found = authenticate(keys.find(key), payloads, parameters, gateway.clock.signer_ms(parameters))
+    found = authenticate(keys.find(key), payloads, parameters)
     signature = parameters.text("signature")
     name = base64.b64decode(signature) if found.public_key else bytes.fromhex(signature)
     return _call_of(gateway, found, parameters, name, keys.is_shared(found))
@@ -155,15 +155,15 @@ def signed_call(gateway: WebGateway, key: str, payloads: Sequence[str], values: 
 
 def logged_on_call(gateway: WebGateway, key: ApiKey, values: Mapping[str, str]) -> Call:
     """A request without a signature, on a connection that has logged on.  Its parameters tell it from others."""
-    require_recent(parameters := Parameters(values), gateway.clock.signer_ms(parameters))
-    return _call_of(gateway, key, parameters, blake2b(msgspec.json.encode([key.key, values], order="sorted")).digest())
+    name = blake2b(msgspec.json.encode([key.key, values], order="sorted")).digest()
+    return _call_of(gateway, key, Parameters(values), name)
 
 
 def _call_of(
     gateway: WebGateway, key: ApiKey, parameters: Parameters, name: bytes, is_name_shared: bool = False
 ) -> Call:
     now_ns = time.monotonic_ns()  # first, so that a pause between the two readings cannot lengthen the window
-    window_end_ns = now_ns + window_left_ns(parameters, gateway.clock.signer_ms(parameters))
+    window_end_ns = now_ns + require_recent(parameters, gateway.clock.signer_ms(parameters))
     deadline_s = asyncio.get_running_loop().time() + TIMEOUT_S
     wants_figures = parameters.flag("explain")
     return Call(parameters, key.account, deadline_s, key.owner, key, name, wants_figures, is_name_shared, window_end_ns)

@@ -31,6 +31,9 @@ SELF_TRADES: Final = {
     "DECREMENT": pb.SELF_TRADE_DECREMENT,
 }
 PEGS: Final = {"PRIMARY_PEG": pb.PEG_PRIMARY, "MARKET_PEG": pb.PEG_MARKET, "MIDPOINT_PEG": pb.PEG_MIDPOINT}
+_BAD_TYPE: Final = ApiError(-1116, "Invalid orderType.")
+_BAD_SIDE: Final = ApiError(-1117, "Invalid side.")
+_BAD_TIME_IN_FORCE: Final = ApiError(-1115, "Invalid timeInForce.")
 _RESPONSE_TYPES: Final = {name: name for name in ("ACK", "RESULT", "FULL")}
 _RESTRICTIONS: Final = {
     "ONLY_NEW": pb.REQUIRED_STATUS_NEW,
@@ -61,6 +64,7 @@ _OLD_OF_STOP: Final = {
     "stopLimitPrice": "price",
     "stopLimitTimeInForce": "timeInForce",
 }
+_OF_STOPS: Final = frozenset(("stopPrice", "trailingDelta", "trailingAmount"))
 _STOP_LOSSES: Final = ("STOP_LOSS", "STOP_LOSS_LIMIT")
 #: The exchange's type for each of Binance.  It tells ``LIMIT_MAKER`` and ``TAKE_PROFIT`` by attributes.
 ORDER_TYPES: Final = {
@@ -89,15 +93,20 @@ _EXTRA_VALUES: Final = {
 
 def self_trade_modes(*, is_strict: bool) -> tuple[str, list[str]]:
     """The default against self-trades, and the modes that are allowed."""
-    return "EXPIRE_MAKER" if is_strict else "NONE", [mode for mode in SELF_TRADES if mode != "NONE" or not is_strict]
+    allowed = [*SELF_TRADES]
+    if not is_strict:
+        return "NONE", allowed
+    allowed.remove("NONE")
+    return "EXPIRE_MAKER", allowed
 
 
 def new_order(parameters: Parameters, drawn_id: str, *, is_strict: bool = False) -> pb.NewOrder:
     """The order that is asked for; ``drawn_id`` is its client id if the caller has not chosen one."""
-    if name := next(filter(parameters.has, _UNSUPPORTED), ""):
+    if parameters.has_any(_UNSUPPORTED.keys()):
+        name = next(filter(parameters.has, _UNSUPPORTED))
         raise unsupported(wrong(name, parameters.text(name), _UNSUPPORTED[name]))
     order = pb.NewOrder(
-        ord_type=parameters.choice("type", ORDER_TYPES, ApiError(-1116, "Invalid orderType.")),
+        ord_type=parameters.choice("type", ORDER_TYPES, _BAD_TYPE),
         symbol=parameters.text("symbol"),
         side=_side(parameters),
         text_id=parameters.optional("newClientOrderId") or drawn_id,
@@ -107,9 +116,11 @@ def new_order(parameters: Parameters, drawn_id: str, *, is_strict: bool = False)
     _set_size(order, parameters)
     _set_time_in_force(order, parameters)
     _set_price(order, parameters)
-    _set_stop(order, parameters)
-    _set_iceberg(order, parameters)
-    _set_self_trade(order, parameters, *self_trade_modes(is_strict=is_strict))
+    if order.ord_type in WITH_STOP or parameters.has_any(_OF_STOPS):
+        _set_stop(order, parameters)
+    if parameters.has("icebergQty"):
+        _set_iceberg(order, parameters)
+    _set_self_trade(order, parameters, is_strict=is_strict)
     is_extended = parameters.flag("extended")
     if is_strict and not is_extended:
         _require_terms_of_binance(order, parameters)
@@ -130,10 +141,14 @@ def _require_terms_of_binance(order: pb.NewOrder, parameters: Parameters) -> Non
         raise ApiError(-2010, "IcebergQty exceeds QTY.", detail=detail)
 
 
-def _set_self_trade(order: pb.NewOrder, parameters: Parameters, default: str, allowed: list[str]) -> None:
+def _set_self_trade(order: pb.NewOrder, parameters: Parameters, *, is_strict: bool) -> None:
     name = "selfTradePreventionMode"
-    order.self_trade = parameters.choice(name, SELF_TRADES) if parameters.has(name) else SELF_TRADES[default]
-    if (mode := parameters.optional(name)) and mode not in allowed:
+    default, allowed = self_trade_modes(is_strict=is_strict)
+    if not parameters.has(name):
+        order.self_trade = SELF_TRADES[default]
+        return
+    order.self_trade = parameters.choice(name, SELF_TRADES)
+    if (mode := parameters.text(name)) not in allowed:
         detail = wrong(name, mode, f"is not one of {', '.join(allowed)}")
         raise ApiError(-1013, "This symbol does not allow the specified self-trade prevention mode.", detail=detail)
 
@@ -153,7 +168,7 @@ def _set_iceberg(order: pb.NewOrder, parameters: Parameters) -> None:
 
 
 def _side(parameters: Parameters) -> pb.Side:
-    return parameters.choice("side", _SIDES, ApiError(-1117, "Invalid side."))
+    return parameters.choice("side", _SIDES, _BAD_SIDE)
 
 
 def _set_size(order: pb.NewOrder, parameters: Parameters) -> None:
@@ -172,7 +187,7 @@ def _set_time_in_force(order: pb.NewOrder, parameters: Parameters) -> None:
     # Clients send the usual one with every order.
     if (order.post_only or order.ord_type not in WITH_PRICE) and parameters.optional("timeInForce") in ("", "GTC"):
         return
-    order.time_in_force = parameters.choice("timeInForce", TIMES_IN_FORCE, ApiError(-1115, "Invalid timeInForce."))
+    order.time_in_force = parameters.choice("timeInForce", TIMES_IN_FORCE, _BAD_TIME_IN_FORCE)
     if order.time_in_force == pb.TIME_IN_FORCE_GTD:
         order.expire_time = parameters.number("goodTillDate", high=2**63 // 1_000_000) * 1_000_000
 

@@ -99,7 +99,8 @@ class OrderSession:
             raise _not_sent() from error
         if not (batch.commands or has_keys(self._cluster)):
             return []  # older nodes would end the session for a batch without commands
-        batch = KeyedBatch(batch.commands, self._clock.dated(batch.key))
+        if (dated := self._clock.dated(batch.key)) is not batch.key:
+            batch = KeyedBatch(batch.commands, dated)
         for command in batch.commands:
             if command.WhichOneof("command") in _COUNTED:
                 self.counts.present()[command.account] += 1

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import ItemsView, Mapping
+from collections.abc import Set as AbstractSet
 from decimal import Decimal
 from typing import Final, TypeVar
 from urllib.parse import unquote_plus
@@ -17,6 +19,8 @@ _MAX_DIGITS: Final = 19
 _MAX_DECIMAL_LENGTH: Final = 64
 #: As microseconds this is in the year 1973, and as milliseconds in 5138.
 _FIRST_MICROSECOND: Final = 10**14
+#: A name and its value, as parse_qsl finds them.
+_PAIR: Final = re.compile("(?=[^&])([^&=]*)=?([^&]*)")
 _DECIMAL: Final = re.compile(r"[0-9]+(\.[0-9]+)?")
 #: How Binance's errors spell a decimal number and a whole one.
 _DECIMAL_RANGE: Final = r"^([0-9]{1,20})(\.[0-9]{1,20})?$"
@@ -37,19 +41,15 @@ def parse_form(*texts: str) -> dict[str, str]:
     """
     values: dict[str, str] = {}
     for text in filter(None, texts):
-        found: dict[str, str] = {}
         if text.count("&") >= _MAX:
             raise ApiError(-1101, f"Too many parameters; expected at most {_MAX}.")
-        # As parse_qsl reads it, but a part without escapes is not decoded.
-        for pair in filter(None, text.split("&")):
-            name, _, value = pair.partition("=")
-            if "%" in pair or "+" in pair:
-                name, value = unquote_plus(name), unquote_plus(value)
-            if name in found:
-                raise ApiError(
-                    -1101, "Duplicate values for a parameter detected.", detail=f"{name[:40]} is there twice"
-                )
-            found[name] = value
+        pairs = _PAIR.findall(text)
+        if "%" in text or "+" in text:
+            pairs = [(unquote_plus(name), unquote_plus(value)) for name, value in pairs]
+        found = dict(pairs)
+        if len(found) < len(pairs):
+            ((name, _),) = Counter(name for name, _ in pairs).most_common(1)
+            raise ApiError(-1101, "Duplicate values for a parameter detected.", detail=f"{name[:40]} is there twice")
         values = found | values
     return values
 
@@ -68,6 +68,10 @@ class Parameters:
     def has(self, name: str) -> bool:
         """Whether the parameter was sent."""
         return name in self._values
+
+    def has_any(self, names: AbstractSet[str]) -> bool:
+        """Whether one of these parameters was sent."""
+        return not names.isdisjoint(self._values)
 
     def items(self) -> ItemsView[str, str]:
         """All names with their texts; this does not count as reading them."""
@@ -96,10 +100,11 @@ class Parameters:
         """A whole number; a missing one is ``default``, unless that is None."""
         if default is not None and name not in self._values:
             return default
-        text, name = self.text(name) if default is None else self.optional(name), self.sent_as(name)
+        text = self.text(name) if default is None else self.optional(name)
         is_whole = text.isascii() and text.isdigit()
-        if is_whole and len(text) <= _MAX_DIGITS and low <= int(text) <= high:
-            return int(text)
+        if is_whole and len(text) <= _MAX_DIGITS and low <= (number := int(text)) <= high:
+            return number
+        name = self.sent_as(name)
         detail = wrong(name, text, f"is not a whole number from {low} to {high}")
         if default is None:
             raise missing(name, detail)
@@ -118,8 +123,9 @@ class Parameters:
         """A decimal number as it was sent; a missing one is ``default``, unless that is None."""
         if default is not None and name not in self._values:
             return default
-        text, name = self.text(name) if default is None else self.optional(name), self.sent_as(name)
+        text = self.text(name) if default is None else self.optional(name)
         if len(text) > _MAX_DECIMAL_LENGTH or not _DECIMAL.fullmatch(text):
+            name = self.sent_as(name)
             raise illegal(name, _DECIMAL_RANGE, wrong(name, text, "is not a decimal number such as 1000 or 0.5"))
         return text
 

@@ -9,7 +9,6 @@ The package ``cryptography`` is imported where it is needed, because commands th
 from __future__ import annotations
 
 import base64
-import hashlib
 import hmac
 import re
 from collections.abc import Mapping, Sequence
@@ -28,9 +27,10 @@ from matchengine.gateways.web.parameters import Parameters
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-_DEFAULT_WINDOW_MS: Final = Decimal(5000)
+_DEFAULT_WINDOW_MS: Final = "5000"
 MAX_WINDOW_MS: Final = 60_000
 MAX_AHEAD_MS: Final = 1000
+_SIGNATURE: Final = re.compile("&signature=[^&]*")
 #: Text that percent-encoding leaves as it is.
 _UNESCAPED: Final = re.compile(r"[\w.~-]*", re.ASCII)
 
@@ -83,7 +83,7 @@ def _load(pem: str) -> Ed25519PublicKey:
 
 def unsigned(text: str) -> str:
     """A query or a body without its signature."""
-    return "&".join([part for part in text.split("&") if not part.startswith("signature=")])
+    return _SIGNATURE.sub("", f"&{text}")[1:]
 
 
 def payloads_of(values: Mapping[str, object]) -> list[str]:
@@ -105,7 +105,7 @@ def payloads_of(values: Mapping[str, object]) -> list[str]:
 
 def sign(secret: str, payload: str) -> str:
     """The signature of a payload, in hexadecimal."""
-    return hmac.new(secret.encode(), payload.encode(), hashlib.sha256).hexdigest()
+    return hmac.digest(secret.encode(), payload.encode(), "sha256").hex()
 
 
 def _has_signed(key: ApiKey, payload: str, signature: str) -> bool:
@@ -120,8 +120,8 @@ def _has_signed(key: ApiKey, payload: str, signature: str) -> bool:
     return True
 
 
-def authenticate(key: ApiKey | None, payloads: Sequence[str], parameters: Parameters, now_ms: int) -> ApiKey:
-    """The key of a request with the signature of one of the ``payloads``.
+def authenticate(key: ApiKey | None, payloads: Sequence[str], parameters: Parameters) -> ApiKey:
+    """The key of a request with the signature of one of the ``payloads``; its time is not checked here.
 
     ``key`` is the one that the request names, None if there is no such key.
     """
@@ -129,19 +129,10 @@ def authenticate(key: ApiKey | None, payloads: Sequence[str], parameters: Parame
     parameters.text("timestamp")
     if key is None:
         raise ApiError(*NOT_PERMITTED)
-    if not any(_has_signed(key, payload, signature) for payload in payloads):
-        raise ApiError(-1022, "Signature for this request is not valid.")
-    require_recent(parameters, now_ms)
-    return key
-
-
-def window_left_ns(parameters: Parameters, now_ms: int) -> int:
-    """How much is left of the ``recvWindow`` of a request that :func:`require_recent` has accepted."""
-    return parameters.time_ns("timestamp") + int((_window_ms(parameters) - now_ms) * NS_IN_MS)
-
-
-def _window_ms(parameters: Parameters) -> Decimal:
-    return parameters.decimal("recvWindow") if parameters.has("recvWindow") else _DEFAULT_WINDOW_MS
+    for payload in payloads:
+        if _has_signed(key, payload, signature):
+            return key
+    raise ApiError(-1022, "Signature for this request is not valid.")
 
 
 def outside_window(detail: str) -> ApiError:
@@ -149,17 +140,29 @@ def outside_window(detail: str) -> ApiError:
     return ApiError(-1021, "Timestamp for this request is outside of the recvWindow.", detail=detail)
 
 
-def require_recent(parameters: Parameters, now_ms: int) -> None:
-    """Raise ApiError unless the ``timestamp`` of a request is within its ``recvWindow``."""
-    timestamp = Decimal(parameters.time_ns("timestamp")) / NS_IN_MS
-    window = _window_ms(parameters)
+def require_recent(parameters: Parameters, now_ms: int) -> int:
+    """How many nanoseconds are left of a request's ``recvWindow``; ApiError unless its ``timestamp`` is within that."""
+    signed_ns = parameters.time_ns("timestamp")
+    window = parameters.decimal_text("recvWindow") if parameters.has("recvWindow") else _DEFAULT_WINDOW_MS
+    age_ns = now_ms * NS_IN_MS - signed_ns
+    left_ns = _window_ns(window) - age_ns
+    if -age_ns > MAX_AHEAD_MS * NS_IN_MS:
+        ahead = f"{_ms(-age_ns)} ms ahead of the gateway's clock"
+        detail = f"timestamp {_ms(signed_ns)} is {ahead}, above {MAX_AHEAD_MS}"
+        raise ApiError(-1021, "Timestamp for this request was 1000ms ahead of the server's time.", detail=detail)
+    if left_ns < 0:
+        raise outside_window(f"timestamp {_ms(signed_ns)} is {_ms(age_ns)} ms old, above the recvWindow of {window}")
+    return left_ns
+
+
+def _window_ns(text: str) -> int:
+    window = Decimal(text)
     if window > MAX_WINDOW_MS:
         raise ApiError(-1102, f"'recvWindow' contains unexpected value. Cannot be greater than {MAX_WINDOW_MS}.")
     if not window or window * 1000 % 1:
-        raise missing("recvWindow", wrong("recvWindow", str(window), "is not above 0, with at most 3 decimals"))
-    if timestamp > now_ms + MAX_AHEAD_MS:
-        detail = f"timestamp {timestamp} is {timestamp - now_ms} ms ahead of the gateway's clock, above {MAX_AHEAD_MS}"
-        raise ApiError(-1021, "Timestamp for this request was 1000ms ahead of the server's time.", detail=detail)
-    if now_ms - timestamp > window:
-        detail = f"timestamp {timestamp} is {now_ms - timestamp} ms old, above the recvWindow of {window}"
-        raise outside_window(detail)
+        raise missing("recvWindow", wrong("recvWindow", text, "is not above 0, with at most 3 decimals"))
+    return int(window * NS_IN_MS)
+
+
+def _ms(time_ns: int) -> Decimal:
+    return Decimal(time_ns) / NS_IN_MS
