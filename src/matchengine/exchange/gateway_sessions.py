@@ -79,12 +79,15 @@ class GatewaySession(NamedTuple):
         return bool(self.began or self.cluster)
 
 
+_NO_SESSION: Final = GatewaySession()
+
+
 class SessionChange(NamedTuple):
     """A change of the session ``name``; only STORE needs the epoch and the numbers."""
 
     action: SessionAction
     name: str
-    session: GatewaySession = GatewaySession()
+    session: GatewaySession = _NO_SESSION
 
 
 #: A change with the first command record that belongs to it, and their number.
@@ -153,31 +156,34 @@ class GatewaySessions:
 
     def _change(self, change: SessionChange) -> GatewaySession:
         """Make a change, if it is accepted; returns the session as it is then."""
-        session = self._sessions.get(change.name, GatewaySession())
         if change.action == SessionAction.FORGET:
             self._sessions.pop(change.name, None)
-            return GatewaySession()
-        if change.action == SessionAction.CLAIM:
-            # The limit is for new sessions.  One that exists can always be taken over.
-            if not session.epoch and len(self._sessions) >= MAX_GATEWAY_SESSIONS:
-                return session
-            self.last_epoch += 1
-            session = session._replace(epoch=self.last_epoch)
-        # The epoch 0 stands for no session, so it must not count as equal.
-        elif session.epoch and change.session.epoch == session.epoch:
-            session = change.session
+        elif change.action == SessionAction.CLAIM:
+            self._claim(change.name)
         else:
-            return session
-        self._sessions[change.name] = session
-        return session
+            self._store(change)
+        return self._sessions.get(change.name, _NO_SESSION)
+
+    def _claim(self, name: str) -> None:
+        # The limit is for new sessions.  One that exists can always be taken over.
+        if name in self._sessions or len(self._sessions) < MAX_GATEWAY_SESSIONS:
+            self.last_epoch += 1
+            self._sessions[name] = self._sessions.get(name, _NO_SESSION)._replace(epoch=self.last_epoch)
+
+    def _store(self, change: SessionChange) -> bool:
+        """Whether the numbers are accepted."""
+        session = self._sessions.get(change.name)
+        if session is None or session.epoch != change.session.epoch:
+            return False
+        self._sessions[change.name] = change.session
+        return True
 
     def screened(self, records: bytes, changes: Iterable[OrderedChange]) -> bytes:
         """Make the changes that stand in a batch of orders; returns its command records.
 
         Those of refused changes have ACCOUNT_NOT_GRANTED as ``invalid``.
         """
-        # An accepted change returns the very session that it has stored.
-        refused = [(first, count) for first, count, change in changes if self._change(change) is not change.session]
+        refused = [(first, count) for first, count, change in changes if not self._store(change)]
         if not refused:
             return records
         marked = bytearray(records)
