@@ -25,21 +25,21 @@ class ClientClock:
         self._lag = now - parse_time(logon.values[Tag.SendingTime])
         self._observed = now
 
-    def observe(self, message: Message, now: int) -> None:
-        """Learn from a message that has arrived by ``now``."""
+    def observe(self, message: Message, now: int) -> int:
+        """Learn from a message that has arrived by ``now``; returns when the client first sent it."""
+        values = message.values
+        text = values[Tag.SendingTime]
+        sent = parse_time(text)
         drift = max(0, now - self._observed) // _DRIFT
-        self._lag = min(self._lag + drift, now - parse_time(message.values[Tag.SendingTime]))
+        self._lag = min(self._lag + drift, now - sent)
         self._observed = now
+        is_resent = values.get(Tag.PossDupFlag) == "Y"
+        latest = _latest(values[Tag.OrigSendingTime]) if is_resent else sent + resolution_of(text)
+        return min(now, latest + self._lag)
 
     def observe_answer(self, answer: Message, asked: int) -> None:
         """Learn from the answer to a question of the time ``asked``, which reveals a clock that was set back."""
         self._lag = max(self._lag, asked - _latest(answer.values[Tag.SendingTime]))
-
-    def first_sent(self, message: Message) -> int:
-        """When the client first sent the message that was observed last."""
-        values = message.values
-        tag = Tag.OrigSendingTime if values.get(Tag.PossDupFlag) == "Y" else Tag.SendingTime
-        return min(self._observed, _latest(values[tag]) + self._lag)
 
 
 def _latest(text: str) -> int:

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Sequence
-from functools import lru_cache
 from typing import Final, TypeAlias
 from zlib import adler32
 
@@ -160,8 +159,6 @@ def parse(begin: str, body: str) -> Message | None:
     return Message(begin, kind[1], dict(fields), fields) if kind[0] == 35 else None
 
 
-# Most messages have the same few dozen tags.
-@lru_cache(maxsize=1024)
 def _tag(text: str) -> int:
     """The number of a tag; ValueError for a text that is not one."""
     if not _TAG.fullmatch(text):

@@ -9,15 +9,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from functools import lru_cache
 from typing import Final, NamedTuple, TypeAlias
 
 from matchengine.gateways.fix.codec import DATA_FIELDS, Message
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import parse_date, parse_time
 
-#: Longer values are checked anew each time, so that they take no memory.
-_SHORT: Final = 24
 #: The highest tag of FIX 4.4.
 LAST_TAG: Final = 956
 _Parse: TypeAlias = Callable[[str], object]
@@ -138,8 +135,6 @@ class Dictionary:
             kind: _HOPS.union(*({group.first, *group.others} for group in each.groups.values()))
             for kind, each in layouts.items()
         }
-        # Most values are the same in many messages: sides, symbols, prices and times.
-        self._check_short_value = lru_cache(maxsize=4096)(self._check_value)
 
     def __contains__(self, kind: str) -> bool:
         return kind in self._layouts
@@ -182,7 +177,7 @@ class Dictionary:
             is_in_header = is_in_header and tag in _HEADER
             if tag <= 0 or (tag > LAST_TAG and tag not in single and not layout.is_open):
                 return Problem(INVALID_TAG, tag)
-            reason = (self._check_short_value if len(value) <= _SHORT else self._check_value)(tag, value)
+            reason = self._check_value(tag, value)
             if reason is not None:
                 return Problem(reason, tag)
             if tag in _HEADER and not is_in_header:

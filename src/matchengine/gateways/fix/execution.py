@@ -140,7 +140,8 @@ class MessageExecutor:
             try:
                 return requests, await self._submit([each.command for each in requests if each.command], deadline_ns)
             except DeadlineError:
-                # The batch had the earliest deadline of all its requests, perhaps that of another client.
+                # The messages are counted together, so they had the earliest of their deadlines.  Below feature level
+                # 6.7 it may even have been another client's.
                 requests = self._without_late(requests, time.time_ns() - window_ns)
         await self._pass_over()
         return [], []

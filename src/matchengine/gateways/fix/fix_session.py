@@ -416,8 +416,7 @@ class FixSession:
                 self.reason = problem.reason.text
             return []
         if message.is_correct:
-            self._clock.observe(message, now)
-            message.first_sent = self._clock.first_sent(message)
+            message.first_sent = self._clock.observe(message, now)
         if not (is_next or is_free):
             return self._take_again(message, number, now)
         self.next_in += is_next
@@ -425,8 +424,8 @@ class FixSession:
             self._answer(message, number, now)
             return []
         message.numbering = self.numbering
-        is_resent = message.is_correct and message.get(Tag.PossDupFlag) == "Y"
-        is_earlier = is_resent and self._since and parse_time(message.get(Tag.OrigSendingTime)) < self._since
+        may_be_earlier = self._since and message.is_correct and message.get(Tag.PossDupFlag) == "Y"
+        is_earlier = may_be_earlier and parse_time(message.get(Tag.OrigSendingTime)) < self._since
         return self._pass_on_doubtful(message, now) if is_earlier else self._pass_on(message, now)
 
     def _take_again(self, message: Message, number: int, now: int) -> list[Message]:

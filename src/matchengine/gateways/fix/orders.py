@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from decimal import Decimal
-from functools import lru_cache
 from typing import Any, Final, TypeAlias
 
 from matchengine.exchange.types import MAX_INT64
@@ -95,6 +94,8 @@ _NOT_OFFERED: Final = {
     847: "TargetStrategy",
     849: "ParticipationRate",
 }
+#: The tags of FIX 4.4 whose values can keep a message from being executed as it is.
+_CHECKED: Final = frozenset({*DECIMALS, *_OFFERED, *_NOT_OFFERED})
 #: The types of orders that need a field.  In all others, 0 there stands for "none".
 _NEEDED_BY: Final[dict[int, tuple[str, ...]]] = {Tag.Price: ("2", "4"), Tag.StopPx: ("3", "4", IF_TOUCHED)}
 _NEVER_ZERO: Final = DECIMALS - {Tag.OrderQty}
@@ -130,8 +131,9 @@ def plain_request(message: Message) -> Message:
     if message.type == CANCEL:
         return message
     values = dict(message.values)
-    for tag in _tags_to_check(tuple(values)):
-        value = values[tag]
+    for tag, value in message.values.items():
+        if tag not in _CHECKED and tag <= LAST_TAG:
+            continue
         if tag in DECIMALS:
             values[tag] = plain_number(value)
             if tag in _NEVER_ZERO and is_zero(value):
@@ -153,13 +155,6 @@ def check_values(message: Message, offered: Mapping[int, tuple[str, list[str]]])
             raise ValueError(f"{name}({tag}) {values[tag][:40]} is not one of {', '.join(some)}")
 
 
-# The messages of a client have few shapes.
-@lru_cache(maxsize=256)
-def _tags_to_check(tags: tuple[int, ...]) -> list[int]:
-    """Those of a message's tags whose values can keep it from being executed as it is."""
-    return [tag for tag in tags if tag in DECIMALS or tag in _OFFERED or tag in _NOT_OFFERED or tag > LAST_TAG]
-
-
 def _drop_zero(values: dict[int, str], tag: int) -> None:
     """Remove a field whose 0 stands for "none"."""
     if tag == Tag.MaxFloor:
@@ -176,8 +171,6 @@ def _check_offered(message: Message, tag: int) -> None:
         raise ValueError(f"{_NOT_OFFERED[tag]}({tag}) {value[:40]} is not offered; leave the field out")
 
 
-# Orders of one time have few prices and quantities.
-@lru_cache(maxsize=4096)
 def plain_number(text: str) -> str:
     """FIX allows ``23.`` and ``.5``."""
     return f"{Decimal(text):f}"

@@ -41,6 +41,8 @@ _ORDERLY_S: Final = 5.0
 _MAX_CANCELED: Final = 4_000
 #: So many of the last reports are kept, for requests that come too late for their orders.
 _MAX_RECENT: Final = 64
+#: Every report is compared with it, and to look up a member of an enum takes longer than that.
+_NEW: Final = ReportType.NEW
 
 
 class _LostReports(NamedTuple):
@@ -192,7 +194,7 @@ class ReportFeed:
         """The request of this session that the next report answers."""
         kind = report.exec_type
         # Without a target, a cancellation is due to something else: a mass cancellation, or the order itself.
-        if self.position < self._last_known or not (kind == ReportType.NEW or report.orig_cl_ord_id):
+        if self.position < self._last_known or not (kind == _NEW or report.orig_cl_ord_id):
             return None
         return self.pending.first(kind, name)
 

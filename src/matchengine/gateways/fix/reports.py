@@ -6,7 +6,6 @@ Rules of this file.  What a message says about an order comes from one full repo
 from __future__ import annotations
 
 import uuid
-from functools import lru_cache
 from typing import Final, NamedTuple, TypeAlias
 
 from matchengine.exchange.full_reports import ReportStatus, ReportType
@@ -94,7 +93,7 @@ def execution_report(report: AnyReport, names: str, account: str) -> str:
     return (
         f"17={exec_id(report)}\x01150={kind}\x0139={report.ord_status}\x0111={names}\x011={account}\x01"
         f"{_packed_terms(report)}{more}151={report.leaves_qty}\x0114={report.cum_qty}\x016={report.avg_px or 0}\x01"
-        f"60={_time(report.exchange_time)}\x01"
+        f"60={format_time(report.exchange_time)}\x01"
     )
 
 
@@ -102,10 +101,6 @@ def commission(fill: AnyReport) -> Body:
     """The fee of a fill, if it has one; below 0 it is a rebate."""
     fields: Body = [(12, fill.fee), (13, _ABSOLUTE), (479, fill.fee_asset)]
     return [field for field in fields if fill.fee and field[1]]
-
-
-# All reports of a batch have the same time.
-_time = lru_cache(maxsize=64)(format_time)
 
 
 def _packed_terms(order: AnyReport) -> str:

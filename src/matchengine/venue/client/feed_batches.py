@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Sequence
-from functools import cached_property, lru_cache
+from functools import cached_property
 
 from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.exchange.full_reports import count_full_reports, unpack_full_report
@@ -152,11 +152,8 @@ def _rows_in(packed: pb.PackedReports) -> list[ReportRow]:
 
 def instrument_of(definition: pb.Instrument) -> Instrument:
     """The instrument in whose ticks and lots packed records are."""
-    return _parse(definition.instrument, definition.symbol, definition.tick_size, definition.lot_size)
-
-
-@lru_cache(maxsize=4096)
-def _parse(number: int, symbol: str, *sizes: str) -> Instrument:
-    """The sizes have all decimals of the instrument."""
-    decimals = (len(size.partition(".")[2]) for size in sizes)
-    return Instrument(number, symbol, *decimals, *(int(size.replace(".", "")) for size in sizes))
+    # The sizes have all decimals of the instrument.
+    sizes = (definition.tick_size, definition.lot_size)
+    decimals = [len(size.partition(".")[2]) for size in sizes]
+    units = [int(size.replace(".", "")) for size in sizes]
+    return Instrument(definition.instrument, definition.symbol, *decimals, *units)

@@ -42,7 +42,7 @@ class OrderTracker:
         """Take the account's next report; returns the one before it, if the order was open."""
         order_id = report.order_id
         before = self.open.get(order_id)
-        if not changes_order(report):
+        if report.exec_type in _NO_CHANGE:
             return before
         if before is not None and self._by_client_id.get(name := client_id(before)) == order_id:
             del self._by_client_id[name]
