@@ -12,14 +12,15 @@ from planted_money import MONEY
 from planted_node import NODE
 from planted_raft import RAFT
 from planted_reads import READS
+from planted_requests import REQUESTS
 from planting import Planted, like, with_habits
 
 from matchengine.testing.simulator.simulation import Plan, Result, run
 from matchengine.testing.simulator.workloads import Workload
 
-PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *READS)
+PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *READS, *REQUESTS)
 #: Most bugs are found sooner without binary order entry, delays that only save work, journals on disk, money,
-#: shared reads, and clients that go from node to node.
+#: shared reads, clients that go from node to node, and gateways.
 plain = like(
     lambda world: world.limits.update(max_lag_ticks=0),
     order_entry=0.0,
@@ -27,6 +28,7 @@ plain = like(
     has_money=False,
     shares_reads=False,
     has_routed_clients=False,
+    has_gateways=False,
 )
 
 

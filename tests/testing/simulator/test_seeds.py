@@ -47,6 +47,7 @@ def test_a_seed_that_has_failed_holds(plan: Plan, monkeypatch: pytest.MonkeyPatc
     """A change of the simulator changes what a seed does, so each cause has a direct test as well."""
     monkeypatch.setattr(context, "_SHARED_READS", 0)  # these seeds have failed with a call for each read
     monkeypatch.setattr(context, "_ROUTED_CLIENTS", 0)
+    monkeypatch.setattr(context, "_GATEWAYS", 0)
     assert run(plan).failure is None, command(plan)
 
 

@@ -19,6 +19,8 @@ from matchengine.replication.sessions import SessionAnswer, SessionCommand
 from matchengine.testing.simulated_files import SimulatedFileSystem
 from matchengine.testing.simulator.clients import BegunRead, SimulatedClient, Ticket
 from matchengine.testing.simulator.context import Context, Moment
+from matchengine.testing.simulator.gateway_requests import Request as GatewayRequest
+from matchengine.testing.simulator.gateway_requests import RequestOutcome
 from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.invariants import COMMITTED_IN_ORDER, Claims, InvariantError, Seen, View
 from matchengine.testing.simulator.oracle import Oracle
@@ -52,6 +54,8 @@ _HOOKS: Final = (
     "confirmed",
     "over",
     "issued",
+    "requested",
+    "told",
     "asked",
     "proposed",
     "settled",
@@ -313,6 +317,16 @@ class Checkers:
     def issued(self, client: SimulatedClient, command: bytes) -> None:
         """A client is about to send a command."""
         self._notify("issued", client, command)
+
+    def requested(self, request: GatewayRequest) -> None:
+        """A bot has made a new request."""
+        self._notify("requested", request)
+
+    def told(self, gateway: SimulatedClient, request: GatewayRequest, outcome: RequestOutcome) -> None:
+        """A gateway has the outcome of a request."""
+        self.context.count(f"requests of gateways: {outcome.status.name.lower()}")
+        self._notify("told", gateway, request, outcome)
+        self._acknowledged = max(self._acknowledged, outcome.index)
 
     def _notify(self, hook: str, *args: Any) -> None:
         for listener in self._hooks[hook]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final, NamedTuple, Protocol
+from typing import ClassVar, Final, NamedTuple, Protocol
 
 import msgspec
 
@@ -106,6 +106,8 @@ class ClientObserver(Protocol):
 class SimulatedClient:
     """One client; ``number`` counts from 1."""
 
+    may_use_order_entry: ClassVar[bool] = True
+
     def __init__(self, context: Context, observer: ClientObserver, network: SimulatedNetwork, number: int) -> None:
         self.context = context
         self.network = network
@@ -186,6 +188,9 @@ class SimulatedClient:
         """A command has its answer."""
         self.answered += 1
         self.used_at = max(self.used_at, ticket.submitted_at)
+        self._tell(ticket, sequence, answer)
+
+    def _tell(self, ticket: Ticket, sequence: int, answer: SessionAnswer) -> None:
         self._observer.acknowledged(self, ticket, sequence, answer)
 
     def over(self, error: MatchEngineError) -> None:
@@ -263,7 +268,8 @@ class SimulatedSession:
         self._name = f"{client.id}-{client.sessions}"
         self._chance = chance
         self._lone: _Lone | None = None
-        uses_order_entry = self._context.stream("order entry", self._name).happens(self._context.order_entry)
+        share = self._context.order_entry if client.may_use_order_entry else 0.0
+        uses_order_entry = self._context.stream("order entry", self._name).happens(share)
         self._new_stream = SimulatedOrderEntryStream if uses_order_entry else SimulatedCommandStream
         addresses = [host.address for host in self._network.known_hosts()]
         self.driver: SessionDriver[bytes, Ticket] = SessionDriver(addresses, self, self)

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final, TypeAlias
 
+from msgspec.structs import replace
+
 from matchengine import compat
 from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GROUPED_COMMANDS, SESSION_RULES
@@ -63,6 +65,8 @@ _MONEY: Final = 0.5
 _SHARED_READS: Final = 0.5
 #: The share of clusters with a reader and a subscriber that go from node to node.
 _ROUTED_CLIENTS: Final = 0.3
+#: The share of clusters with gateways that send batches of requests.
+_GATEWAYS: Final = 0.3
 #: The share of nodes that stay on the reference book, as where nothing is compiled.
 _REFERENCE_BOOKS: Final = 0.15
 
@@ -158,6 +162,17 @@ class Context:
             and bool(self.library_levels)
             and self.stream("money").happens(_MONEY)
         )
+        self._choose_gateways(self.stream("gateways"))
+
+    def _choose_gateways(self, chance: Chance) -> None:
+        #: Whether there are gateways, for which the levels go on rising after ``library_levels``.
+        self.has_gateways = type(self.workload) is ExchangeWorkload and chance.happens(_GATEWAYS)
+        usual = self.session_limits
+        self.session_limits = replace(
+            usual,
+            first_answer_bytes=chance.choice((500, usual.first_answer_bytes)),
+            first_answers_bytes=chance.choice((6000, usual.first_answers_bytes, usual.first_answers_bytes)),
+        )
 
     def _choose_journal(self, chance: Chance) -> None:
         retention = SmallSteps(
@@ -185,7 +200,7 @@ class Context:
 
     def _choose_levels(self, chance: Chance) -> None:
         #: The library levels to which an operator raises the cluster, one after the other.
-        self.library_levels = chance.choice(_LEVELS)
+        self.library_levels: tuple[int, ...] = chance.choice(_LEVELS)
         self.group_limits = chance.choice(_GROUP_LIMITS)
         if max(self.library_levels, default=0) >= GROUPED_COMMANDS and chance.happens(0.5):
             self.burst = _LONG_BURST  # so much at once that commands have to wait for others

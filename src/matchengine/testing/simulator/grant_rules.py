@@ -12,12 +12,13 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from matchengine.exchange.codec import answer_header, batch_header, unpack_answer, unpack_batch
-from matchengine.exchange.grants import unpack_grants
+from matchengine.exchange.grants import unpack_grants, unpack_traders
 from matchengine.exchange.layout import (
     KIND_GRANTS,
     KIND_ORDERS,
     KIND_SESSION_ORDERS,
     KIND_TEXT_ORDERS,
+    KIND_TRADERS,
 )
 from matchengine.exchange.levels import EVERY_ROUTE_LEVEL
 from matchengine.exchange.types import Reason
@@ -25,6 +26,7 @@ from matchengine.replication.raft.types import Entry, Index
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.gateway_requests import Request
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.market_operator import ACCOUNTS
 from matchengine.testing.simulator.oracle import Oracle
@@ -55,6 +57,8 @@ class GrantedAccounts(Checker):
         super().__init__(context, seen, oracle)
         #: Who has sent each command, as the client's certificate says.
         self._senders: dict[bytes, str] = {}
+        #: For which trader a gateway sends each order, by its id; empty for none.
+        self._traders: dict[int, str] = {}
         self._granted: frozenset[tuple[str, int]] = frozenset()
         self._history = [_Grants(0, 0, self._granted)]
         #: Which commands of a batch, by their positions, have to be refused.
@@ -63,6 +67,10 @@ class GrantedAccounts(Checker):
     def issued(self, client: SimulatedClient, command: bytes) -> None:
         """See :class:`Checker`."""
         self._senders[command] = client.identity
+
+    def requested(self, request: Request) -> None:
+        """See :class:`Checker`."""
+        self._traders |= {order.cl_ord_id: request.trader for order in request.orders}
 
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """See :class:`Checker`."""
@@ -79,7 +87,7 @@ class GrantedAccounts(Checker):
             return
         for position, reason in {(report.command, report.reason) for report in unpack_answer(answer)}:
             if (position in refused) != (reason == Reason.ACCOUNT_NOT_GRANTED):
-                sender = self._senders[batch]
+                sender = entry.client
                 self.broken(
                     f"{process.id} answers command {position} of {sender} at {entry.index} with {Reason(reason).name}, "
                     f"and its account is {'not ' * (position in refused)}granted"
@@ -107,12 +115,20 @@ class GrantedAccounts(Checker):
 
     def _judge(self, batch: bytes) -> Iterator[int]:
         """Learn from the next batch of the log, and find the commands that its sender may not send."""
-        kind, (role, trader) = batch_header(batch).kind, self._senders[batch].split()
+        kind = batch_header(batch).kind
         if kind == KIND_GRANTS:
             self._grant(batch)
-        elif role == "trader" and kind in (KIND_ORDERS, KIND_TEXT_ORDERS):
-            commands = enumerate(unpack_batch(batch))
-            yield from (at for at, command in commands if (trader, command.account) not in self._granted)
+        elif kind == KIND_TRADERS:
+            # The traders that the batch names may be wrong, if requests were taken out of it.
+            for at, command in enumerate(unpack_batch(unpack_traders(batch)[1])):
+                trader = self._traders[command.cl_ord_id]
+                if trader and (trader, command.account) not in self._granted:
+                    yield at
+        elif kind in (KIND_ORDERS, KIND_TEXT_ORDERS):
+            role, trader = self._senders[batch].split()
+            if role == "trader":
+                commands = enumerate(unpack_batch(batch))
+                yield from (at for at, command in commands if (trader, command.account) not in self._granted)
 
     def _grant(self, batch: bytes) -> None:
         grants = unpack_grants(batch, batch_header(batch).count)

@@ -11,7 +11,7 @@ from typing import Final
 
 from matchengine.errors import UnknownOutcomeError
 from matchengine.replication.contracts.backend import Failure, Outcome
-from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.contracts.levels import OWNED_KEYS, REQUEST_TABLES, Levels
 from matchengine.replication.raft.membership_rules import changed
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.quorum import majority
@@ -20,6 +20,7 @@ from matchengine.replication.sessions import raise_levels_envelope
 from matchengine.testing.simulator.chance import Chance
 from matchengine.testing.simulator.cluster import Cluster
 from matchengine.testing.simulator.host import SimulatedHost
+from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.testing.simulator.timeline import MS, SECOND
 
 _ROUND_US: Final = 500 * MS
@@ -53,6 +54,8 @@ class Operator:
         self._pending: dict[int, tuple[ChangeMembership, int]] = {}
         self._changes = 0
         cluster.timeline.after(_ROUND_US, self._round)
+        #: The process that has been asked to raise the levels and has not answered, with the level and the step.
+        self._raising: tuple[SimulatedProcess, int, int] | None = None
         self._raise_levels_soon(0)
 
     # --- looking after ---------------------------------------------------------------------
@@ -63,13 +66,21 @@ class Operator:
             if host.process is None and not host.damaged and cluster.timeline.now >= host.down_until:
                 host.start()
         self._replace_damaged()
+        if self._raising is not None and self._raising[0].ended:
+            _, library, step = self._raising
+            self._raising = None
+            self._raise_levels(library, step)
         cluster.timeline.after(_ROUND_US, self._round)
 
     def _raise_levels_soon(self, step: int) -> None:
         levels = self._cluster.library_levels
+        longest_us = _RAISED_US
+        if self._cluster.has_gateways:
+            levels += (OWNED_KEYS, REQUEST_TABLES)
+            longest_us //= len(levels)
         if step < len(levels):
             # Money needs the newest level, and a run is short.
-            delay_us = 0 if self._cluster.has_money and not step else self._chance.skewed(0, _RAISED_US)
+            delay_us = 0 if self._cluster.has_money and not step else self._chance.skewed(0, longest_us)
             self._cluster.timeline.after(delay_us, self._raise_levels, levels[step], step)
 
     def _raise_levels(self, library: int, step: int) -> None:
@@ -78,6 +89,7 @@ class Operator:
         process = None if leader is None else leader.process
 
         def done(outcome: Outcome | Failure) -> None:
+            self._raising = None
             if isinstance(outcome, Failure):
                 self._cluster.timeline.after(_ROUND_US, self._raise_levels, library, step)
             else:
@@ -88,6 +100,7 @@ class Operator:
             self._cluster.timeline.after(_ROUND_US, self._raise_levels, library, step)
         else:
             levels = Levels(library, process.sessions.newest_levels.machine)
+            self._raising = process, library, step
             process.enter(process.replica.propose, raise_levels_envelope(levels), done)
 
     def _replace_damaged(self) -> None:

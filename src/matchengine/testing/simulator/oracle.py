@@ -23,6 +23,7 @@ _ROW: Final = Struct("<Q8xQI")
 _COMMAND: Final = 2
 _COMMANDS: Final = 9
 _COMPRESSED_COMMAND: Final = 10
+_FIRST_FLAG: Final = 1 << 61
 #: Of an answer: its header, the status that says that the entry was executed, and the size of a command's answer.
 _ANSWER_BYTES: Final = 12
 _OK: Final = 1
@@ -49,6 +50,21 @@ class Oracle:
     def level(self) -> int:
         """The machine's feature level after the newest entry."""
         return self._machine.levels.machine
+
+    @property
+    def library_level(self) -> int:
+        """The library's feature level after the newest entry."""
+        return self._machine.levels.library
+
+    @property
+    def last_index(self) -> Index:
+        """The index of the newest entry."""
+        return self._last
+
+    @property
+    def time(self) -> int:
+        """The greatest stamp of any entry."""
+        return self._machine.time
 
     def execute(self, entry: Entry) -> None:
         """Execute ``entry``, which a node has applied, unless that was done before."""
@@ -103,11 +119,21 @@ class Oracle:
 
 
 class Sent(NamedTuple):
-    """A command as its client has sent it."""
+    """A command as its client has sent it; ``flagged`` is its acknowledgement together with its flags."""
 
     session: int
-    acknowledged: int
+    flagged: int
     data: bytes
+
+    @property
+    def acknowledged(self) -> int:
+        """The last answer that its client has."""
+        return self.flagged % _FIRST_FLAG
+
+    @property
+    def has_requests(self) -> bool:
+        """Whether ``data`` begins with a key, a deadline or a table of requests."""
+        return self.flagged >= _FIRST_FLAG
 
 
 def commands_in(data: bytes) -> list[Sent]:

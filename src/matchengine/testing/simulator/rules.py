@@ -45,6 +45,7 @@ from matchengine.testing.simulator.node_rules import (
     PromptLeaders,
 )
 from matchengine.testing.simulator.oracle import Oracle, digest
+from matchengine.testing.simulator.request_rules import GatewayRequests
 from matchengine.testing.simulator.session_rules import HeldAnswers, LivingSessions, OrderOfCommands, OwnAnswers
 from matchengine.testing.simulator.simulated_process import ProcessHost, SimulatedProcess
 from matchengine.testing.simulator.watch_rules import OrderedWatches
@@ -470,6 +471,7 @@ RULES: Final[tuple[type[Checker], ...]] = (
     OrderOfCommands,
     OwnAnswers,
     FollowedFeeds,
+    GatewayRequests,
     GrantedAccounts,
     ListedInstruments,
     ConservedMoney,

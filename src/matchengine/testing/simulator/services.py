@@ -5,14 +5,17 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import suppress
+from functools import partial
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar
 
 import msgspec
 
 from matchengine.errors import MatchEngineError
+from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.replication.client.contracts import SliceBounds
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
+from matchengine.replication.contracts.levels import REQUEST_TABLES
 from matchengine.replication.contracts.machine import ordered_json
 from matchengine.replication.contracts.timers import timers_of
 from matchengine.replication.ingress import linearizable_read
@@ -26,9 +29,16 @@ from matchengine.replication.ingress.slices import slices
 from matchengine.replication.ingress.timers import INTERVAL_S, Timers
 from matchengine.replication.ingress.watches import Watches
 from matchengine.replication.raft.types import Index
-from matchengine.replication.sessions import MAX_SESSION_ID, SessionAnswer, SessionCommand, decode_answer
+from matchengine.replication.sessions import (
+    MAX_SESSION_ID,
+    SessionAnswer,
+    SessionCommand,
+    SessionMachine,
+    decode_answer,
+)
 from matchengine.testing.simulator.context import Moment
 from matchengine.testing.simulator.coroutines import SimulatedResult, SimulatedSignal
+from matchengine.testing.simulator.gateway_requests import GATEWAY, GatewayMessage
 from matchengine.testing.simulator.invariants import TIMERS
 from matchengine.testing.simulator.order_entry import SimulatedOrderEntry
 from matchengine.testing.simulator.simulated_process import ProcessNetwork, SimulatedProcess
@@ -159,9 +169,13 @@ class _IngressNode:
         return await linearizable_read.read_index(self)
 
     async def confirm_read_index(self) -> Index:
+        confirmed: SimulatedResult[Outcome] = SimulatedResult()
+        self.commands.deadlines.after_overdue(self._process.host.now_ns(), partial(self._confirm, confirmed))
+        return (await confirmed).index
+
+    def _confirm(self, confirmed: SimulatedResult[Outcome]) -> None:
         process = self._process
         begun = (process.core.term, self._network.requests)
-        confirmed: SimulatedResult[Outcome] = SimulatedResult()
 
         def done(outcome: Outcome | Failure) -> None:
             if not isinstance(outcome, Failure):
@@ -169,7 +183,6 @@ class _IngressNode:
             confirmed.settle(outcome)
 
         process.replica.read_index(done)
-        return (await confirmed).index
 
     async def ask_read_index(self, leader_address: str) -> Index:
         index = SimulatedResult[Index]()
@@ -201,11 +214,18 @@ class _IngressNode:
 class _SimulatedCommands:
     """Commands of the workload; see :class:`matchengine.replication.ingress.contracts.Commands`."""
 
-    def __init__(self, requests: SessionRequests) -> None:
+    def __init__(self, node: _IngressNode, sessions: SessionMachine, requests: SessionRequests) -> None:
+        self._node = node
+        self._sessions = sessions
         self._requests = requests
 
     async def propose(self, request: SimulatedRequest) -> PendingOutcome:
-        return await self._requests.propose(request, request.command)
+        if not CALLER.get().startswith(GATEWAY):
+            return await self._requests.propose(request, request.command)
+        if self._sessions.levels.library < REQUEST_TABLES:
+            await self._node.read_index()  # a new leader may not have applied the level that the gateway knows of
+        sent = msgspec.msgpack.decode(request.command, type=GatewayMessage)
+        return await self._requests.propose(request, sent.batch, sent.key, sent.deadline_ns, table=sent.table)
 
     async def slices(self, request: SimulatedRequest, outcome: Outcome) -> AsyncIterator[SimulatedResponse]:
         reply = decode_answer(outcome.result)
@@ -230,7 +250,7 @@ class SimulatedServices:
         self.process = process
         self.node = _IngressNode(process, network)
         self._requests = SessionRequests(self.node, process.sessions)
-        self.commands = _SimulatedCommands(self._requests)
+        self.commands = _SimulatedCommands(self.node, process.sessions, self._requests)
         self.order_entry = SimulatedOrderEntry(process, self.node, self._requests)
         self._expiry = SessionExpiry(process.sessions, process.context.session_idle_us * 1000)
         self._expires_at = 0

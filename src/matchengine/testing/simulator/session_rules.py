@@ -10,6 +10,7 @@ from matchengine.replication.sessions import SessionCommand, decode_answer
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.context import Context
+from matchengine.testing.simulator.gateway_requests import GATEWAY
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.oracle import Oracle, Sent, answers_in, commands_in
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
@@ -99,7 +100,10 @@ class OrderOfCommands(Checker):
 
 
 class OwnAnswers(Checker):
-    """The commands of an entry are executed in their order, and each gets the machine's answer to it."""
+    """The commands of an entry are executed in their order, and each gets the machine's answer to it.
+
+    The commands of gateways are executed in part, and have rules of their own.
+    """
 
     name = "own answers"
 
@@ -110,7 +114,8 @@ class OwnAnswers(Checker):
 
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """See :class:`Checker`."""
-        self._executed.setdefault(process, []).append((entry.data, answer))
+        if not entry.client.startswith(GATEWAY):
+            self._executed.setdefault(process, []).append((entry.data, answer))
 
     def restored(self, process: SimulatedProcess) -> None:
         """See :class:`Checker`; an entry that was executed in part is abandoned."""
@@ -124,6 +129,7 @@ class OwnAnswers(Checker):
             (command.data, own.payload)
             for place, (command, own) in enumerate(zip(commands, answers, strict=True))
             if (own.value, own.place) == (entry.index, place)  # otherwise it was refused, or executed before
+            and not command.has_requests
         ]
         if here != self._executed.pop(process, []):
             self.broken(f"{process.id} answers the commands of entry {entry.index} otherwise than it has executed them")

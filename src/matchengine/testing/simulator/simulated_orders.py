@@ -103,9 +103,9 @@ def _any_batch(chance: Chance, client: int, number: int, instruments: Sequence[T
     first = number * _LARGEST
     if chance.happens(0.05):
         text = f"order-{first}"
-        records = _order(chance, client, number_of(text), instruments)
+        records = random_order(chance, client, number_of(text), instruments)
         return pack_batch(records, KIND_TEXT_ORDERS) + pack_text(client, text)
-    records = _order(chance, client, first, instruments)
+    records = random_order(chance, client, first, instruments)
     for other in range(first + 1, first + 1 + chance.skewed(0, _LARGEST)):
         account = chance.randrange(ACCOUNTS[0], ACCOUNTS[1] + 1) if chance.happens(_FOR_OTHERS) else client
         records += _command(chance, account, other, instruments)
@@ -151,7 +151,7 @@ def _command(chance: Chance, client: int, cl_ord_id: int, instruments: Sequence[
     """A command of any kind; what amends names an order of this client's recent ones, open or not."""
     what = chance.random()
     if what < 0.5:
-        return _order(chance, client, cl_ord_id, instruments)
+        return random_order(chance, client, cl_ord_id, instruments)
     if what < 0.52:
         return _cancel_all(chance, client)
     target = max(_LARGEST, (cl_ord_id // _LARGEST - chance.skewed(0, 40)) * _LARGEST)
@@ -186,7 +186,7 @@ def _cancel_all(chance: Chance, client: int) -> bytes:
     return CommandRecord(CommandType.CANCEL_ALL, account=client, attributes=timer).pack()
 
 
-def _order(chance: Chance, client: int, cl_ord_id: int, instruments: Sequence[TradedInstrument]) -> bytes:
+def random_order(chance: Chance, client: int, cl_ord_id: int, instruments: Sequence[TradedInstrument]) -> bytes:
     """A new order, mostly a limit order without more to it, or an OCO pair."""
     side = Side.BUY if chance.happens(0.5) else Side.SELL
     up = 1 if side is Side.BUY else -1

@@ -27,7 +27,7 @@ from matchengine.testing.simulator.context import Context
 from matchengine.testing.simulator.coroutines import Coroutines
 from matchengine.testing.simulator.invariants import View
 from matchengine.testing.simulator.simulated_disk import DiskQueue, SimulatedDisk, SimulatedWorker
-from matchengine.testing.simulator.witness import ExecutionWitness, MachineListener, Witness
+from matchengine.testing.simulator.witness import ExchangeWitness, ExecutionWitness, MachineListener, Witness
 from matchengine.venue.exchange_machine import RecordedExchange
 from matchengine.venue.journal_keeper import JournalKeeper
 
@@ -225,7 +225,8 @@ class SimulatedProcess:
         if isinstance(self.user, RecordedExchange):
             self.keeper = self.user.keeper
             self.keeper.open(f"/{host.id}", host.id, str)
-        witness = ExecutionWitness(self.user, self._executed, self._steps, self.keeper)
+        witness_type = ExchangeWitness if isinstance(self.user, RecordedExchange) else ExecutionWitness
+        witness = witness_type(self.user, self._executed, self._steps, self.keeper)
         self.sessions = SessionMachine(witness, context.session_limits)
         self.machine: StateMachine = Witness(self.observer, self, self.sessions)
         self.disk = DiskQueue(self, context.timeline, host.disk)

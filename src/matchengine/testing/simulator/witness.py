@@ -12,6 +12,7 @@ from matchengine.replication.contracts.state_machine import Execution, Interrupt
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionMachine
 from matchengine.util.answers import from_chunks, whole
+from matchengine.venue.exchange_machine import RecordedExchange
 
 P = TypeVar("P")
 P_contra = TypeVar("P_contra", contravariant=True)
@@ -115,6 +116,25 @@ class ExecutionWitness:
     def restore(self, chunks: Iterable[bytes]) -> None:
         """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
         self.machine.restore(chunks)
+
+
+class ExchangeWitness(ExecutionWitness):
+    """The witness of an exchange, whose commands have owners and parts."""
+
+    machine: RecordedExchange
+
+    def owner_of(self, command: bytes) -> int | None:
+        """See :class:`matchengine.replication.contracts.state_machine.Owning`."""
+        return self.machine.owner_of(command)
+
+    def only_parts(self, command: bytes, wanted: Sequence[range]) -> bytes:
+        """See :class:`matchengine.replication.contracts.state_machine.Divisible`."""
+        return self.machine.only_parts(command, wanted)
+
+    def partial_answers(self, answer: Sequence[bytes], wanted: Sequence[range], max_bytes: int) -> list[bytes | None]:
+        """See :class:`matchengine.replication.contracts.state_machine.Divisible`."""
+        # A witness cuts an answer anywhere, while the exchange knows only its own chunks.
+        return self.machine.partial_answers([b"".join(answer)], wanted, max_bytes)
 
 
 def _at_once(machine: Interruptible, entries: Sequence[Entry]) -> list[bytes]:

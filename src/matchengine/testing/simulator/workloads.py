@@ -70,6 +70,18 @@ class BookView(NamedTuple):
 _FIRST: Final = tuple(TradedInstrument(number, price_in_ticks(2, 1)) for number in range(1, len(SYMBOLS) + 1))
 
 
+def traded_instruments(known: BookView | None) -> Sequence[TradedInstrument]:
+    """The instruments as a client knows them whose last read had this result."""
+    if known is None:
+        return _FIRST
+    return [
+        TradedInstrument(
+            each.number, price_in_ticks(each.price_decimals, each.tick_size), each.number in known.with_assets
+        )
+        for each in known.instruments
+    ]
+
+
 class ExchangeWorkload:
     """Accounts that trade two instruments around one price, with commands of all kinds.
 
@@ -88,16 +100,7 @@ class ExchangeWorkload:
     @compat.without_known
     def command(self, chance: Chance, client: int, number: int, known: BookView | None) -> bytes:
         """Return a batch of commands, usually small, or an operator's command."""
-        instruments = (
-            _FIRST
-            if known is None
-            else [
-                TradedInstrument(
-                    each.number, price_in_ticks(each.price_decimals, each.tick_size), each.number in known.with_assets
-                )
-                for each in known.instruments
-            ]
-        )
+        instruments = traded_instruments(known)
         waiting = known.waiting if known is not None else ()
         batch = operation(chance, number, instruments, waiting) if client == OPERATOR else None
         return random_batch(chance, client, number, instruments) if batch is None else batch

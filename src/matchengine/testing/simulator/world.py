@@ -7,6 +7,7 @@ from collections.abc import Collection
 from matchengine.testing.simulator.back_office import BackOffice
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.cluster import Cluster
+from matchengine.testing.simulator.gateways import GATEWAYS, Bots, SimulatedGateway
 from matchengine.testing.simulator.journal_copying import JournalCopying
 from matchengine.testing.simulator.operators import Operator
 from matchengine.testing.simulator.routed_clients import RoutedReader, RoutedSubscriber
@@ -32,6 +33,9 @@ class World(Cluster):
             RoutedSubscriber(self.clients[1])
         if self.has_money:
             self.clients.append(BackOffice(self))
+        if self.has_gateways:
+            bots = Bots(self)
+            self.clients += [SimulatedGateway(self, bots, number) for number in GATEWAYS]
         self.watchers = [
             SimulatedWatcher(self.checkers, self.network, self.clients[number % self.client_count].id, number + 1)
             for number in range(getattr(workload, "watchers", 0))

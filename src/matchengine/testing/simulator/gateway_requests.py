@@ -1,0 +1,62 @@
+"""The requests that simulated gateways pass on, their outcomes, and the message in which they reach a node."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from matchengine.exchange.codec import CommandRecord, ReportRecord, unpack_answer
+from matchengine.replication.raft.types import Index
+from matchengine.replication.sessions import SessionStatus
+from matchengine.replication.sessions.keyed import IdempotencyKey
+from matchengine.replication.sessions.request_table import RequestTable
+
+#: How the identity of a gateway begins, and so the names of its sessions.
+GATEWAY: Final = "admin gateway"
+
+
+class Request(msgspec.Struct, frozen=True, eq=False):
+    """Orders of one account, for ``trader`` unless that is empty.  No other request has an order with their ids."""
+
+    number: int
+    account: int
+    trader: str
+    orders: Sequence[CommandRecord]
+    key: IdempotencyKey | None
+    deadline_ns: int
+
+    def __str__(self) -> str:
+        return f"request {self.number}"
+
+
+class RequestOutcome(NamedTuple):
+    """What a gateway was told about a request, by the entry at ``index``."""
+
+    status: SessionStatus
+    index: Index
+    reports: Sequence[ReportRecord]
+
+
+class GatewayMessage(msgspec.Struct, frozen=True, array_like=True):
+    """A batch with a table of requests, or with the key and the deadline of its only request."""
+
+    batch: bytes
+    table: RequestTable | None = None
+    key: IdempotencyKey | None = None
+    deadline_ns: int = 0
+
+
+def reports_of(requests: Sequence[Request], answer: bytes) -> list[list[ReportRecord]]:
+    """The reports of each request in the answer to all of them, with positions that count from its first order."""
+    reports = list(unpack_answer(answer)) if requests else []
+    found = []
+    start = 0
+    for request in requests:
+        stop = start + len(request.orders)
+        own = [report for report in reports if start <= report.command < stop]
+        found.append([replace(report, command=report.command - start) for report in own])
+        start = stop
+    return found
