@@ -184,3 +184,18 @@ async def test_a_table_that_does_not_fit_its_batch_is_refused(venue, failing, fi
         numbers = {"session_id": gateway.session.session_id, "sequence": 2, "listing": listing}
         submitting = OrderEntryStub(channel).Submit(pb.SubmitRequest(**{"packed": NOTHING} | numbers | fields))
         assert named in (await failing(submitting, grpc.StatusCode.INVALID_ARGUMENT))[0]
+
+
+async def test_requests_keep_their_order_when_the_batches_in_flight_are_outdated(venue):
+    async with venue() as (gateway, node, _), ExchangeClient(node.served_at) as operator:
+        await operator.add_instrument("NEW", "1", "1")
+        node.engine.hold = True
+        sending = []
+        # Two batches are in flight, and the third request waits for room.
+        for number in (1, 2, 3):
+            sending.append(asyncio.create_task(gateway.execute(request(number, order(f"o{number}")), inf)))
+            while len(gateway.session.driver.commands) < min(number, 2):
+                await asyncio.sleep(0)
+        node.engine.hold = False
+        node.engine.release()
+        assert [reports[0].order_id for reports in await asyncio.gather(*sending)] == [1, 2, 3]

@@ -162,6 +162,9 @@ class Gathering:
         #: How much of a batch those need.
         self._needed = 0
         self._in_flight: dict[GatheredBatch, asyncio.Task[None]] = {}
+        #: The callers of outdated batches.  Later batches in flight are outdated too, so nothing is sent until those
+        #: have returned, and then all go again in their order.
+        self._outdated: list[Caller] = []
         self._is_sending_soon = False
         #: One for all callers.  It exists only while there are any.
         self._timer: asyncio.TimerHandle | None = None
@@ -190,7 +193,8 @@ class Gathering:
             asyncio.get_running_loop().call_soon(self._send)
 
     def _may_send(self) -> bool:
-        return len(self._in_flight) < (MAX_IN_FLIGHT if self._needed < MAX_GATHERED else _MAX_FULL_IN_FLIGHT)
+        max_in_flight = MAX_IN_FLIGHT if self._needed < MAX_GATHERED else _MAX_FULL_IN_FLIGHT
+        return len(self._in_flight) < max_in_flight and not self._outdated
 
     def _send(self) -> None:
         self._is_sending_soon = False
@@ -223,10 +227,13 @@ class Gathering:
         except MatchEngineError as error:
             for caller in batch.callers:
                 caller.fail(error)
-        if batch.is_outdated:
-            self._waiting.extendleft(reversed(batch.callers))
-            self._needed += sum(caller.room for caller in batch.callers)
         del self._in_flight[batch]
+        if batch.is_outdated:
+            self._outdated += batch.callers
+        if self._outdated and not self._in_flight:
+            self._waiting.extendleft(reversed(self._outdated))
+            self._needed += sum(caller.room for caller in self._outdated)
+            self._outdated.clear()
         self._send_soon()
 
     # --- time limits -----------------------------------------------------------------------
@@ -251,4 +258,4 @@ class Gathering:
     def _callers(self) -> list[Caller]:
         """All callers that wait."""
         sent = [caller for batch in self._in_flight for caller in batch.callers]
-        return [caller for caller in (*sent, *self._waiting) if not caller.future.done()]
+        return [caller for caller in (*sent, *self._outdated, *self._waiting) if not caller.future.done()]
