@@ -194,8 +194,9 @@ async def test_requests_keep_their_order_when_the_batches_in_flight_are_outdated
         # Two batches are in flight, and the third request waits for room.
         for number in (1, 2, 3):
             sending.append(asyncio.create_task(gateway.execute(request(number, order(f"o{number}")), inf)))
-            while len(gateway.session.driver.commands) < min(number, 2):
+            for _ in range(10):
                 await asyncio.sleep(0)
+        assert len(gateway.session.driver.commands) == 2
         node.engine.hold = False
         node.engine.release()
         assert [reports[0].order_id for reports in await asyncio.gather(*sending)] == [1, 2, 3]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -32,7 +32,7 @@ class Request(msgspec.Struct, frozen=True, eq=False):
         return f"request {self.number}"
 
 
-class RequestOutcome(NamedTuple):
+class RequestOutcome(msgspec.Struct, frozen=True):
     """What a gateway was told about a request, by the entry at ``index``."""
 
     status: SessionStatus

@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
 
 from matchengine.exchange.codec import ANSWER_HEADER_BYTES, REPORT_BYTES, ReportRecord, unpack_batch
 from matchengine.exchange.grants import unpack_traders
@@ -29,7 +31,7 @@ from matchengine.testing.simulator.timeline import EPOCH_NS
 _CLOCK_JUMP: Final = "clock-jump"
 
 
-class _Execution(NamedTuple):
+class _Execution(msgspec.Struct, frozen=True):
     """The entry that has executed a request, and the reports that the exchange made for it."""
 
     index: Index
