@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable
-from functools import lru_cache
 from typing import Any, Final, TypeAlias, cast
 
 import grpc
@@ -57,7 +56,6 @@ def calling_node(context: CallContext) -> str:
     return found.name if found is not None and found.role is AccessRole.NODE else ""
 
 
-@lru_cache(maxsize=1024)
 def _known(uri: bytes) -> Identity | None:
     try:
         return parse_identity(uri.decode("ascii"))
