@@ -21,7 +21,7 @@ _AT = " @ "
 
 #: The rows of the README: their words, the part with the figures, and its rows for the two backends.
 HEADLINES = {
-    "30 REST bots that quote, replace, trade and poll, 1 request in flight each": (
+    "30 REST bots that quote, replace, trade and poll at a strict gateway, 1 request in flight each": (
         "bots",
         ("30 bots", "30 bots, HashiCorp backend"),
     ),

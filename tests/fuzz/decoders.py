@@ -581,8 +581,6 @@ def _order_entry(limit: int, decode: Callable[[int, bytes], Any]) -> Callable[[b
     """Cut anywhere, a stream gives the same frames, and each of them is encoded as it was."""
 
     def run(data: bytes) -> None:
-        lone = order_frames.lone_orders(data)
-        assert lone is None or lone.encode() == data
         found = list(_order_frames(limit, data))
         middle = len(data) // 2
         assert list(_order_frames(limit, data[:middle], data[middle:])) == found

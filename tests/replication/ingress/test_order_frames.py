@@ -21,12 +21,10 @@ from matchengine.replication.ingress.order_frames import (
     SessionReply,
     decode_request,
     decode_response,
-    encode_whole_reports,
-    lone_orders,
 )
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.ingress.slices import SLICE_BYTES
-from matchengine.replication.sessions import MAX_COMMAND_BYTES, SessionStatus, encode_answer
+from matchengine.replication.sessions import MAX_COMMAND_BYTES
 
 LARGEST = 2**64 - 1
 REQUESTS = (
@@ -65,22 +63,6 @@ def test_frames_come_out_as_they_went_in_wherever_the_bytes_are_cut(step):
     small = [response for response in RESPONSES if step > 7 or len(response.encode()) < 100]
     data = b"".join(response.encode() for response in small)
     assert [decode_response(*frame) for frame in frames(data, MAX_RESPONSE_LENGTH, step)] == small
-
-
-def test_only_one_whole_frame_of_orders_is_taken_without_the_reader():
-    orders = Orders(3, 2, 1, b"batch")
-    frame = orders.encode()
-    assert lone_orders(frame) == orders
-    assert lone_orders(Orders(1, 0, 0, b"").encode()) == Orders(1, 0, 0, b"")
-    too_long = Orders(1, 0, 0, bytes(MAX_COMMAND_BYTES + 1)).encode()
-    others = (b"", frame[:20], frame[:-1], frame + b"\0", frame + frame, too_long, Open("x" * 40).encode())
-    assert [lone_orders(data) for data in others] == [None] * len(others)
-
-
-def test_a_whole_answer_is_the_same_frame_as_its_only_slice():
-    answer = encode_answer(SessionStatus.SEQUENCE_GAP, 7, b"packed", 3)
-    frame = ReportsFrame(LARGEST, SessionStatus.SEQUENCE_GAP, 7, 3, 0, False, b"packed")
-    assert encode_whole_reports(LARGEST, answer) == frame.encode()
 
 
 @pytest.mark.parametrize("rest", [b"", b"\1", KeepAlive().encode()[:-1]])

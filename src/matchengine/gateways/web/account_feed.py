@@ -19,8 +19,6 @@ from matchengine.venue.typed_records import AnyReport, ReportType
 
 #: The only stream.
 EVENTS = "events"
-#: The reasons for a strict gateway's filters of open orders.  An order that fails a filter has no event.
-_FILTERED = ("MAX_ORDERS_REACHED", "MAX_STOP_ORDERS_REACHED", "MAX_OCO_PAIRS_REACHED")
 
 
 class AllReports(SharedFeed):
@@ -103,7 +101,7 @@ def _events(
     reports: Iterable[AnyReport], lists: Mapping[int, OrderList], folded: Container[int], quote: str, time_ms: int
 ) -> Iterator[dict[str, Any]]:
     for report in reports:
-        if changes_order(report) and report.sequence not in folded and report.reason not in _FILTERED:
+        if changes_order(report) and report.sequence not in folded:
             listed = lists.get(report.order_id)
             if listed and (event := list_status(report, listed, time_ms)):
                 yield event

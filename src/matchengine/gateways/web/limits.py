@@ -12,7 +12,6 @@ import time
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
-from functools import lru_cache
 from ipaddress import ip_network
 from math import ceil
 from typing import Any, Final, NamedTuple
@@ -39,7 +38,6 @@ class WebLimits(NamedTuple):
 DEFAULT_LIMITS: Final = WebLimits()
 
 
-@lru_cache(maxsize=4096)
 def client_at(peer: tuple[str, int] | None) -> str:
     """The client at a host and a port.  With IPv6 it is the network, in which a machine can take any address."""
     host = peer[0] if peer else "an unknown address"

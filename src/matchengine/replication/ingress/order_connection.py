@@ -29,8 +29,6 @@ from matchengine.replication.ingress.order_frames import (
     Resume,
     SessionReply,
     decode_request,
-    encode_whole_reports,
-    lone_orders,
 )
 from matchengine.replication.ingress.request_errors import IdleConnectionError, InvalidArgumentError
 from matchengine.replication.ingress.slices import SLICE_BYTES, slices
@@ -162,21 +160,15 @@ class OrderConnection:
         """Take the next bytes of the client."""
         if self._is_closing:
             return
-        # A client that waits for each answer sends one frame at a time, which need not pass the reader.
-        orders = None if self._is_paused or self._reader.size or not self.session_id else lone_orders(data)
-        if orders is None:
-            self._reader.feed(data)
+        self._reader.feed(data)
         if not self._is_paused:
-            self._read(orders)
+            self._read()
 
-    def _read(self, lone: Orders | None = None) -> None:
-        """Take the frames that have arrived, as far as the bounds allow; ``lone`` is the only one, if it is given."""
+    def _read(self) -> None:
+        """Take the frames that have arrived, as far as the bounds allow."""
         was_paused, self._is_paused = self._is_paused, False
         try:
-            if lone is None:
-                self._is_resting = self._take_some()
-            else:
-                self._propose(lone)
+            self._is_resting = self._take_some()
         except MatchEngineError as error:
             self.fail(error)
         if self._is_closing:
@@ -312,10 +304,6 @@ class OrderConnection:
         if first.slices is None:
             orders, answer = first.request, outcome.result
             assert isinstance(orders, Orders)
-            if isinstance(answer, bytes) and len(answer) <= self._limits.slice_bytes and not orders.position:
-                # Most answers are small.  This takes fewer calls than a single slice.
-                self._link.write(encode_whole_reports(orders.sequence, answer))
-                return True
             first.slices = _reports(orders, decode_answer(answer), self._limits.slice_bytes)
         part = next(first.slices)
         self._link.write(part.encode())

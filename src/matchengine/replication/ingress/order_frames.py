@@ -13,7 +13,7 @@ from typing import Final, TypeAlias
 import msgspec
 
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
-from matchengine.replication.sessions import ANSWER, MAX_CLIENT_NAME_BYTES, MAX_COMMAND_BYTES
+from matchengine.replication.sessions import MAX_CLIENT_NAME_BYTES, MAX_COMMAND_BYTES
 
 #: The version of the protocol, which the first frame of a connection names.
 PROTOCOL_VERSION: Final = 1
@@ -25,16 +25,12 @@ _RESUME: Final = Struct("<HQ")
 _ORDERS: Final = Struct("<QQQ")
 _SESSION: Final = Struct("<QB")
 _REPORTS: Final = Struct("<QBQHQB")
-#: The heads of these two frames, with their fields.
-_ORDERS_HEAD: Final = Struct(_HEAD.format + _ORDERS.format[1:])
-_REPORTS_HEAD: Final = Struct(_HEAD.format + _REPORTS.format[1:])
 _ERROR: Final = Struct("<BB")
 
 #: The greatest length of a client's frame: ORDERS with the largest command of a session.
 MAX_REQUEST_LENGTH: Final = 1 + _ORDERS.size + MAX_COMMAND_BYTES
 #: The greatest length of a node's frame, which leaves room beside a slice of an answer.
 MAX_RESPONSE_LENGTH: Final = 1024 * 1024
-_REPORTS_BEYOND_ANSWER: Final = 1 + _REPORTS.size - ANSWER.size
 #: The fields of ORDERS without the batch.
 ORDERS_FIELD_BYTES: Final = _ORDERS.size
 _MAX_LEADER_BYTES: Final = 255
@@ -161,13 +157,6 @@ class ReportsFrame(msgspec.Struct, frozen=True, gc=False):
         return _frame(_REPORTS_TYPE, fields + self.packed)
 
 
-def encode_whole_reports(sequence: int, answer: bytes) -> bytes:
-    """The :class:`ReportsFrame` with all of a session's answer, encoded without the objects in between."""
-    _, status, place, index = ANSWER.unpack_from(answer)
-    length = len(answer) + _REPORTS_BEYOND_ANSWER
-    return _REPORTS_HEAD.pack(length, _REPORTS_TYPE, sequence, status, index, place, 0, 0) + answer[ANSWER.size :]
-
-
 class ErrorFrame(msgspec.Struct, frozen=True, gc=False):
     """The last frame of a connection; ``leader`` is the leader's address for order entry, or ``""``."""
 
@@ -247,16 +236,6 @@ def decode_request(kind: int, body: bytes) -> ClientFrame:
         _require_size(FrameType.CLOSE, body, 0)
         return Close()
     raise InvalidArgumentError(f"type: {kind} is not one that clients send, from {FrameType.OPEN} to {FrameType.CLOSE}")
-
-
-def lone_orders(data: bytes) -> Orders | None:
-    """The request if ``data`` is one well-formed ORDERS frame and nothing else, as most reads are; otherwise None."""
-    if not _ORDERS_HEAD.size <= len(data) <= MAX_REQUEST_LENGTH:
-        return None
-    length, kind, sequence, acknowledged, position = _ORDERS_HEAD.unpack_from(data)
-    if kind != _ORDERS_TYPE or length + _LENGTH.size != len(data):
-        return None
-    return Orders(sequence, acknowledged, position, data[_ORDERS_HEAD.size :])
 
 
 def _orders(body: bytes) -> Orders:
