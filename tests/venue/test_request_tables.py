@@ -261,12 +261,16 @@ def test_a_replica_takes_no_step_of_python_for_a_request():
         cluster = Cluster()
         if not cluster.machine.inner.engine.is_on_kernel:
             pytest.skip("the kernel is not compiled; run `make kernel`")
+        cluster.put(cluster.command(pack_grants("u", [(2, 3)], is_grant=True)).envelope())
         steps = 0
         # The second batch also makes the replica forget the keys of the first.
         for start in (0, count):
             cluster.stamp += KEPT_NS + 1
             numbers = range(start, start + count)
             requests = [Request([order(1 + each % 3, each, 1 + each % 2)], each, cluster.stamp) for each in numbers]
+            for (command,) in (request.commands for request in requests):
+                command.trader = "t" if command.account == 1 else "u"
+                command.conditions.max_orders = 200
             envelope = cluster.tabled(requests).envelope()
             steps = steps_of_python(lambda envelope=envelope: cluster.put(envelope))
         assert cluster.machine.inner.engine.totals()[1:] == (2 * count, count)

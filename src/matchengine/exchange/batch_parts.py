@@ -17,6 +17,7 @@ from matchengine.exchange.codec import (
     ANSWER_HEADER_BYTES,
     BATCH_HEADER_BYTES,
     COMMAND_BYTES,
+    REPORT_BYTES,
     answer_header,
     batch_header,
     command_types,
@@ -26,7 +27,7 @@ from matchengine.exchange.codec import (
 )
 from matchengine.exchange.gateway_sessions import pack_ordered_changes, split_session_orders
 from matchengine.exchange.grants import pack_traders, unpack_traders
-from matchengine.exchange.layout import KIND_ORDERS, KIND_SESSION_ORDERS, KIND_TRADERS, REPORT, VERSION
+from matchengine.exchange.layout import KIND_ORDERS, KIND_SESSION_ORDERS, KIND_TRADERS, VERSION
 from matchengine.exchange.levels import SCHEDULED_SESSIONS
 from matchengine.exchange.types import CommandType
 
@@ -94,7 +95,8 @@ def partial_answers(answer: Sequence[bytes], wanted: Sequence[range], max_bytes:
     header = answer_header(answer[0])
     if header.kind != KIND_ORDERS:
         return [None] * len(wanted)
-    views = (memoryview(answer[0])[ANSWER_HEADER_BYTES:], *map(memoryview, answer[1:]))
+    views = [memoryview(chunk) for chunk in answer]
+    views[0] = views[0][ANSWER_HEADER_BYTES:]
     chunks = [view for view in views if view]
     last_commands = [report_commands(chunk)[-1] for chunk in chunks]
     found: list[bytes | None] = []
@@ -111,7 +113,7 @@ def _reports_about(reports: memoryview, commands: range) -> memoryview:
     positions = report_commands(reports)
     start = bisect_left(positions, commands.start)
     stop = bisect_left(positions, commands.stop)
-    return reports[start * REPORT.size : stop * REPORT.size]
+    return reports[start * REPORT_BYTES : stop * REPORT_BYTES]
 
 
 def _renumbered(parts: Sequence[memoryview], first_command: int) -> bytes:

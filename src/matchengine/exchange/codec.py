@@ -12,7 +12,8 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Container, Iterator
-from itertools import starmap
+from itertools import compress, repeat, starmap
+from operator import ne
 from typing import Final
 
 import msgspec
@@ -444,9 +445,19 @@ def command_types(records: bytes) -> bytes:
     return records[::COMMAND_BYTES]
 
 
+def are_commands(records: bytes) -> Iterator[bool]:
+    """For each record, whether it is a command, and not the attributes or the conditions of one."""
+    return map(ne, command_types(records), repeat(CommandType.TERMS))
+
+
+def record_accounts(records: bytes) -> list[int]:
+    """The account of each command, and a meaningless number for each other record."""
+    return memoryview(records).cast("I")[_ACCOUNT // 4 :: COMMAND_BYTES // 4].tolist()
+
+
 def command_accounts(records: bytes) -> set[int]:
-    """The accounts that commands name, and a meaningless number for each record with attributes."""
-    return set(memoryview(records).cast("I")[_ACCOUNT // 4 :: COMMAND_BYTES // 4].tolist())
+    """The accounts that commands name."""
+    return set(compress(record_accounts(records), are_commands(records)))
 
 
 def mark_not_granted(records: bytearray, start: int, count: int, accounts: Container[int] | None = None) -> None:

@@ -8,18 +8,23 @@ the grants of both, so naming a trader never allows more.
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Sequence
-from struct import Struct, error
+from itertools import chain, compress, islice, repeat
+from operator import itemgetter
+from struct import Struct, unpack
 from typing import Final, TypeAlias
 
 from matchengine.exchange.codec import (
     BATCH_HEADER_BYTES,
     COMMAND_BYTES,
+    are_commands,
     batch_header,
     command_accounts,
     mark_not_granted,
     pack_batch_header,
+    record_accounts,
 )
 from matchengine.exchange.layout import (
     KIND_GRANTS,
@@ -49,6 +54,11 @@ MAX_SPLIT_RANGES: Final = 2 * MAX_RANGES
 _HEAD: Final = Struct("<BB")
 #: The number of command records that are for one trader; the length of its name, which follows.
 _SHARE: Final = Struct("<HB")
+#: The pattern of such a share, with two groups: the number of its records, and its name after the length.  It is
+#: compiled at its first use, because that takes milliseconds.
+_ANY_SHARE: Final = b"(?s)(..)(%b)" % b"|".join(b"\\x%02x.{%d}" % (length, length) for length in range(256))
+#: Of the pairs of trader and account that are known to be granted.
+_MAX_REMEMBERED: Final = 65_536
 #: How such a batch begins: version, kind and the reserved bytes.
 _FOR_TRADERS: Final = bytes((VERSION, KIND_TRADERS, 0, 0))
 _RANGE: Final = Struct("<II")
@@ -86,20 +96,25 @@ def pack_traders(shares: Sequence[tuple[str, int]], orders: bytes) -> bytes:
 
 def unpack_traders(batch: bytes) -> tuple[list[tuple[str, int]], bytes]:
     """The arguments of :func:`pack_traders`; ValueError if the batch is malformed."""
-    shares, at, total = [], BATCH_HEADER_BYTES, 0
-    try:
-        for _ in range(batch_header(batch).count):
-            count, length = _SHARE.unpack_from(batch, at)
-            at += _SHARE.size + length
-            shares.append((batch[at - length : at].decode("latin-1"), count))
-            total += count
-        header = batch_header(batch[at:])
-    except error as cause:
-        raise ValueError("the traders are cut off") from cause
+    traders, counts, orders = _trader_columns(batch)
+    return list(zip(traders, counts, strict=True)), orders
+
+
+def _trader_columns(batch: bytes) -> tuple[list[str], Sequence[int], bytes]:
+    """The traders, the numbers of their records, and the orders.  Python takes no step for a trader."""
+    count = batch_header(batch).count
+    shares = list(islice(re.compile(_ANY_SHARE).finditer(batch, BATCH_HEADER_BYTES), count))
+    end = shares[-1].end() if shares else BATCH_HEADER_BYTES
+    # The search skips a share whose name is cut off.
+    if len(shares) < count or BATCH_HEADER_BYTES + sum(map(len, map(itemgetter(0), shares))) != end:
+        raise ValueError("the traders are cut off")
+    counts = unpack(f"<{count}H", b"".join(map(itemgetter(1), shares)))
+    names = map(itemgetter(slice(1, None)), map(itemgetter(2), shares))
+    header = batch_header(batch[end:])
     has_orders = header.version == VERSION and header.kind in (KIND_ORDERS, KIND_TEXT_ORDERS, KIND_SESSION_ORDERS)
-    if not has_orders or header.count != total:
+    if not has_orders or header.count != sum(counts):
         raise ValueError("the traders are not followed by as many orders as they have")
-    return shares, batch[at:]
+    return list(map(bytes.decode, names, repeat("latin-1"))), counts, batch[end:]
 
 
 def first_account(batch: bytes) -> int | None:
@@ -124,6 +139,8 @@ class Grants:
         self._size = 0
         #: Another object after each change, for those who keep something open for a trader.
         self.edition = object()
+        #: Pairs of trader and account that :meth:`covers` has confirmed since the last change; "" is no trader.
+        self._confirmed: set[tuple[str, int]] = set()
 
     def all(self) -> dict[str, list[AccountRange]]:
         """The ranges of all traders that have any, by name."""
@@ -161,6 +178,7 @@ class Grants:
         if is_limited and size > max(self._size, most):
             return Reason.TOO_MANY_GRANTS
         self._ranges[trader], self._size, self.edition = after, size, object()
+        self._confirmed.clear()
         if not after:
             # Equal grants have equal bytes in snapshots, so a trader without accounts leaves no trace.
             del self._ranges[trader]
@@ -186,15 +204,31 @@ class Grants:
 
     def _screened_for_traders(self, batch: bytes) -> bytes:
         try:
-            shares, orders = unpack_traders(batch)
+            traders, counts, orders = _trader_columns(batch)
         except ValueError:
             return b""
+        if self._are_all_granted(traders, counts, orders):
+            return orders
         first = 0
-        for trader, count in shares:
+        for trader, count in zip(traders, counts, strict=True):
             if trader:
                 orders = self._screened_records(orders, trader, first, count)
             first += count
         return orders
+
+    def _are_all_granted(self, traders: Sequence[str], counts: Sequence[int], orders: bytes) -> bool:
+        """Whether each command's account is granted to its trader.  Python takes steps only for new pairs."""
+        whole_records = min(sum(counts), (len(orders) - BATCH_HEADER_BYTES) // COMMAND_BYTES)
+        records = orders[BATCH_HEADER_BYTES : BATCH_HEADER_BYTES + whole_records * COMMAND_BYTES]
+        trader_of_each = chain.from_iterable(map(repeat, traders, counts))
+        pairs = compress(zip(trader_of_each, record_accounts(records), strict=False), are_commands(records))
+        new_pairs = set(pairs) - self._confirmed
+        if any(trader and not self.covers(trader, account, account) for trader, account in new_pairs):
+            return False
+        if len(self._confirmed) > _MAX_REMEMBERED:
+            self._confirmed.clear()
+        self._confirmed |= new_pairs
+        return True
 
     def _screened_records(self, batch: bytes, trader: str, first: int, count: int) -> bytes:
         start = BATCH_HEADER_BYTES + first * COMMAND_BYTES

@@ -72,7 +72,7 @@ NODE = (
             (F.SUCCESSION,), habits=steady),
     Planted("a snapshot has the half of a command", "", "state-machine safety",
             edited(Applier._begin_snapshot, {"not self.is_readable": "self.restoring"}),
-            (F.SUCCESSION,), habits=steady_short, seed=6),
+            (F.SUCCESSION,), habits=steady_short, seed=15),
     Planted("entries are applied while a snapshot is captured", "", "state-machine safety",
             edited(Applier._stands_still, {"self.restoring or self._capturing or": "self.restoring or"}),
             (F.SUCCESSION,), habits=steady_short, seed=4),

@@ -191,7 +191,8 @@ async def test_requests_keep_their_order_when_the_batches_in_flight_are_outdated
         await operator.add_instrument("NEW", "1", "1")
         node.engine.hold = True
         sending = []
-        # Two batches are in flight, and the third request waits for room.
+        # Two batches are in flight, as full ones can be, and the third request waits for room.
+        gateway._gathering._max_in_flight = 2
         for number in (1, 2, 3):
             sending.append(asyncio.create_task(gateway.execute(request(number, order(f"o{number}")), inf)))
             for _ in range(10):

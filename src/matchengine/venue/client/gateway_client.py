@@ -2,8 +2,8 @@
 
 Rules of this file.  The client learns instruments and level from the leader's responses.  Until it has, and with nodes
 that tell none, the leader packs.  The leader does not execute a batch that was packed by an outdated listing; it is
-packed and sent again, unless its caller has given up.  So answers are those that the commands themselves would get.  A
-later call may overtake it: who needs an order between two calls waits for the first, as both gateways do.
+packed and sent again, unless its caller has given up.  So answers are those that the commands themselves would get.  It
+keeps its place before later calls, unless those have filled a batch meanwhile.
 
 Below feature level 6.7 a batch has no table of requests.  Then a request with a key is a batch of its own.  So is one
 whose key has been used, at every level: it only asks for the first answer.
@@ -33,6 +33,8 @@ from matchengine.venue.client.request_batches import KeyUsedError, RequestOutcom
 from matchengine.venue.typed_commands import PACKING_GATEWAYS, pack_commands
 from matchengine.venue.typed_records import AnyReport
 
+#: A gateway works for its clients meanwhile.  A second batch would halve both, and the nodes pay for each one.
+_MAX_IN_FLIGHT: Final = 1
 #: How long after the deadline of a keyed batch its answer still waits for the journal.
 _LATE_S: Final = 1.0
 
@@ -48,7 +50,7 @@ class GatewayClient(ExchangeClient):
         super().__init__(addresses, full=True, **options)
         self._listing = _Listing()
         # A row of the table is smaller than a command.
-        self._gathering = Gathering(self._send_gathered, extra_room=1)
+        self._gathering = Gathering(self._send_gathered, _MAX_IN_FLIGHT, extra_room=1)
 
     @property
     def level(self) -> int:

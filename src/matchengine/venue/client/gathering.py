@@ -1,7 +1,7 @@
 """Gathers the commands of concurrent callers into common batches, and gives each caller its own reports.
 
-Rules of this file.  What waits at the end of a turn of the event loop becomes one batch, as long as fewer than
-MAX_IN_FLIGHT batches have no answer.  A full batch does not wait for that.  Callers are served in the order of their
+Rules of this file.  What waits at the end of a turn of the event loop becomes one batch, as long as only few
+batches have no answer.  A full batch does not wait for that.  Callers are served in the order of their
 calls.  The commands of one call stay together, so no others are executed between them.  Reports come in the order of
 commands: the first report of a later caller completes all earlier ones.  There is no task and no timer for each caller,
 which would cost more than an order.  Callers with and without a key never share a batch.  Without a table of requests,
@@ -155,7 +155,10 @@ class GatheredBatch:
 class Gathering:
     """Sends the commands of concurrent callers with ``send``; each caller takes ``extra_room`` beside its commands."""
 
-    def __init__(self, send: Callable[[GatheredBatch], Awaitable[None]], extra_room: int = 0) -> None:
+    def __init__(
+        self, send: Callable[[GatheredBatch], Awaitable[None]], max_in_flight: int = MAX_IN_FLIGHT, extra_room: int = 0
+    ) -> None:
+        self._max_in_flight = max_in_flight
         self._send_batch = send
         self._extra_room = extra_room
         self._waiting: deque[Caller] = deque()
@@ -193,7 +196,7 @@ class Gathering:
             asyncio.get_running_loop().call_soon(self._send)
 
     def _may_send(self) -> bool:
-        max_in_flight = MAX_IN_FLIGHT if self._needed < MAX_GATHERED else _MAX_FULL_IN_FLIGHT
+        max_in_flight = self._max_in_flight if self._needed < MAX_GATHERED else _MAX_FULL_IN_FLIGHT
         return len(self._in_flight) < max_in_flight and not self._outdated
 
     def _send(self) -> None:

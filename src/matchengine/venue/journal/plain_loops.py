@@ -17,6 +17,7 @@ from itertools import groupby
 from struct import pack
 from typing import Final
 
+from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.exchange.full_reports import (
     MIN_FULL_BYTES,
     SEARCH_FIELDS,
@@ -25,7 +26,7 @@ from matchengine.exchange.full_reports import (
     moved_assets,
     unpack_full_reports,
 )
-from matchengine.exchange.layout import BOOK_UPDATE, REPORT, TRADE
+from matchengine.exchange.layout import BOOK_UPDATE, TRADE
 from matchengine.exchange.types import MAX_INT64, ExecType, Side, UpdateAction
 from matchengine.venue.journal.records import (
     ACCOUNT,
@@ -390,13 +391,13 @@ def completed(records: bytes, start: int, short: bytes) -> tuple[bytes, int, int
     if not 0 <= start <= len(records):
         raise ValueError("the bytes are not whole records")
     found: list[bytes] = []
-    wanted = short[: REPORT.size]
-    while start < len(records) and len(wanted) == REPORT.size:
+    wanted = short[:REPORT_BYTES]
+    while start < len(records) and len(wanted) == REPORT_BYTES:
         end = start + _size_at(records, start, REPORTS)
         is_same_kind = records.startswith(wanted[: _COMMAND.start], start)
         if is_same_kind and records.startswith(wanted[_COMMAND.stop :], start + _COMMAND.stop):
-            found.append(wanted + records[start + REPORT.size : end])
-            wanted = short[len(found) * REPORT.size : (len(found) + 1) * REPORT.size]
+            found.append(wanted + records[start + REPORT_BYTES : end])
+            wanted = short[len(found) * REPORT_BYTES : (len(found) + 1) * REPORT_BYTES]
         start = end
     return b"".join(found), len(found), start
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -31,7 +32,7 @@ def checked_table(request: pb.SubmitRequest) -> RequestTable:
     if not (request.packed and request.HasField("listing")) or request.HasField("key") or request.deadline:
         raise InvalidArgumentError("requests: they need packed and listing, and exclude key and deadline")
     given = request.requests
-    columns = (given.sizes, given.deadlines, given.keys, given.made_times, given.owners)
+    columns: tuple[Sequence[object], ...] = (given.sizes, given.deadlines, given.keys, given.made_times, given.owners)
     require_at_most("requests", max(map(len, columns)), MAX_REQUESTS, "requests", "; split the batch")
     try:
         table = msgspec.convert([column[:] for column in columns], RequestTable)
