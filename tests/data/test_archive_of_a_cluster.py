@@ -13,7 +13,7 @@ import pytest
 from exchange_under_test import Exchange
 
 from command_line import run_here
-from matchengine import HistoryChangedError, data
+from matchengine import HistoryChangedError, NoLeaderError, data
 from matchengine.cluster.processes import free_addresses
 from matchengine.data.archive import ArchiveSettings, archive
 from matchengine.data.tables import widened
@@ -269,3 +269,16 @@ async def test_the_lost_files_of_every_table_are_written_again(tmp_path):
         after = contents(directory)
         assert {path: after[path].slice(0, table.num_rows) for path, table in before.items()} == before
         assert all(after[path].num_rows == 2 * table.num_rows for path, table in before.items())
+
+
+async def test_only_a_new_archive_gives_up_soon_at_its_start(tmp_path, monkeypatch):
+    monkeypatch.setattr("matchengine.data.archive.TIMEOUT_S", 0.2)
+    settings = ArchiveSettings(tmp_path, once=True)
+    with pytest.raises(NoLeaderError, match=r"0\.2 s"):
+        await archive(free_addresses(1), settings, print)
+    async with Venue() as venue:
+        venue.move_price("BTCUSDT", 60_000)
+        await archive(venue.address, settings, print)
+    monkeypatch.setattr("matchengine.data.archive._TIMEOUT_S", 0.3)
+    with pytest.raises(NoLeaderError, match=r"0\.3 s"):
+        await archive(free_addresses(1), settings, print)

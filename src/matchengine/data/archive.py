@@ -38,6 +38,7 @@ from matchengine.export.monitor import ExportMonitor
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.session import TIMEOUT_S
 from matchengine.replication.storage.files import OsFileSystem, make_directory
 from matchengine.venue.client.exchange_reads import is_current
 from matchengine.venue.client.feeds import FeedNodes
@@ -269,9 +270,10 @@ async def archive(
             feeds = _feeds(settings, reader, FeedNodes(read_nodes, _TIMEOUT_S))
             files = [ArchiveFiles(fs, settings.directory, feed.directory, feed.row_id) for feed in feeds]
             cluster.id = max(each.cluster for each in files)
-            # A wrong address is reported at once, not after the timeout for an outage.
-            async with ExchangeReader(addresses, tls=tls, cluster=cluster) as hasty:
-                await hasty.instruments()
+            # A wrong address is reported at once.  An archive that has been written before waits as in any outage.
+            timeout_s = _TIMEOUT_S if cluster.id else TIMEOUT_S
+            async with ExchangeReader(addresses, timeout_s=timeout_s, tls=tls, cluster=cluster) as first_reader:
+                await first_reader.instruments()
             archivers = [Archiver(*pair, settings.every_s, on_progress) for pair in zip(feeds, files, strict=True)]
             for archiver in archivers:  # all of them, before any writes
                 await archiver.check()
