@@ -8,7 +8,7 @@ import math
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
-from functools import partial
+from functools import lru_cache, partial
 from typing import Final, NamedTuple, TypeVar
 
 from matchengine.errors import MatchEngineError, RefusedError
@@ -93,6 +93,7 @@ class WebGateway:
         )
         # Accounts have connections of their own, so that the public cannot take all calls that nodes allow on one.
         self.reader, self._accounts_reader = new_reader(), new_reader()
+        self._reader_for = lru_cache(_MAX_ACCOUNTS)(self._accounts_reader.for_account)
         self.history = MarketHistory(self.reader)
         self.orders = OrderSession(settings.addresses, settings.tls, cluster, clock)
         self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
@@ -137,7 +138,7 @@ class WebGateway:
 
     def reader_of(self, call: Call) -> ExchangeReader:
         """The reader of a signed call's account."""
-        return self._accounts_reader.for_account(call.account, call.trader)
+        return self._reader_for(call.account, call.trader)
 
     async def require_grant(self, call: Call) -> None:
         """Raise ForbiddenError unless the account is granted, for a method that reads nothing else of it."""
@@ -217,7 +218,7 @@ class WebGateway:
         await self._with_each([*self.trades], TradeFeed.tell_ended_candles)
 
     async def _read_fills(self, account: int) -> None:
-        reader = self._accounts_reader.for_account(account)
+        reader = self._reader_for(account, "")
         await self.unfilled.read_fills(reader, await reader.last_report())
 
     async def _with_each(self, feeds: Sequence[K], act: Callable[[K], Awaitable[None]]) -> None:
