@@ -273,7 +273,7 @@ async def test_the_lost_files_of_every_table_are_written_again(tmp_path):
 
 async def test_only_a_new_archive_gives_up_soon_at_its_start(tmp_path, monkeypatch):
     monkeypatch.setattr("matchengine.data.archive.TIMEOUT_S", 0.2)
-    settings = ArchiveSettings(tmp_path, once=True)
+    settings = ArchiveSettings(tmp_path, [], [], False, 0, True)
     with pytest.raises(NoLeaderError, match=r"0\.2 s"):
         await archive(free_addresses(1), settings, print)
     async with Venue() as venue:
