@@ -32,6 +32,9 @@ from matchengine.replication.sessions import (
     open_envelope,
     raise_levels_envelope,
 )
+from matchengine.replication.sessions.deadlines import with_deadline
+from matchengine.replication.sessions.keyed import IdempotencyKey, with_key
+from matchengine.replication.sessions.request_table import RequestTable, with_table
 from matchengine.replication.storage.storage import open_storage
 from matchengine.venue.server.instrument_rules import pack_instrument
 
@@ -46,7 +49,14 @@ def batch(*records):
 
 NEW = COMMAND.pack(CommandType.NEW, Side.BUY, GTC, 0, 3, 9, 0, 17, 0, 995, 10)
 CANCEL = COMMAND.pack(CommandType.CANCEL, 0, 0, 0, 0, 9, 0, 0, 17, 0, 0)
+CANCELING = SessionCommand(SECRET, 6, 4, batch(CANCEL))
 TEXTS = {
+    with_deadline(with_key(CANCELING, IdempotencyKey(bytes(16), 1)), 9).envelope(): (
+        "command 6 of a session: cancel 17, account 9, with an idempotency key, with a deadline"
+    ),
+    with_table(CANCELING, RequestTable([0, 1], [9, 9])).envelope(): (
+        "command 6 of a session: cancel 17, account 9, in 2 requests of a gateway"
+    ),
     command_envelope(SECRET, 5, 4, batch(NEW)): (
         "command 5 of a session: new 17, account 9, buy 10 @ 995 of instrument 3"
     ),

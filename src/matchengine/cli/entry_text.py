@@ -11,6 +11,7 @@ from matchengine.exchange.layout import KIND_SESSIONS, KIND_TRADERS, VERSION
 from matchengine.exchange.types import CommandType, Side
 from matchengine.replication.raft.configuration import decode_configuration
 from matchengine.replication.raft.types import Entry, EntryType, Suffrage
+from matchengine.replication.sessions.deadlines import split_deadline
 from matchengine.replication.sessions.envelopes import (
     ENVELOPE,
     LAST_ENTRY,
@@ -21,6 +22,7 @@ from matchengine.replication.sessions.envelopes import (
 )
 from matchengine.replication.sessions.grouped import decode_commands
 from matchengine.replication.sessions.keyed import split_key
+from matchengine.replication.sessions.request_table import table_of, without_table
 from matchengine.venue.client.actions import CommandWords
 
 _SHOWN_BYTES: Final = 60
@@ -54,14 +56,13 @@ def _envelope_text(data: bytes) -> str:
     payload = data[ENVELOPE.size :]
     match kind:
         case EnvelopeKind.COMMAND:
-            return (
-                f"command {sequence} of a session: {_keyed_text(SessionCommand(session_id, sequence, more, payload))}"
-            )
+            text = _session_command_text(SessionCommand(session_id, sequence, more, payload))
+            return f"command {sequence} of a session: {text}"
         case EnvelopeKind.COMPRESSED_COMMAND if command := decode_compressed(data):
-            return f"command {sequence} of a session, compressed: {_keyed_text(command)}"
+            return f"command {sequence} of a session, compressed: {_session_command_text(command)}"
         case EnvelopeKind.COMMANDS:
             commands = decode_commands(data) or []
-            return f"{len(commands)} commands of sessions: {'; '.join(map(_keyed_text, commands))}"
+            return f"{len(commands)} commands of sessions: {'; '.join(map(_session_command_text, commands))}"
         case EnvelopeKind.OPEN:
             return f"session opened for {payload.decode(errors='replace')!r}"
         case EnvelopeKind.KEEP_ALIVE:
@@ -80,9 +81,17 @@ def _envelope_text(data: bytes) -> str:
     return _raw(data)
 
 
-def _keyed_text(command: SessionCommand) -> str:
-    bare, key = split_key(command)
-    return _command_text(bare.payload) + (", with an idempotency key" if key else "")
+def _session_command_text(command: SessionCommand) -> str:
+    if (table := table_of(command)) is not None:
+        return f"{_command_text(without_table(command).payload)}, in {len(table.sizes):,} requests of a gateway"
+    command, deadline_ns = split_deadline(command)
+    command, key = split_key(command)
+    text = _command_text(command.payload)
+    if key:
+        text += ", with an idempotency key"
+    if deadline_ns:
+        text += ", with a deadline"
+    return text
 
 
 def _command_text(command: bytes) -> str:
