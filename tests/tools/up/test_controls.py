@@ -191,6 +191,25 @@ def test_a_fill_takes_the_orders_ahead_and_spares_those_behind(venue, side, bett
         venue.fill(order.order_id)
 
 
+@pytest.mark.parametrize("side", [BUY, SELL])
+def test_a_fill_below_the_minimum_notional_is_exact_and_touches_no_other_order(venue, side):
+    venue.move_price("ACME", "100")
+    alice = venue.client("alice")
+    bob = venue.client("bob")
+    alice.set_rules("ACME", min_amount="500")
+    (order,) = alice.new_order("ACME", side, "10", "100", cl_ord_id="mine")
+    bob.new_order("ACME", side, "8", "100", cl_ord_id="later")
+    for quantity in "1", "7", None:
+        venue.fill(order.order_id, quantity)
+    assert fills(venue) == [("mine", 1, 100), ("mine", 7, 100), ("mine", 2, 100)]
+    assert fills(venue, "bob") == []
+    assert last_price(venue) == 100
+    book = get(f"{venue.url}/api/v3/depth?symbol=ACME")
+    others, venues = (book["bids"], book["asks"]) if side == BUY else (book["asks"], book["bids"])
+    assert [*map(Decimal, others[0])] == [100, 8]
+    assert abs(Decimal(venues[0][0]) - 100) == Decimal("0.01")
+
+
 def test_a_fill_reaches_into_an_iceberg_and_refuses_a_stop(venue):
     alice = venue.client("alice")
     (iceberg,) = alice.new_order("ACME", BUY, "10", "90", cl_ord_id="iceberg", display_quantity="2")

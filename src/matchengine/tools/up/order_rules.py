@@ -27,7 +27,8 @@ class OrderRules:
         self._prices = range(self.ticks(rules.low_price) or 1, (self.ticks(rules.high_price) or MAX_INT64) + 1)
         self._steps = [[*map(self.ticks, each.split(":"))] for each in rules.price_steps.split()]
         self._digits = rules.price_digits
-        self._min_lots, self._max_lots = self.lots(rules.min_quantity) or 1, self.lots(rules.max_quantity) or MAX_INT64
+        self.min_quantity = self.lots(rules.min_quantity) or 1
+        self._max_lots = self.lots(rules.max_quantity) or MAX_INT64
         self._min_amount, _ = decimals.parse_amount(self.instrument, rules.min_amount)
         self._max_amount, _ = decimals.parse_amount(self.instrument, rules.max_amount)
 
@@ -68,9 +69,10 @@ class OrderRules:
         """Lots; ValueError unless it is a multiple of the lot size."""
         return self._parse(field, text, decimals.parse_quantity, f"the lot size {self.quantity_text(1)}")
 
-    def check_size(self, field: str, lots: int, price: int) -> None:
+    def check_size(self, field: str, lots: int, price: int, *, is_market: bool = False) -> None:
         """Raise ValueError unless orders at this price can have so many lots together."""
-        least, most = self.min_lots(price), MAX_PARTS * self.max_lots(price)
+        least = self.min_quantity if is_market else self.min_lots(price)
+        most = MAX_PARTS * self.max_lots(price)
         if not least <= lots <= most:
             rule = f"less than {self.quantity_text(least)}, the smallest order that the instrument allows"
             if lots > most:
@@ -106,7 +108,7 @@ class OrderRules:
 
     def min_lots(self, price: int) -> int:
         """The smallest order at this price."""
-        return max(self._min_lots, -(-self._min_amount // price))
+        return max(self.min_quantity, -(-self._min_amount // price))
 
     def max_lots(self, price: int) -> int:
         """The largest order that is valued at this price."""

@@ -126,7 +126,7 @@ class PriceMover:
         if lots > leaves:
             raise ValueError(f"quantity: {quantity} is more than the {order.leaves_qty} that are left of {name}")
         if lots < leaves:
-            rules.check_size("quantity", lots, price)
+            rules.check_size("quantity", lots, price, is_market=True)
         if batch.is_pro_rata and lots < leaves and batch.orders_at(order) > 1:
             raise RefusedError(f"{name} shares each trade with other orders at its price, because of pro_rata")
         direction = _DOWN if order.side == BUY else _UP
@@ -139,7 +139,7 @@ class PriceMover:
         while (leaves := rules.lots((await self._open_order(order)).leaves_qty)) > goal:
             batch = await self._new_batch()
             batch.surround(price, direction)
-            batch.take(_DRIVER[direction], price, await self._lots_ahead(order) + leaves - goal)
+            batch.take_exactly(_DRIVER[direction], price, await self._lots_ahead(order) + leaves - goal)
             batch.quote()
             if not any(report.last_px for report in await self._send(batch)):
                 raise RefusedError(f"{name} cannot trade at {order.price}, which is beyond a price band")
@@ -312,6 +312,16 @@ class _Batch:
         """Add orders of the taker."""
         self._add(self._taker, IOC, side, price, lots)
 
+    def take_exactly(self, side: pb.Side, price: int, lots: int) -> None:
+        """Take ``lots`` that rest at the best price, which is ``price``, even below the minimum notional."""
+        rules = self.rules
+        if lots >= rules.min_lots(price):
+            self.take(side, price, lots)
+            return
+        # A larger order would fill too much, or reach the next user's order.  A market order has no minimum notional.
+        order = pb.NewOrder(side=side, ord_type=pb.ORD_TYPE_MARKET, time_in_force=IOC)
+        self._append(self._taker, order, price, max(lots, rules.min_quantity))
+
     def deposits(self) -> Iterator[pb.Funding]:
         """What the two accounts need for these commands."""
         if not self._listed.HasField("assets"):
@@ -338,18 +348,19 @@ class _Batch:
         parts = -(-lots // self._max_lots(price))
         for part in range(parts):
             size = max((lots + part) // parts, rules.min_lots(price))
-            self._lots[account] += size
-            self._notional[account] += size * price
             order = pb.NewOrder(
-                cl_ord_id=len(self.commands),
-                symbol=self._listed.symbol,
-                side=side,
-                ord_type=pb.ORD_TYPE_LIMIT,
-                time_in_force=time_in_force,
-                price=rules.price_text(price),
-                quantity=rules.quantity_text(size),
+                side=side, ord_type=pb.ORD_TYPE_LIMIT, time_in_force=time_in_force, price=rules.price_text(price)
             )
-            self.commands.append(pb.Command(account=account, new_order=order))
+            self._append(account, order, price, size)
+
+    def _append(self, account: int, order: pb.NewOrder, price: int, lots: int) -> None:
+        """Complete an order that trades at ``price``, and count what it could hold."""
+        self._lots[account] += lots
+        self._notional[account] += lots * price
+        order.cl_ord_id = len(self.commands)
+        order.symbol = self._listed.symbol
+        order.quantity = self.rules.quantity_text(lots)
+        self.commands.append(pb.Command(account=account, new_order=order))
 
     def _cancel(self, account: int) -> None:
         self.commands.append(pb.Command(account=account, cancel_all=pb.CancelAll(symbol=self._listed.symbol)))
