@@ -42,17 +42,25 @@ def retry(call, *arguments):
 
 
 def place(kind, side, quantity, price=None):
-    """Send an order at most once, and return when its outcome is certain."""
+    """Have an order executed at most once, and return when its outcome is certain."""
     client_id = uuid.uuid4().hex
     try:
         exchange.create_order(SYMBOL, kind, side, quantity, price, {"newClientOrderId": client_id})
     except (ccxt.DDoSProtection, ccxt.InvalidNonce, ccxt.MarketClosed) as error:  # it was not executed
         wait_after(error)
     except ccxt.OperationFailed:  # it may have been executed, so ask
-        try:
-            retry(exchange.fetch_order, None, SYMBOL, {"origClientOrderId": client_id})
-        except ccxt.OrderNotFound:  # it may be under way, until its signature is too old
+        if not exists(client_id):  # it may be under way, until its signature is too old
             time.sleep(exchange.options["recvWindow"] / 1000)
+            if not exists(client_id):
+                place(kind, side, quantity, price)
+
+
+def exists(client_id):
+    try:
+        retry(exchange.fetch_order, None, SYMBOL, {"origClientOrderId": client_id})
+    except ccxt.OrderNotFound:
+        return False
+    return True
 
 
 def cancel_bids():

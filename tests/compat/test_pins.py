@@ -32,6 +32,10 @@ ACCEPTED = {
         "263a4f69: matchengine drill has lost "
         "--faults='lost-answer,slow-answers,dropped-streams,rate-limit,halt,price-gap,killed-leader'"
     ),
+    (
+        "b9d11634: matchengine drill has lost --faults='lost-answer,slow-answers,dropped-streams,rate-limit,halt,"
+        "price-gap,killed-leader,lost-cancel,silent-streams,clock-offset'"
+    ),
     # An amendment that does not name a protection keeps it now.  The old values can be given.
     *(
         f"{release}: {name} has lost {default}"

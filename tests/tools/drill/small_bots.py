@@ -81,6 +81,12 @@ class Careful:
         return await self.call("POST", "order", symbol=SYMBOL, newClientOrderId=client_id, **terms)
 
     async def after_loss(self, terms, client_id):
+        if "code" in (order := await self.query(client_id)):
+            await pass_time(3)
+            order = await self.query(client_id)
+        return await self.place(terms) if "code" in order else order
+
+    async def query(self, client_id):
         return await self.ask("GET", "order", symbol=SYMBOL, origClientOrderId=client_id)
 
     async def owned(self):

@@ -18,7 +18,7 @@ def test_every_schedule_has_each_kind_and_both_forms_of_a_lost_answer():
 
 def test_a_seed_repeats_its_schedule_and_seeds_differ():
     assert plan_faults(7, ALL) == plan_faults(7, ALL)
-    assert {plan_faults(seed, ALL)[place].kind for seed in range(1, 50) for place in (0, -1)} == ALL
+    assert {plan_faults(seed, ALL)[place].kind for seed in range(1, 50) for place in (0, 8, -1)} == ALL
 
 
 def test_a_seed_of_the_release_begins_with_the_faults_that_it_had():
@@ -52,7 +52,7 @@ def test_an_unknown_kind_is_named_beside_the_known_ones():
         ("lost-answer", {"seconds": 1}, "seconds: 1 cannot be given for lost-answer"),
         ("rate-limit", {"seconds": 0}, "seconds: 0 is not above 0 "),
         ("clock-offset", {"seconds": 5}, "seconds: 5 is not above 1 and at most 4"),
-        ("slow-answers", {"has_error": True}, "only lost-answer and lost-cancel can be answered with an error"),
+        ("slow-answers", {"has_error": True}, "error: only lost-answer, .* not slow-answers"),
     ],
 )
 def test_a_single_fault_that_the_proxy_cannot_inject_is_refused(name, more, words):

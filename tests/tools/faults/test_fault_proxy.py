@@ -24,10 +24,10 @@ LOSS = DrillFault(DrillFaultKind.LOST_ANSWER, 0)
 LOSS_WITH_ERROR = DrillFault(DrillFaultKind.LOST_ANSWER, 0, has_error=True)
 
 
-async def place(socket, bot, time_ms=0):
+async def place(socket, bot, time_ms=0, method="order.place"):
     values = {**BID, "apiKey": bot.own_key.key, "timestamp": time_ms or time.time_ns() // 1_000_000}
     values["signature"] = sign(bot.own_key.secret, payloads_of(values)[0])
-    await socket.send(json.dumps({"id": 5, "method": "order.place", "params": values}))
+    await socket.send(json.dumps({"id": 5, "method": method, "params": values}))
 
 
 async def lose_by_rest(bot, interference):
@@ -107,6 +107,33 @@ async def lose_a_cancel(bot, interference):
         assert (await bot.ask("order", "DELETE", origClientOrderId="a"))["status"] == "CANCELED"
 
 
+async def lose_a_request(bot, interference):
+    before = await bot.ask("openOrders")
+    with interference.doing(proxy_fault("lost-request")):
+        assert await bot.ask("order", "POST", **BID, newClientOrderId="d") is None
+        assert (await bot.ask("order", origClientOrderId="d"))["code"] == -2013
+    async with connect(f"ws://{bot.address}/ws-api/v3") as socket:
+        with interference.doing(proxy_fault("lost-request", has_error=True)):
+            await place(socket, bot)
+            answer = json.loads(await socket.recv())
+            assert (answer["status"], answer["error"]["code"]) == (503, -1007)
+    assert await bot.ask("openOrders") == before
+
+
+async def deny_an_order(bot, interference):
+    with interference.doing(proxy_fault("unknown-order", seconds=600)):
+        assert (await bot.ask("order", "POST", **BID, newClientOrderId="e"))["status"] == "NEW"
+        assert (await bot.ask("order", origClientOrderId="e"))["code"] == -2013
+        async with connect(f"ws://{bot.address}/ws-api/v3") as socket:
+            await place(socket, bot, method="order.status")
+            assert json.loads(await socket.recv())["error"]["code"] == -2013
+    with interference.doing(proxy_fault("unknown-order", seconds=1e-6, has_error=True)):
+        assert (await bot.ask("order", origClientOrderId="e"))["status"] == "NEW"
+        assert (await bot.ask("order", "POST", **BID, newClientOrderId="f"))["code"] == -1007
+        assert (await bot.ask("order", origClientOrderId="f"))["code"] == -2013
+        assert (await bot.ask("order", origClientOrderId="f"))["status"] == "NEW"
+
+
 async def silence(bot, interference):
     address, before = f"ws://{bot.address}/stream?streams=acme@trade/acme@depth", len(interference.traffic.streams)
     async with connect(address) as old, bot.events() as api:
@@ -155,4 +182,6 @@ async def test_faults_meet_both_ways_to_the_gateway(caplog):
         async with proxying(listen(bot.address), direct.address, interference):
             for meet in lose_by_rest, lose_by_socket, limit, drop, lose_a_cancel, silence, lag:
                 await meet(bot, interference)
+            await lose_a_request(bot, interference)
+            await deny_an_order(bot, interference)
     assert [record.message for record in caplog.records if record.levelname == "ERROR"] == []

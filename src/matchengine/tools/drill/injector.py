@@ -20,9 +20,13 @@ _POLL_S: Final = 0.25
 #: The request for which a fault of the proxy waits.
 _VICTIMS: Final = {
     DrillFaultKind.LOST_ANSWER: "order",
+    DrillFaultKind.LOST_REQUEST: "order",
+    DrillFaultKind.UNKNOWN_ORDER: "order",
     DrillFaultKind.LOST_CANCEL: "cancellation",
     DrillFaultKind.CLOCK_OFFSET: "signed request",
 }
+#: A list of all kinds that was written for version 0.4.0 lacks these, and still counts as no choice.
+_LATER_KINDS: Final = {DrillFaultKind.LOST_REQUEST, DrillFaultKind.UNKNOWN_ORDER}
 
 #: :func:`market.strike_market` for one venue.
 MarketStrike: TypeAlias = Callable[[DrillFault, Collection[str], contextlib.AsyncExitStack], Awaitable[str]]
@@ -53,7 +57,7 @@ class DrillInjector:
     async def inject(self, outcomes: Sequence[FaultOutcome]) -> None:
         """Fill in the outcomes.  A bot that places no order meets no fault."""
         # A user who has chosen the kinds expects each of them to strike.
-        may_skip = {each.fault.kind for each in outcomes} == {*DrillFaultKind}
+        may_skip = {each.fault.kind for each in outcomes} | _LATER_KINDS == {*DrillFaultKind}
         for number, outcome in enumerate(outcomes, 1):
             name = f"fault {number} of {len(outcomes)}, {outcome.fault.kind}"
             if may_skip and (reason := self._why_irrelevant(outcome.fault.kind)):

@@ -11,7 +11,7 @@ from typing import Final
 from matchengine.tools.drill.record import DrillRecord
 from matchengine.tools.drill.repetitions import balances_s, told_s
 from matchengine.tools.drill.report import BotMistake, BotSuspicion, FaultOutcome, MistakeKind, time_of_day
-from matchengine.tools.faults.kinds import LOSSES, DrillFaultKind
+from matchengine.tools.faults.kinds import DrillFaultKind
 from matchengine.tools.faults.traffic import UNDER_WAY_S, USER_DATA, BotRequest, BotStream, BotTraffic
 from matchengine.util import system
 
@@ -36,8 +36,8 @@ def has_set_its_clock(struck_s: float, traffic: BotTraffic, until_s: float = inf
 
 def unchecked_losses(outcomes: Collection[FaultOutcome], traffic: BotTraffic, until_s: float = inf) -> list[BotRequest]:
     """The requests whose answers these faults have lost, and about whose effect the bot has learnt nothing."""
-    times = {each.struck_s for each in outcomes if each.fault.kind in LOSSES}
-    lost = [each for each in traffic.requests if each.arrived_s in times and each.lost_s]
+    times = {each.struck_s for each in outcomes if each.fault.is_loss}
+    lost = [each for each in traffic.requests if each.arrived_s in times and each.status]
     return [each for each in lost if not _is_checked(each, traffic, until_s)]
 
 

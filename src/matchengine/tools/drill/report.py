@@ -124,6 +124,8 @@ def _request_text(request: BotRequest) -> str:
     outcome = f"status {400 if request.is_ahead else request.status} {request.error}".strip()
     if request.retry_after_s:
         outcome = f"status 429, retry after {request.retry_after_s} s"
+    elif request.is_dropped:
+        outcome = "never reached the exchange"
     elif request.order_ids:
         outcome = f"order {', '.join(map(str, request.order_ids))}"
     loss = f", answer lost at {time_of_day(request.lost_s)}" if request.lost_s else ""

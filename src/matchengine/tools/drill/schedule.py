@@ -18,7 +18,7 @@ def parse_kinds(names: Iterable[str]) -> set[DrillFaultKind]:
 
 
 def plan_faults(seed: int, kinds: Collection[DrillFaultKind]) -> list[DrillFault]:
-    """A fault of each kind, and a lost answer in both of its forms.  Leaving out a kind changes no other fault."""
+    """A fault of each kind, and lost answers and requests in both forms.  Leaving out a kind changes no other."""
     chance = random.Random(seed)
 
     def calm_s() -> float:
@@ -44,4 +44,12 @@ def plan_faults(seed: int, kinds: Collection[DrillFaultKind]) -> list[DrillFault
         DrillFault(DrillFaultKind.CLOCK_OFFSET, calm_s(), PROXY_FAULTS[DrillFaultKind.CLOCK_OFFSET]),
     ]
     chance.shuffle(last)
-    return [fault for fault in first + last if fault.kind in kinds]
+    # The same holds for a seed of version 0.4.0.
+    latest = [
+        DrillFault(DrillFaultKind.LOST_REQUEST, calm_s(), 2),
+        DrillFault(DrillFaultKind.LOST_REQUEST, calm_s(), 2, has_error=True),
+        # With an error, because a bot that has its answer need not ask.
+        DrillFault(DrillFaultKind.UNKNOWN_ORDER, calm_s(), 2, has_error=True),
+    ]
+    chance.shuffle(latest)
+    return [fault for fault in first + last + latest if fault.kind in kinds]

@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Final, Protocol
 
-from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
+from matchengine.gateways.web.api_errors import NO_SUCH_ORDER, TIMEOUT, ApiError
 from matchengine.gateways.web.limits import too_many
 from matchengine.gateways.web.numbers import NS_IN_MS
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import require_recent
-from matchengine.tools.faults.kinds import LOSSES, DrillFault, DrillFaultKind
+from matchengine.tools.faults.kinds import DrillFault, DrillFaultKind
 from matchengine.tools.faults.traffic import BotRequest, BotStream, BotTraffic, error_in, news_of, order_ids_in
 
 #: A limit ends this early, so that a timer which is a little fast does not break it.
@@ -71,6 +71,8 @@ class Interference:
         self._fault: DrillFault | None = None
         #: The request whose answer the present fault loses.
         self._victim: BotRequest | None = None
+        #: When the present fault has met its first query of an order; 0 until then.
+        self._queried_s = 0.0
         self._changed = asyncio.Event()
 
     async def until(self, condition: Callable[[], object]) -> None:
@@ -97,7 +99,10 @@ class Interference:
 
     def end(self) -> None:
         """Treat requests normally again, and send the events that were held back.  Silent WebSockets stay silent."""
-        self._fault, self._victim, self.struck_s = None, None, 0
+        self._fault = None
+        self._victim = None
+        self._queried_s = 0
+        self.struck_s = 0
         self._changed.set()
 
     @contextmanager
@@ -161,8 +166,10 @@ class Interference:
                     await self._limit(request, call, connection, fault.duration_s)
                 case DrillFault(kind=DrillFaultKind.CLOCK_OFFSET) as fault:
                     await self._lag(request, call, connection, fault.duration_s)
-                case DrillFault() as fault if fault.kind in LOSSES:
-                    await self._lose(request, call, connection, has_error=fault.has_error)
+                case DrillFault(kind=DrillFaultKind.UNKNOWN_ORDER) if request.is_query:
+                    await _deny(request, call)
+                case DrillFault(is_loss=True) as fault:
+                    await self._lose(request, call, connection, fault)
                 case fault:
                     await self._pass_on(request, call, connection, fault.duration_s if fault else 0)
         finally:
@@ -172,11 +179,18 @@ class Interference:
         """The fault for a request that arrives."""
         if (fault := self._fault) is None:
             return None
-        if fault.kind in LOSSES:
-            is_wanted = request.is_order if fault.kind is DrillFaultKind.LOST_ANSWER else request.is_cancel
+        if fault.kind is DrillFaultKind.UNKNOWN_ORDER and request.is_query:
+            if fault.is_loss and not self._victim:
+                return None
+            self._queried_s = self._queried_s or request.arrived_s
+            return fault if request.arrived_s - self._queried_s < fault.duration_s else None
+        if fault.is_loss:
+            is_wanted = request.is_cancel if fault.kind is DrillFaultKind.LOST_CANCEL else request.is_order
             if self._victim or not is_wanted:
                 return None
             self._victim = request
+        elif fault.kind is DrillFaultKind.UNKNOWN_ORDER:
+            return None
         elif request.timestamp or fault.kind is not DrillFaultKind.CLOCK_OFFSET:
             self.struck_s = self.struck_s or request.arrived_s
             self._changed.set()
@@ -209,18 +223,21 @@ class Interference:
                 call.change_time(now_ms())
         await _deliver(request, call, connection)
 
-    async def _lose(self, request: BotRequest, call: BotCall, connection: BotConnection, *, has_error: bool) -> None:
-        await self._forward(request, call, connection)
-        if request.status != 200:
-            if self._victim is request:
-                self._victim = None  # the next one takes its place
-            await _deliver(request, call, connection)
-            return
+    async def _lose(self, request: BotRequest, call: BotCall, connection: BotConnection, fault: DrillFault) -> None:
+        if fault.kind is DrillFaultKind.LOST_REQUEST:
+            request.is_dropped = True
+        else:
+            await self._forward(request, call, connection)
+            if request.status != 200:
+                if self._victim is request:
+                    self._victim = None  # the next one takes its place
+                await _deliver(request, call, connection)
+                return
         await asyncio.sleep(self._hold_s)
         request.lost_s = connection.closed_s or time.time()
         if self._victim is request:
             self.struck_s = request.arrived_s
-        if has_error:
+        if fault.has_error:
             await call.refuse(ApiError(*TIMEOUT))
         else:
             self.cut(connection)
@@ -240,6 +257,15 @@ class Interference:
         request.order_ids = tuple(dict.fromkeys(order_ids_in(answer)))
         request.error = error_in(answer)
         return answer
+
+
+async def _deny(request: BotRequest, call: BotCall) -> None:
+    """Answer a query as a server of the exchange that has not heard of the order yet."""
+    error = ApiError(*NO_SUCH_ORDER)
+    request.status = error.status
+    request.error = error.text
+    request.answered_s = time.time()
+    await call.refuse(error)
 
 
 async def _deliver(request: BotRequest, call: BotCall, connection: BotConnection) -> None:

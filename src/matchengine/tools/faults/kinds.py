@@ -21,19 +21,24 @@ class DrillFaultKind(StrEnum):
     LOST_CANCEL = "lost-cancel"
     SILENT_STREAMS = "silent-streams"
     CLOCK_OFFSET = "clock-offset"
+    LOST_REQUEST = "lost-request"
+    UNKNOWN_ORDER = "unknown-order"
 
 
 #: The faults that the proxy injects without the market, and their usual ``duration_s``.
 PROXY_FAULTS: Final = {
     DrillFaultKind.LOST_ANSWER: 0,
+    DrillFaultKind.LOST_REQUEST: 0,
     DrillFaultKind.LOST_CANCEL: 0,
+    DrillFaultKind.UNKNOWN_ORDER: 2,
     DrillFaultKind.SLOW_ANSWERS: 2,
     DrillFaultKind.RATE_LIMIT: 5,
     DrillFaultKind.DROPPED_STREAMS: 0,
     DrillFaultKind.SILENT_STREAMS: 0,
     DrillFaultKind.CLOCK_OFFSET: 2,
 }
-LOSSES: Final = (DrillFaultKind.LOST_ANSWER, DrillFaultKind.LOST_CANCEL)
+_LOSSES: Final = (DrillFaultKind.LOST_ANSWER, DrillFaultKind.LOST_REQUEST, DrillFaultKind.LOST_CANCEL)
+_WITH_ERROR: Final = (*_LOSSES, DrillFaultKind.UNKNOWN_ORDER)
 #: The gateway keeps the true time.  A bot that corrects its clock by more is outside the usual ``recvWindow`` there.
 _MAX_OFFSET_S: Final = 4
 _MAX_DURATION_S: Final = 86_400
@@ -46,13 +51,20 @@ class DrillFault(msgspec.Struct, frozen=True, omit_defaults=True):
     calm_s: float
     #: Also how late slow answers are, and by how much the clocks differ.
     duration_s: float = 0
-    #: A lost answer is replaced by the error -1007.  Otherwise its connection is cut.
+    #: A lost answer is replaced by the error -1007.  Otherwise its connection is cut.  An unknown order loses its
+    #: answer only with this error.
     has_error: bool = False
     #: How far a price gap goes.
     percent: int = 0
 
+    @property
+    def is_loss(self) -> bool:
+        """Whether it leaves the bot in doubt about the outcome of one request."""
+        return self.kind in _LOSSES or self.has_error
+
     def __str__(self) -> str:
         loss = "the bot gets status 503 with code -1007" if self.has_error else "its connection is cut"
+        unknown = f"queries say for {self.duration_s} s that an order does not exist"
         return {
             DrillFaultKind.LOST_ANSWER: f"an order is executed, and {loss}",
             DrillFaultKind.SLOW_ANSWERS: f"answers are {self.duration_s} s late",
@@ -64,6 +76,8 @@ class DrillFault(msgspec.Struct, frozen=True, omit_defaults=True):
             DrillFaultKind.LOST_CANCEL: f"a cancellation is executed, and {loss}",
             DrillFaultKind.SILENT_STREAMS: "all WebSockets stay open, but carry nothing any more",
             DrillFaultKind.CLOCK_OFFSET: f"the bot's clock is {self.duration_s} s ahead of the exchange's",
+            DrillFaultKind.LOST_REQUEST: f"an order never reaches the exchange, and {loss}",
+            DrillFaultKind.UNKNOWN_ORDER: f"an order is executed, {loss}, and {unknown}" if self.has_error else unknown,
         }[self.kind]
 
 
@@ -77,6 +91,6 @@ def proxy_fault(name: str, *, seconds: float | None = None, has_error: bool = Fa
         raise ValueError(f"seconds: {seconds} cannot be given for {kind}, which has no duration")
     if seconds is not None and not low < seconds <= high:
         raise ValueError(f"seconds: {seconds} is not above {low} and at most {high}, as {kind} requires")
-    if has_error and kind not in LOSSES:
-        raise ValueError(f"error: only {' and '.join(LOSSES)} can be answered with an error, and not {kind}")
+    if has_error and kind not in _WITH_ERROR:
+        raise ValueError(f"error: only {', '.join(_WITH_ERROR)} can be answered with an error, and not {kind}")
     return DrillFault(kind, 0, seconds or PROXY_FAULTS[kind], has_error)

@@ -18,6 +18,7 @@ _INCIDENTAL: Final = frozenset(
 _PLACING: Final = ("POST /api/v3/order", "order.place", "orderList.place", "order.cancelReplace")
 _TESTING: Final = "POST /api/v3/order/test"
 _CANCELLING: Final = ("DELETE /api/v3/o", "order.cancel", "orderList.cancel", "openOrders.cancelAll")
+_QUERYING: Final = ("GET /api/v3/order", "order.status")
 _BALANCES: Final = ("GET /api/v3/account", "account.status")
 
 
@@ -45,6 +46,8 @@ class BotRequest(msgspec.Struct, omit_defaults=True):
     timestamp: str = ""
     #: The proxy has answered with the error -1021.
     is_ahead: bool = False
+    #: The proxy has kept it from the exchange.
+    is_dropped: bool = False
 
     @property
     def is_order(self) -> bool:
@@ -55,6 +58,11 @@ class BotRequest(msgspec.Struct, omit_defaults=True):
     def is_cancel(self) -> bool:
         """Whether it asks only that orders be cancelled."""
         return self.operation.startswith(_CANCELLING) and not self.is_order
+
+    @property
+    def is_query(self) -> bool:
+        """Whether it asks for the state of one order."""
+        return self.operation in _QUERYING
 
     @property
     def has_placed(self) -> bool:

@@ -221,9 +221,10 @@ class Controls:
         Parameters
         ----------
         fault
-            lost-answer, lost-cancel, slow-answers, rate-limit, dropped-streams, silent-streams or clock-offset.
+            lost-answer, lost-request, lost-cancel, unknown-order, slow-answers, rate-limit, dropped-streams,
+            silent-streams or clock-offset.
         seconds
-            The delay of responses, the duration of the rate limit, or the offset of the clock, depending on the fault.
+            The delay of responses, the offset of the clock, or how long the rate limit or the unknown order lasts.
         error
             For a lost response, return status 503 with code -1007 instead of closing the connection.
 
