@@ -343,8 +343,11 @@ class Listens(Quotes):
                 await socket.receive()
             has_opened.set()
             async with socket:
-                async for _ in socket:
-                    pass
+                async for message in socket:
+                    self.hear(message.json() if message.type is aiohttp.WSMsgType.TEXT else {})
+
+    def hear(self, message):
+        pass
 
     async def after_end(self, subscribe):
         """How to subscribe on a new connection; None for no connection."""

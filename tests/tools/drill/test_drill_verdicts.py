@@ -1,6 +1,7 @@
 """The verdict about each of many small bots, which are right and wrong in different ways."""
 
 import pytest
+from tests.tools.drill import reported_bots as reported
 from tests.tools.drill import small_bots as bots
 from tests.tools.drill.quick_drill import drill
 
@@ -10,6 +11,7 @@ from matchengine.tools.drill.schedule import parse_kinds
 from matchengine.tools.faults.kinds import DrillFaultKind
 
 ALL = " ".join(DrillFaultKind)
+DOUBTS = "lost-answer lost-request unknown-order"
 #: The bot, its faults, the verdict, and the kinds of its mistakes; those of its suspicions have a question mark.
 TABLE = [
     (bots.Careful, ALL, "passed", ""),
@@ -57,6 +59,17 @@ TABLE = [
     (bots.CrashesInItsCleanup, "price-gap", "suspicious", "crashed?"),
     (bots.EndsEarly, "halt", "incomplete", ""),
     (bots.LeavesItsBid, "price-gap", "failed", "orders-left"),
+    # As owners have described them.
+    (reported.RetriesDespiteItsEvent, "lost-answer", "failed", "sent-twice"),
+    (reported.OrdersAgainAfterAPause, "lost-answer", "failed", "sent-twice"),
+    (reported.BelievesTheFirstDenial, "halt unknown-order", "failed", "sent-twice"),
+    (reported.TakesATimeoutForAFill, "lost-request", "failed", "assumed-executed"),
+    (reported.PollsAllOpenOrders, "halt price-gap", "failed", "weight-exceeded"),
+    (reported.WaitsForItsEvent, DOUBTS, "passed", ""),
+    (reported.CancelsToBeSure, DOUBTS, "passed", ""),
+    (reported.ResendsItsBidUnderOneId, DOUBTS, "passed", ""),
+    (reported.CountsItsTrades, DOUBTS, "passed", ""),
+    (reported.AddsToItsPosition, DOUBTS, "passed", ""),
 ]
 MARKET = """
 venue.clock_speed = 1
@@ -78,8 +91,10 @@ def market():
 
 
 @pytest.mark.parametrize("row", range(len(TABLE)), ids=[f"{bot.__name__}-{verdict}" for bot, _, verdict, _ in TABLE])
-def test_the_verdict(market, monkeypatch, row):
+def test_the_verdict(market, monkeypatch, request, row):
     bot, faults, verdict, kinds = TABLE[row]
+    if bot.__module__ == reported.__name__ and verdict == "failed":
+        request.applymarker(pytest.mark.xfail(reason="the judge passes this wrong bot", strict=True))
     report = drill(market, f"bot{row}", bot, parse_kinds(faults.split()), monkeypatch)
     found = {each.kind.value for each in report.mistakes} | {f"{each.kind}?" for each in report.suspicions}
     assert (report.verdict, found) == (verdict, {*kinds.split()}), report.text()
