@@ -1,4 +1,4 @@
-"""The pytest plugin of matchengine, with the fixtures ``venue`` and ``venue_file``.
+"""The pytest plugin of matchengine, with the fixtures ``binance``, ``venue`` and ``venue_file``.
 
 Rules of this file.  pytest loads it in every project of the environment.  So it is outside the package, and imports
 nothing of the package until a test asks for a venue.
@@ -16,6 +16,29 @@ if TYPE_CHECKING:
     from matchengine.testing import Venue
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    """Register the marker."""
+    config.addinivalue_line("markers", "binance_with(*lines): lines of a venue file that change the fixture binance")
+
+
+@pytest.fixture
+def binance(request: pytest.FixtureRequest) -> Iterator[Venue]:
+    """A fresh exchange with Binance's pairs, fees and limits.  The marker ``binance_with`` changes its venue file."""
+    # The marker that is closest to the test comes last, and so wins.
+    markers = reversed([*request.node.iter_markers("binance_with")])
+    changes = [change for marker in markers for change in _changes_of(marker)]
+    with _venue_class("binance")('extends = "binance"', *changes) as opened:
+        yield opened
+
+
+def _changes_of(marker: pytest.Mark) -> tuple[str, ...]:
+    if marker.kwargs or not all(isinstance(each, str) for each in marker.args):
+        example = """'accounts.alice.funds.USDT = "50"'"""
+        given = marker.kwargs or marker.args
+        pytest.fail(f"binance_with takes lines of a venue file, such as {example}, not {given}", pytrace=False)
+    return marker.args
+
+
 @pytest.fixture
 def venue_file() -> str | Path | None:
     """The text or the path of the venue file for ``venue``.  Override or parametrize it; None is the default market."""
@@ -25,6 +48,12 @@ def venue_file() -> str | Path | None:
 @pytest.fixture
 def venue(venue_file: str | Path | None) -> Iterator[Venue]:
     """A fresh exchange with Binance's API and FIX, whose prices and clock the test controls."""
+    kind = _venue_class("venue")
+    with kind() if venue_file is None else kind(venue_file) as opened:
+        yield opened
+
+
+def _venue_class(fixture: str) -> type[Venue]:
     from matchengine.util.extras import MissingExtraError  # noqa: PLC0415 - see the rules of this file
 
     missing = ""
@@ -33,6 +62,5 @@ def venue(venue_file: str | Path | None) -> Iterator[Venue]:
     except MissingExtraError as error:
         missing = str(error)
     if missing:  # outside the handler, so that pytest prints no traceback
-        pytest.fail(f"the fixture venue cannot open: {missing}", pytrace=False)
-    with Venue() if venue_file is None else Venue(venue_file) as opened:
-        yield opened
+        pytest.fail(f"the fixture {fixture} cannot open: {missing}", pytrace=False)
+    return Venue

@@ -15,7 +15,7 @@ from matchengine.cli.exits import Exit
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console, to_json
-from matchengine.tools.venue_file.tables import read_table
+from matchengine.tools.venue_file.tables import read_source
 from matchengine.v1 import trading_time_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.trading_days import TradingDays, is_special
@@ -80,7 +80,7 @@ def set_(
     lists = dict(zip(TradingDays.FIELDS[1:], (phases, weekdays, holidays, half_days, half_day_phases), strict=True))
     given: dict[str, Any] = {} if time_zone is None else {"time_zone": time_zone}
     given |= {field: _entries(text) for field, text in lists.items() if text is not None}
-    stored = read_table(file).values if file else {}
+    stored = read_source(file).values if file else {}
     try:
         fields: dict[str, Any] = TradingDays(stored | given).fields()
     except ValueError as error:

@@ -22,8 +22,9 @@ from matchengine.tools.drill.judge import BotIntent
 from matchengine.tools.drill.report import DrillVerdict
 from matchengine.tools.drill.schedule import parse_kinds
 from matchengine.tools.faults.kinds import DrillFaultKind
+from matchengine.tools.venue_file.inheritance import BUILT_IN
 from matchengine.tools.venue_file.model import VenueFile
-from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
+from matchengine.tools.venue_file.reading import read_venue
 from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line
 
@@ -89,7 +90,7 @@ def drill(
         from matchengine.tools.drill.run import DrillSettings, run_drill  # noqa: PLC0415 - its packages are optional
     # The parser does not tell where "--" was.
     has_file = bool(words) and words[0].endswith(".toml")
-    file, command = read_venue(Path(words[0]) if has_file else EXAMPLES["crypto"]), words[has_file:]
+    file, command = read_venue(Path(words[0]) if has_file else BUILT_IN["drill"]), words[has_file:]
     if command and not shutil.which(command[0]):
         raise ValueError(f"COMMAND {command[0]!r} is not an executable, nor a venue file, whose name ends in .toml")
     listen = listen or free_addresses(1)[0]

@@ -106,7 +106,7 @@ def _sessions(options: Sequence[str], config: str, comp_id: str) -> dict[str, Se
 
 def _in_file(path: str) -> dict[str, SessionSettings]:
     # A pipe can be read only once.
-    if not (os.path.isfile(expand_home(path)) and "accounts" in read_toml(path)):
+    if not (os.path.isfile(expand_home(path)) and read_toml(path).keys() & {"accounts", "extends"}):
         return read_sessions(path)
     from matchengine.tools.venue_file.reading import read_venue  # noqa: PLC0415 - it loads the engine
 

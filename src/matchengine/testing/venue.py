@@ -72,6 +72,9 @@ class Venue:
     accounts ``alice`` and ``bob``.  Each account has 100,000 USDT, 10 BTC, an API key, and a FIX session under its name
     in capitals.
 
+    Each of the ``changes`` is a text that is merged into the file, such as ``'accounts.alice.funds.USDT = "50"'``.
+    ``Venue('extends = "binance"')`` is the venue of the fixture ``binance``.
+
     ``clock_start`` and ``clock_speed`` override the file's settings.  By default, the clock is stopped at midnight UTC.
 
     The data is temporary, and is not synced to the disk, unless you pass ``directory``.  A later venue in that
@@ -87,14 +90,14 @@ class Venue:
     def __init__(
         self,
         file: str | os.PathLike[str] = _DEFAULT_FILE,
-        *,
+        *changes: str,
         directory: str | os.PathLike[str] | None = None,
         clock_start: datetime | str | None = None,
         clock_speed: float | None = None,
     ) -> None:
         # No venue file has such a text.
         is_text = isinstance(file, str) and not (file.endswith(".toml") and "\n" not in file)
-        self._file = read_venue("<venue>", str(file)) if is_text else read_venue(Path(file))
+        self._file = read_venue("<venue>", str(file), changes) if is_text else read_venue(Path(file), None, changes)
         up = self._file.up
         if clock_start is not None:
             up = replace(up, clock_start=clock_time_ns("clock_start", clock_start))

@@ -4,7 +4,6 @@ import asyncio
 import json
 import time
 from contextlib import asynccontextmanager, suppress
-from types import SimpleNamespace
 
 import pytest
 from websockets.asyncio.client import connect
@@ -16,11 +15,10 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web import application, connection
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.application import Application, Route
-from matchengine.gateways.web.clocks import MACHINE_CLOCK
 from matchengine.gateways.web.connection import Backlog, WebConnection, parse_request, text_frames
 from matchengine.gateways.web.connection_limits import serving_http
+from matchengine.gateways.web.gateway import Settings, WebGateway
 from matchengine.gateways.web.keys import KeyFile, issue_key
-from matchengine.gateways.web.limits import RequestLimiter, WebLimits
 from matchengine.gateways.web.request_connection import RequestConnection, texts_of
 from matchengine.gateways.web.server import listen
 from matchengine.gateways.web.shared_feed import SharedFeed
@@ -175,15 +173,8 @@ async def subscribing(directory, feed):
     key = issue_key(directory / "keys", 7)
     values = {"apiKey": key.key, "timestamp": time.time_ns() // 1_000_000}
     values["signature"] = sign(key.secret, payloads_of(values)[0])
-    settings = SimpleNamespace(keys=KeyFile(directory / "keys"))
-    gateway = SimpleNamespace(
-        on_revoked=set(),
-        clock=MACHINE_CLOCK,
-        settings=settings,
-        feed_of=lambda _call: feed,
-        backlog=Backlog(),
-        limiter=RequestLimiter(WebLimits()),
-    )
+    gateway = WebGateway(Settings(["a:1"], KeyFile(directory / "keys")))
+    gateway.feed_of = lambda _call: feed
     client = RequestConnection("127.0.0.1", gateway)
     request = json.dumps({"method": "userDataStream.subscribe.signature", "params": values})
     await client.received(request)

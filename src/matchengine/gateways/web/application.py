@@ -15,6 +15,7 @@ from urllib.parse import urljoin
 from aiohttp import web
 
 from matchengine.gateways.web.api_errors import NO_CONTROLS, ApiError, unsupported
+from matchengine.gateways.web.binance_weights import CONNECTING
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.cluster_watch import ClusterStream
 from matchengine.gateways.web.connection import WebConnection
@@ -142,18 +143,19 @@ async def _operate(gateway: WebGateway, operation: ApiOperation, request: web.Ba
         query, body = request.rel_url.raw_query_string, await _body_of(request) if request.body_exists else ""
         # Binance does not read the body of a GET.
         values = parse_form(query, "" if gateway.settings.strict and operation.method == "GET" else body)
-        require_milliseconds("X-MBX-TIME-UNIT", request.headers.get("x-mbx-time-unit", ""))
-        if operation.is_signed:
-            key = request.headers.get("x-mbx-apikey", "")
-            call = signed_call(gateway, key, [unsigned(query) + unsigned(body)], values)
-        else:
-            call = public_call(client, values)
-        return await operation.answer(gateway, call)
+        with gateway.weights.counting(client, operation.name, values):
+            require_milliseconds("X-MBX-TIME-UNIT", request.headers.get("x-mbx-time-unit", ""))
+            if operation.is_signed:
+                key = request.headers.get("x-mbx-apikey", "")
+                call = signed_call(gateway, key, [unsigned(query) + unsigned(body)], values)
+            else:
+                call = public_call(client, values)
+            return await operation.answer(gateway, call)
 
     status, body = await outcome_of(handle())
     # After 408 and 413, the rest of the body is not read.
     response = body if type(body) is web.Response else json_response(body, status, must_close=status in (408, 413))
-    headers, weight = response.headers, gateway.limiter.used_weight(call.client if call else client)
+    headers, weight = response.headers, gateway.used_weight(client, call.client if call else client)
     headers["X-MBX-USED-WEIGHT"] = headers["X-MBX-USED-WEIGHT-1M"] = str(weight)
     if call and call.key and not call.key.operator and operation.method != "GET":
         headers["X-MBX-ORDER-COUNT-1S"] = str(gateway.orders.counts.present()[call.account])
@@ -171,7 +173,8 @@ async def _connect(gateway: WebGateway, route: str, request: web.BaseRequest, cl
     elif route == "/stream":
         connection = MarketStreams(client, gateway, names_in(options.optional("streams")), is_combined=True)
     elif route == "/ws-api/v3":
-        connection = RequestConnection(client, gateway, tells_limits=options.flag("returnRateLimits", default=True))
+        with gateway.weights.counting(client, CONNECTING, {}):
+            connection = RequestConnection(client, gateway, tells_limits=options.flag("returnRateLimits", default=True))
     elif route == "/cluster":
         connection = ClusterStream(client, gateway.backlog, gateway.cluster)
     else:

@@ -40,9 +40,15 @@ _BELOW_LEVEL: Final = (
 
 
 class ClusterWatch:
-    """Asks the nodes for their status while it has ``pages``, and tells them."""
+    """Asks the nodes for their status while it has ``pages``, and tells them.
 
-    def __init__(self, addresses: Sequence[str], tls: TlsPath, cluster: ClusterIdentity) -> None:
+    A page repeats a request only if the gateway ``is_idempotent``.
+    """
+
+    def __init__(
+        self, addresses: Sequence[str], tls: TlsPath, cluster: ClusterIdentity, *, is_idempotent: bool = True
+    ) -> None:
+        self._is_idempotent = is_idempotent
         self._addresses = parse_addresses(addresses)
         self._channels = Channels(tls, cluster=cluster)
         self._admin = Admin(self._channels)
@@ -138,7 +144,7 @@ class ClusterWatch:
             "hashIndex": self._hashed.common_index,
             "leaders": list(self._leaders),
             "totals": self._totals,
-            "executesOnce": has_keys(self._channels.cluster),
+            "executesOnce": self._is_idempotent and has_keys(self._channels.cluster),
         }
 
     def _node(self, node: MemberStatus) -> dict[str, Any]:

@@ -9,12 +9,13 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.gateways.web.account_feed import AccountFeed, AllReports
 from matchengine.gateways.web.all_markets_feed import AllMarketsFeed
 from matchengine.gateways.web.api_errors import not_listed
+from matchengine.gateways.web.binance_weights import AddressWeights
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.clocks import MACHINE_CLOCK, GatewayClock
 from matchengine.gateways.web.cluster_watch import ClusterWatch
@@ -79,6 +80,11 @@ class Settings(NamedTuple):
     clock: GatewayClock = MACHINE_CLOCK
     local_status: Callable[[str], Awaitable[pb.InstrumentStatusResponse]] | None = None
 
+    @property
+    def is_idempotent(self) -> bool:
+        """Whether the same bytes, sent again, are the same request."""
+        return self.strict is None or self.strict.is_idempotent
+
 
 class WebGateway:
     """Connects to the cluster when the first request needs it; :meth:`close` ends everything."""
@@ -96,7 +102,7 @@ class WebGateway:
         self._reader_for = lru_cache(_MAX_ACCOUNTS)(self._accounts_reader.for_account)
         self.history = MarketHistory(self.reader)
         self.orders = OrderSession(settings.addresses, settings.tls, cluster, clock)
-        self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster)
+        self.cluster = ClusterWatch(settings.addresses, settings.tls, cluster, is_idempotent=settings.is_idempotent)
         self.trades = SharedFeeds[str, TradeFeed](partial(TradeFeed, self.reader, self.history, clock), _MAX_FEEDS)
         self.books = SharedFeeds[str, BookFeed](partial(BookFeed, self.reader, clock), _MAX_FEEDS)
         self._terms = SharedFeeds(self._terms_feed, _MAX_TERMS)
@@ -110,6 +116,7 @@ class WebGateway:
         #: Each is called when an operator has revoked a key.
         self.on_revoked: set[Callable[[], None]] = set()
         self.limiter = RequestLimiter(settings.limits, clock.limits_s)
+        self.weights = AddressWeights(settings.strict.weight_per_minute if settings.strict else 0, clock.limits_s)
         self.unfilled = UnfilledOrders(settings.strict, clock.limits_s)
         #: By account, at a strict gateway.
         self.turns = defaultdict[int, Turns](Turns)
@@ -135,6 +142,14 @@ class WebGateway:
 
     def _feed_of_all_accounts(self, _key: None) -> AllReports:
         return AllReports(self._accounts_reader.shared_reports(lambda: self.orders.leader))
+
+    def used_weight(self, address: str, client: str) -> int:
+        """The weight that a response reports: Binance's if that is limited, and else the gateway's own."""
+        return self.weights.used_weight(address) if self.weights.limit else self.limiter.used_weight(client)
+
+    def weight_limits(self, address: str = "", client: str = "") -> list[dict[str, Any]]:
+        """The limit of that weight as rows of ``rateLimits``, with its use by the sender of a request."""
+        return self.weights.rate_limits(address) if self.weights.limit else self.limiter.rate_limits(client)
 
     def reader_of(self, call: Call) -> ExchangeReader:
         """The reader of a signed call's account."""

@@ -20,7 +20,7 @@ from weakref import WeakValueDictionary
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.numbers import milliseconds
 
-_MINUTE_S: Final = 60
+MINUTE_S: Final = 60
 #: One client has at most one of so many places for requests.
 CLIENT_SHARE: Final = 8
 #: Large reads of one client that the gateway works on: a node prepares one while the gateway encodes the other.
@@ -50,6 +50,11 @@ def too_many(code: int, text: str, wait_ms: int = 1000, *, detail: str = "") -> 
     return ApiError(code, text, 429, {"serverTime": now_ms, "retryAfter": now_ms + wait_ms}, detail=detail)
 
 
+def weight_row(limit: int) -> dict[str, Any]:
+    """A limit of weight in a minute, as a row of ``rateLimits``."""
+    return {"rateLimitType": "REQUEST_WEIGHT", "interval": "MINUTE", "intervalNum": 1, "limit": limit}
+
+
 class IntervalCounts:
     """A count for each client, which begins at 0 in each interval of ``length_s`` seconds of the clock."""
 
@@ -75,8 +80,8 @@ class RequestLimiter:
 
     def __init__(self, limits: WebLimits, clock: Callable[[], float] = time.time) -> None:
         self._limits = limits
-        self._max_weight = limits.max_client_weight * _MINUTE_S
-        self._weights = IntervalCounts(_MINUTE_S, clock)
+        self._max_weight = limits.max_client_weight * MINUTE_S
+        self._weights = IntervalCounts(MINUTE_S, clock)
         self._in_flight: dict[str, int] = {}
         self._all_in_flight = 0
         self._unsigned_in_flight = 0
@@ -92,9 +97,8 @@ class RequestLimiter:
 
     def rate_limits(self, client: str = "") -> list[dict[str, Any]]:
         """The limit of weight as Binance announces it, with what ``client`` has used of it."""
-        row = {"rateLimitType": "REQUEST_WEIGHT", "interval": "MINUTE", "intervalNum": 1, "limit": self._max_weight}
         used = {"count": self.used_weight(client)} if client else {}
-        return [row | used] if self._max_weight else []
+        return [weight_row(self._max_weight) | used] if self._max_weight else []
 
     def charge(self, client: str, weight: int) -> None:
         """Count work for a client."""

@@ -120,7 +120,7 @@ async def exchange_info(gateway: WebGateway, call: Call) -> dict[str, Any]:
     ]
     if not parameters.flag("showPermissionSets", default=True):
         rows = [row | {"permissionSets": []} for row in rows]
-    limits = gateway.limiter.rate_limits() + gateway.unfilled.rate_limits()
+    limits = gateway.weight_limits() + gateway.unfilled.rate_limits()
     return {
         "timezone": "UTC",
         "serverTime": gateway.clock.server_time_ms(),

@@ -166,7 +166,8 @@ def _call_of(
     window_end_ns = now_ns + require_recent(parameters, gateway.clock.signer_ms(parameters))
     deadline_s = asyncio.get_running_loop().time() + TIMEOUT_S
     wants_figures = parameters.flag("explain")
-    return Call(parameters, key.account, deadline_s, key.owner, key, name, wants_figures, is_name_shared, window_end_ns)
+    call = Call(parameters, key.account, deadline_s, key.owner, key, name, wants_figures, is_name_shared, window_end_ns)
+    return call if gateway.settings.is_idempotent else call.as_new()
 
 
 def require_milliseconds(name: str, unit: str) -> None:

@@ -27,7 +27,7 @@ STOPPED: Final = ApiError(*TIMEOUT, detail="the gateway has stopped before the c
 def json_response(body: Any, status: int = 200, *, must_close: bool = False) -> web.Response:
     """A response of HTTP, after which the connection ends if it ``must_close``."""
     response = web.Response(body=msgspec.json.encode(body), status=status, content_type="application/json")
-    if status == HTTPStatus.TOO_MANY_REQUESTS:
+    if status in (HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.IM_A_TEAPOT):
         response.headers["Retry-After"] = str(ceil((body["data"]["retryAfter"] - body["data"]["serverTime"]) / 1000))
     if must_close:
         response.force_close()

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
+from http import HTTPStatus
 from itertools import count
 from typing import Any, Final, NamedTuple
 
@@ -98,24 +99,27 @@ class RequestConnection(WebConnection):
             texts = texts_of(values)
             tells_limits = Parameters(texts).flag("returnRateLimits", default=tells_limits)
             texts.pop("returnRateLimits", None)
-            call = self._call_of(method, values, texts)
-            client = call.client
-            if method in _OPERATIONS:
-                trader = None if _OPERATIONS[method].method == "GET" else call.account
-                return await _OPERATIONS[method].answer(self._gateway, call)
-            call.require_role()
-            with self._gateway.limiter.admitted(client, 1, is_signed=call.key is not None):
-                if method != _UNSUBSCRIBE:  # the others have no parameters
-                    call.parameters.require_all_read()
-                return await self._own[method](call)
+            with self._gateway.weights.counting(self.client, method, texts):
+                call = self._call_of(method, values, texts)
+                client = call.client
+                if method in _OPERATIONS:
+                    trader = None if _OPERATIONS[method].method == "GET" else call.account
+                    return await _OPERATIONS[method].answer(self._gateway, call)
+                call.require_role()
+                with self._gateway.limiter.admitted(client, 1, is_signed=call.key is not None):
+                    if method != _UNSUBSCRIBE:  # the others have no parameters
+                        call.parameters.require_all_read()
+                    return await self._own[method](call)
 
         try:
             status, body = await outcome_of(handle())
         except asyncio.CancelledError:
             status, body = STOPPED.status, STOPPED.body()
         orders = [] if trader is None else self._gateway.unfilled.rate_limits(trader)
-        limits = {"rateLimits": orders + self._gateway.limiter.rate_limits(client)} if tells_limits else {}
+        limits = {"rateLimits": orders + self._gateway.weight_limits(self.client, client)} if tells_limits else {}
         self.tell({"id": name, "status": status, "result" if status == 200 else "error": body, **limits})
+        if status == HTTPStatus.IM_A_TEAPOT:
+            self.finish("this address is banned")
 
     def _call_of(self, method: str, values: Mapping[str, Any], texts: dict[str, str]) -> Call:
         """The call of a request: by its own signature, or else by the key of the session if it needs one."""

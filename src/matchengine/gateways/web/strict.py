@@ -1,4 +1,4 @@
-"""The rules of a strict gateway, which refuses what Binance refuses.  The defaults are Binance's values."""
+"""The rules of a strict gateway, which refuses what Binance refuses.  Most defaults are Binance's values."""
 
 from __future__ import annotations
 
@@ -43,6 +43,10 @@ class StrictRules(msgspec.Struct, frozen=True):
     orders_per_day: int = 200_000
     filters: MarketFilters = MarketFilters()
     by_symbol: Mapping[str, MarketFilters] = {}
+    #: Of an address, by Binance's weights; 0 is no limit.  Binance's is 6,000.
+    weight_per_minute: int = 0
+    #: Whether the same bytes, sent again, are the same request.  At Binance they are a new one.
+    is_idempotent: bool = True
 
     def filters_of(self, symbol: str) -> MarketFilters:
         """The filters of a market."""

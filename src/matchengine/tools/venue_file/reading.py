@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from decimal import Decimal
 from pathlib import Path
 from typing import Any, Final, get_args, get_type_hints
@@ -26,6 +26,7 @@ from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.config import check_address, is_loopback
 from matchengine.tools.demo.market import USUAL_SIZE
 from matchengine.tools.replay.replay import RecordingFormat
+from matchengine.tools.venue_file.inheritance import BUILT_IN, read_whole
 from matchengine.tools.venue_file.model import (
     FIRST_FLOW_ACCOUNT,
     MAX_CLOCK_SPEED,
@@ -41,7 +42,7 @@ from matchengine.tools.venue_file.model import (
 from matchengine.tools.venue_file.rehearsal import Rehearsal
 from matchengine.tools.venue_file.roster import read_roster
 from matchengine.tools.venue_file.strictness import read_strict
-from matchengine.tools.venue_file.tables import TomlTable, read_table
+from matchengine.tools.venue_file.tables import TomlTable
 from matchengine.util.extras import MissingExtraError, needs_extra
 from matchengine.util.user_files import expand_home, read_text
 from matchengine.venue.client.arguments import (
@@ -59,7 +60,7 @@ from matchengine.venue.server.instrument_rules import parse_step
 from matchengine.venue.trading_days import TradingDays
 
 #: The commented examples by their names.
-EXAMPLES: Final = {name: Path(__file__).parent / "examples" / f"{name}.toml" for name in ("crypto", "stocks", "class")}
+EXAMPLES: Final = {name: BUILT_IN[name] for name in ("crypto", "stocks", "class")}
 #: Of a whole file, and so of a ``count``.
 MAX_ACCOUNTS: Final = 1000
 ONE_NATIVE_NODE: Final = "a test venue is one node on the backend matchengine"
@@ -83,12 +84,13 @@ _MILLIONTHS: Final = " of millionths (1000 is 0.1 %)"
 _UNITS: Final = {**dict.fromkeys(_FEES, _MILLIONTHS), "auction_time": " of seconds"}
 
 
-def read_venue(path: str | Path, text: str | None = None) -> VenueFile:
+def read_venue(path: str | Path, text: str | None = None, changes: Sequence[str] = ()) -> VenueFile:
     """What a file declares; InputError names the line, the key, the value and the rule of its first mistake.
 
-    If its ``text`` is given, the file need not exist.
+    If its ``text`` is given, the file need not exist.  Each of the ``changes`` is a text that extends the file.
     """
-    return _Reader(Path(expand_home(path))).venue(text)
+    path = Path(expand_home(path))
+    return _Reader(path).venue(read_whole(path, text, changes))
 
 
 class _Reader:
@@ -107,8 +109,7 @@ class _Reader:
         self._rosters: list[Roster] = []
         self._sessions: dict[str, SessionSettings] = {}
 
-    def venue(self, text: str | None) -> VenueFile:
-        top = read_table(self._path, text)
+    def venue(self, top: TomlTable) -> VenueFile:
         sections = {
             "assets": self._asset,
             "calendars": self._calendar,
@@ -116,7 +117,9 @@ class _Reader:
             "accounts": self._account,
             "operators": self._operator,
         }
-        top.allow("venue", *sections)
+        if "extends" in top:
+            raise top.mistake("extends", "a change cannot extend another file; remove this line")
+        top.allow("extends", "venue", *sections)
         if not top.values:
             raise InputError(f"{self._path}: declares nothing; `matchengine init` writes an example")
         for section, read in sections.items():
@@ -156,7 +159,7 @@ class _Reader:
     # --- instruments -------------------------------------------------------------------------
 
     def _instrument(self, table: TomlTable) -> None:
-        table.allow("tick", "lot", *ASSET_OPTIONS, "calendar", *_RULES, "flow", "strict")
+        table.allow("tick", "lot", *ASSET_OPTIONS, "calendar", *_RULES, "flow", "strict", "like")
         # In TOML, the header of a flow alone makes its instrument, in which orders would need no funds.
         if self._assets and [*table] == ["flow"]:
             remedy = "correct the symbol, or add base and quote, or add a tick if orders should need no funds"

@@ -12,7 +12,7 @@ from matchengine.gateways.web.order_requests import MAX_TRAILING_DELTA
 from matchengine.gateways.web.strict import MarketFilters, StrictRules
 from matchengine.tools.venue_file.tables import TomlTable
 
-_RATES: Final = ("orders_per_10s", "orders_per_day")
+_RATES: Final = ("orders_per_10s", "orders_per_day", "weight_per_minute")
 _FILTERS: Final = MarketFilters.__struct_fields__
 _MAX_COUNT: Final = 1_000_000_000
 _DECIMAL: Final = re.compile(r"[0-9]{1,20}(\.[0-9]{1,20})?")
@@ -22,17 +22,17 @@ def read_strict(top: TomlTable) -> StrictRules | None:
     """The rules of a file's web gateway; None unless it is strict."""
     venue, markets = top.table("venue"), [each for each in top.tables("instruments") if "strict" in each]
     if not venue.is_wanted("strict", is_usual=False):
-        if markets:
-            raise markets[0].mistake("strict", "has no effect; add strict = true to [venue]")
+        if own := [each for each in markets if each.is_written("strict")]:
+            raise own[0].mistake("strict", "has no effect; add strict = true to [venue]")
         return None
     table = venue.options("strict")
-    table.allow(*_RATES, *_FILTERS)
+    table.allow(*_RATES, "idempotent", *_FILTERS)
     usual, by_symbol = _filters(table, MarketFilters()), {}
     for market in markets:
         market.table("strict").allow(*_FILTERS)
         by_symbol[market.name] = _filters(market.table("strict"), usual)
     rates = {key: table.whole(key, 0, _MAX_COUNT) for key in _RATES if key in table}
-    return StrictRules(**rates, filters=usual, by_symbol=by_symbol)
+    return StrictRules(**rates, is_idempotent=table.flag("idempotent", True), filters=usual, by_symbol=by_symbol)
 
 
 def _filters(table: TomlTable, usual: MarketFilters) -> MarketFilters:

@@ -6,11 +6,11 @@ import difflib
 import re
 import tomllib
 import unicodedata
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import date, datetime
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from matchengine.errors import InputError
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
@@ -25,8 +25,16 @@ _SECRETS: Final = ("key", "secret", "password")
 _Place: TypeAlias = tuple[str, ...]
 
 
-def read_table(path: Path, text: str | None = None) -> TomlTable:
-    """The top of a file, which is read unless its ``text`` is given; InputError if that fails."""
+class TomlSource(NamedTuple):
+    """A text that the user has written, and its values."""
+
+    path: Path
+    text: str
+    values: dict[str, Any]
+
+
+def read_source(path: Path, text: str | None = None) -> TomlSource:
+    """A file, which is read unless its ``text`` is given; InputError if that fails."""
     try:
         text = read_text(path) if text is None else text
     except ValueError as error:
@@ -36,7 +44,7 @@ def read_table(path: Path, text: str | None = None) -> TomlTable:
             f"{path}: has more than {MAX_CHARACTERS:,} characters; use `count` to declare many accounts in one table"
         )
     try:
-        return TomlTable(path, text, (), tomllib.loads(text))
+        return TomlSource(path, text, tomllib.loads(text))
     except (ValueError, RecursionError) as error:
         raise InputError(f"{path}: not TOML: {error}{_foreign_character(text, str(error))}") from None
 
@@ -51,10 +59,14 @@ def _foreign_character(text: str, error: str) -> str:
 
 
 class TomlTable:
-    """The ``values`` at a ``place`` in the ``text`` of a file.  A key without a default is required."""
+    """The ``values`` at a ``place`` of a file.  A key without a default is required.
 
-    def __init__(self, path: Path, text: str, place: _Place, values: dict[str, Any]) -> None:
-        self._path, self._text, self._place = path, text, place
+    ``sources`` are the file and the changes to it.  A value that is in none of them is inherited.
+    """
+
+    def __init__(self, sources: Sequence[TomlSource], place: _Place, values: dict[str, Any]) -> None:
+        self._sources = sources
+        self._place = place
         self.values = values
 
     def __contains__(self, key: str) -> bool:
@@ -68,13 +80,21 @@ class TomlTable:
         """The table's own key."""
         return self._place[-1]
 
+    def is_written(self, key: str) -> bool:
+        """Whether the user has written a key, which is otherwise inherited or absent."""
+        return any(_depth_in(each.values, (*self._place, key)) > len(self._place) for each in self._sources)
+
     # --- mistakes ----------------------------------------------------------------------------
 
     def mistake(self, key: str, text: str) -> InputError:
         """The error about a key, or about the table if ``key`` is empty."""
         place = (*self._place, key) if key else self._place
-        line = _line_of(self._text, place if key in self else self._place)
-        return InputError(f"{self._path}: line {line}: {'.'.join(each[:_SHOWN] for each in place)}: {text}")
+        # Of an inherited value, the user's nearest line is named: it has probably made that value wrong.
+        source = max(reversed(self._sources), key=lambda each: _depth_in(each.values, place))
+        line = _line_of(source.text, place[: _depth_in(source.values, place)])
+        name = ".".join(each[:_SHOWN] for each in place)
+        is_inherited = key in self and not self.is_written(key)
+        return InputError(f"{source.path}: line {line}: {name}{' (inherited)' * is_inherited}: {text}")
 
     def wrong(self, key: str, rule: str) -> InputError:
         """The error about a value, which is shown unless it may be a secret."""
@@ -121,9 +141,7 @@ class TomlTable:
     def table(self, key: str) -> TomlTable:
         """The table at a key, or an empty one."""
         place = (*self._place, key)
-        return TomlTable(
-            self._path, self._text, place, self._value(key, {}, (dict,), f"a table, as [{'.'.join(place)}]")
-        )
+        return TomlTable(self._sources, place, self._value(key, {}, (dict,), f"a table, as [{'.'.join(place)}]"))
 
     def is_wanted(self, key: str, *, is_usual: bool) -> bool:
         """Whether a key is ``true`` or a table of options, and not ``false``."""
@@ -135,7 +153,7 @@ class TomlTable:
     def options(self, key: str) -> TomlTable:
         """The table at a key, or an empty one if ``true`` stands for it."""
         if self.values.get(key) is True:
-            return TomlTable(self._path, self._text, (*self._place, key), {})
+            return TomlTable(self._sources, (*self._place, key), {})
         return self.table(key)
 
     def tables(self, key: str) -> list[TomlTable]:
@@ -151,7 +169,7 @@ class TomlTable:
         """A path, counted from the directory of this file."""
         if not (text := self.text(key, default)) or "\0" in text:
             raise self.wrong(key, "is not a path")
-        return self._path.parent / expand_home(text)
+        return self._sources[0].path.parent / expand_home(text)
 
     def flag(self, key: str, default: bool | None = None) -> bool:
         """A boolean."""
@@ -203,6 +221,15 @@ def _hint(name: str, known: Collection[str]) -> str:
     folded = {each.casefold(): each for each in known}
     close = difflib.get_close_matches(name[:_SHOWN].casefold(), folded, n=1)
     return f"did you mean {folded[close[0]]}?" if close else ""
+
+
+def _depth_in(values: Any, place: _Place) -> int:
+    """How many keys of a place lead to something."""
+    for depth, key in enumerate(place):
+        if not isinstance(values, dict) or key not in values:
+            return depth
+        values = values[key]
+    return len(place)
 
 
 def _line_of(text: str, place: _Place) -> int:
