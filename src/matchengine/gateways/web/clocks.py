@@ -50,6 +50,10 @@ class GatewayClock:
         """The key of a request with a time of the log, by which the nodes recognize a late repetition."""
         return key
 
+    def may_be_new(self, _name: bytes) -> bool:
+        """Whether a request has come before, and may all the same be a new one of a client whose clock is frozen."""
+        return False
+
 
 MACHINE_CLOCK: Final = GatewayClock()
 
@@ -79,6 +83,7 @@ class MovableClock(GatewayClock):
         self._offsets_ms = [0]
         #: The keys that the nodes have got, by the names that their requests have.
         self._keys = OrderedDict[bytes, _DatedKey]()
+        self._names = OrderedDict[bytes, None]()
         self._times_told = 0
         self._last_made_ns = 0
 
@@ -127,3 +132,11 @@ class MovableClock(GatewayClock):
             if len(self._keys) > _MAX_REMEMBERED:
                 self._keys.popitem(last=False)
         return pb.IdempotencyKey(name=dated.name, made_time=dated.made_ns)
+
+    def may_be_new(self, name: bytes) -> bool:
+        """See :class:`GatewayClock`."""
+        has_come = name in self._names
+        self._names[name] = None
+        if len(self._names) > _MAX_REMEMBERED:
+            self._names.popitem(last=False)
+        return has_come
