@@ -6,6 +6,7 @@ import ccxt
 
 SYMBOL, QUANTITY = "BTC/USDT", 0.5
 MAX_SPREAD, STOP_DISTANCE = 0.001, 0.02
+FEE = 0.001
 HOUR_MS = 3_600_000
 
 
@@ -47,5 +48,7 @@ class StopBot:
             entry = self.exchange.cancel_order(entry["id"], SYMBOL)
         if entry["filled"] > self.protected:
             stop = {"stopLossPrice": entry["average"] * (1 - STOP_DISTANCE)}
-            self.exchange.create_order(SYMBOL, "market", "sell", entry["filled"] - self.protected, None, stop)
+            # Binance keeps its fee out of the coins that it delivers.
+            received = (entry["filled"] - self.protected) * (1 - FEE)
+            self.exchange.create_order(SYMBOL, "market", "sell", received, None, stop)
             self.protected = entry["filled"]

@@ -1,4 +1,4 @@
-"""The fixture ``venue``, as a project that has installed the package uses it."""
+"""The fixtures, as a project that has installed the package uses them."""
 
 import os
 import shutil
@@ -33,9 +33,9 @@ def test_the_manual_shows_the_example_whole_and_all_its_tests_pass(tmp_path):
     for name in ("stop_bot.py", "test_stop_bot.py"):
         assert quoted[f"quoted from examples/{name}"] == (ROOT / "examples" / name).read_text()
         shutil.copy(ROOT / "examples" / name, tmp_path)
-    with_streams, with_a_file = run_by(__file__, "docs/test-venue.md")
-    output = run_pytest(tmp_path, test_streams=with_streams.text, test_file=with_a_file.text)
-    assert "13 passed in" in output, output
+    with_markers, with_streams, with_a_file = (block.text for block in run_by(__file__, PAGE))
+    output = run_pytest(tmp_path, test_markers=with_markers, test_streams=with_streams, test_file=with_a_file)
+    assert "15 passed in" in output, output
 
 
 def test_a_project_with_its_own_fixture_imports_nothing_of_the_package(tmp_path):

@@ -2,6 +2,7 @@
 
 import pytest
 from msgspec.structs import replace
+from tests.docs.page_blocks import run_by
 
 from matchengine.cli.fix import _sessions
 from matchengine.errors import InputError
@@ -64,7 +65,7 @@ def test_a_pair_takes_all_rules_of_another_but_not_its_flow():
         ('instruments.A = { like = "A", base = "A" }', "instruments.A.like"),
         ('instruments.A.like = "BTCUSDT"', "instruments.A.base"),
         ('instruments.A = { like = "BTCUSDT", base = "A", tick = "1" }', "instruments.A.low_price (inherited)"),
-        ('instruments.A = { like = "BTCUSDT", base = "a b" }', "assets.a b"),
+        ('instruments.A = { like = "BTCUSDT", base = "a b" }', "instruments.A.base"),
         ("assets.BTC.decimals = 2", "instruments.BTCUSDT"),
         ("assets.ETH = false", "instruments.ETHUSDT.base (inherited)"),
         ("venue.strict.idempotent = 0", "venue.strict.idempotent"),
@@ -90,3 +91,9 @@ def test_only_the_file_extends_and_only_a_built_in_one():
 def test_the_fix_gateway_finds_inherited_sessions(tmp_path):
     (file := tmp_path / "venue.toml").write_text(EXTENDS)
     assert [*_sessions([], str(file), "MATCHENGINE")] == ["ALICE", "BOB"]
+
+
+def test_the_file_in_the_manual():
+    (block,) = run_by(__file__, "docs/venue.md")
+    venue = read_venue("venue.toml", block.text)
+    assert (venue.instruments[-1].flow.price, venue.accounts[0].funds) == ("150.00", {"USDT": "500.00000000"})

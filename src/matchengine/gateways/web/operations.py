@@ -71,7 +71,7 @@ class ApiOperation(NamedTuple):
             try:
                 return await handle(gateway, call.as_new())
             except ApiError as error:
-                if (error.code, error.text) != UNKNOWN_ORDER[:2]:
+                if (error.code, error.text) != UNKNOWN_ORDER:
                     raise
         return await handle(gateway, call)
 

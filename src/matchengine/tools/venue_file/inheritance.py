@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from matchengine.tools.venue_file.rehearsal import Rehearsal
 from matchengine.tools.venue_file.tables import TomlSource, TomlTable, read_source
 
 #: The files that come with the package, by their names.
@@ -68,5 +69,8 @@ def _copy_pair(top: TomlTable, table: TomlTable) -> None:
     instruments.values[table.name] = _merged(copied, own)
     assets = top.table("assets").values
     for key in "base", "quote":
-        if key in table and key in model and model.text(key) in assets:
-            assets.setdefault(table.text(key), assets[model.text(key)])
+        is_new = key in table and table.text(key) not in assets
+        if is_new and model.text(key, "") in assets:
+            with table.checking(key):  # here, because no line declares it
+                Rehearsal().add_asset(table.text(key), 0)
+            assets[table.text(key)] = assets[model.text(key)]

@@ -82,19 +82,27 @@ class TomlTable:
 
     def is_written(self, key: str) -> bool:
         """Whether the user has written a key, which is otherwise inherited or absent."""
-        return any(_depth_in(each.values, (*self._place, key)) > len(self._place) for each in self._sources)
+        return any(_is_in(each.values, (*self._place, key)) for each in self._sources)
 
     # --- mistakes ----------------------------------------------------------------------------
 
     def mistake(self, key: str, text: str) -> InputError:
         """The error about a key, or about the table if ``key`` is empty."""
         place = (*self._place, key) if key else self._place
-        # Of an inherited value, the user's nearest line is named: it has probably made that value wrong.
-        source = max(reversed(self._sources), key=lambda each: _depth_in(each.values, place))
-        line = _line_of(source.text, place[: _depth_in(source.values, place)])
+        source, line = self._nearest_line(place)
         name = ".".join(each[:_SHOWN] for each in place)
         is_inherited = key in self and not self.is_written(key)
         return InputError(f"{source.path}: line {line}: {name}{' (inherited)' * is_inherited}: {text}")
+
+    def _nearest_line(self, place: _Place) -> tuple[TomlSource, int]:
+        """The user's last line about a place or the tables around it, which may have made an inherited value wrong."""
+        around = [place[:depth] for depth in range(len(place), 1, -1)]
+        # An entry that is inherited whole can be wrong only for the assets to which it refers.
+        for near in [*around, ("assets",), place[:1]] if around else [place]:
+            for source in reversed(self._sources):
+                if _is_in(source.values, near):
+                    return source, _line_of(source.text, near)
+        return self._sources[0], 1
 
     def wrong(self, key: str, rule: str) -> InputError:
         """The error about a value, which is shown unless it may be a secret."""
@@ -223,13 +231,12 @@ def _hint(name: str, known: Collection[str]) -> str:
     return f"did you mean {folded[close[0]]}?" if close else ""
 
 
-def _depth_in(values: Any, place: _Place) -> int:
-    """How many keys of a place lead to something."""
-    for depth, key in enumerate(place):
+def _is_in(values: Any, place: _Place) -> bool:
+    for key in place:
         if not isinstance(values, dict) or key not in values:
-            return depth
+            return False
         values = values[key]
-    return len(place)
+    return True
 
 
 def _line_of(text: str, place: _Place) -> int:
