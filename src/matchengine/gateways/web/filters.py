@@ -19,6 +19,7 @@ from matchengine.gateways.web.numbers import EXACT, ZERO, decimal, fixed, plain
 from matchengine.gateways.web.order_requests import MAX_TRAILING_DELTA, WITH_PRICE
 from matchengine.gateways.web.strict import MarketFilters, StrictRules
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.tick_table import TickTable
 
 #: A filter as JSON.
 Row: TypeAlias = dict[str, Any]
@@ -41,7 +42,7 @@ def of_market(status: pb.InstrumentStatusResponse, strict: StrictRules | None) -
     rules, listed, lot = status.rules, status.instrument, Decimal(status.instrument.lot_size)
     most = _text(max(min(_units(_most(rules.max_quantity), lot), _MAX_UNITS), 1), lot)
     found: dict[str, Row] = {
-        "PRICE_FILTER": _price_filter(Decimal(listed.tick_size), rules, status.last_price),
+        "PRICE_FILTER": _price_filter(status),
         "LOT_SIZE": {"minQty": fixed(rules.min_quantity or lot), "maxQty": most, "stepSize": fixed(lot)},
         "NOTIONAL": {
             "minNotional": fixed(rules.min_amount),
@@ -116,31 +117,24 @@ def _trailing_delta(low: int, high: int) -> Row:
     return {f"{end}Trailing{place}Delta": points for place in ("Above", "Below") for end, points in ends}
 
 
-def _price_filter(tick: Decimal, rules: pb.InstrumentRules, last_price: str) -> dict[str, str]:
+def _price_filter(status: pb.InstrumentStatusResponse) -> dict[str, str]:
     """Every price that passes is valid.
 
     Binance has one tick size for all prices.  Of a tick table this is the size at the last price, for the prices at
     which its multiples are valid.
     """
+    rules = status.rules
+    tick = Decimal(status.instrument.tick_size)
     low = _units(Decimal(rules.low_price or tick), tick)
     high = max(min(_units(_most(rules.high_price), tick), _MAX_UNITS), low)
-    price = min(max(_units(Decimal(last_price or rules.reference_price or 0), tick), low), high)
-    table = _tick_table(tick, rules)
-    step = next(size for start, size in reversed(table) if start <= price)
-    for (start, size), (end, _) in pairwise([*table, (high, 0)]):
+    price = min(max(_units(Decimal(status.last_price or rules.reference_price or 0), tick), low), high)
+    table = TickTable(status)
+    step = table.step(price)
+    for (start, size), (end, _) in pairwise([*table.ranges, (high, 0)]):
         if step % size:
             low, high = (low, min(high, start)) if start > price else (max(low, end), high)
     ends = {"minPrice": -(-low // step) * step, "maxPrice": high // step * step, "tickSize": step}
     return {name: _text(ticks, tick) for name, ticks in ends.items()}
-
-
-def _tick_table(tick: Decimal, rules: pb.InstrumentRules) -> list[tuple[int, int]]:
-    """From which price on each step holds, both in ticks."""
-    if rules.price_steps:
-        entries = (entry.partition(":") for entry in rules.price_steps.split())
-        return [(0, 1), *((_units(Decimal(start), tick), _units(Decimal(step), tick)) for start, _, step in entries)]
-    zeros = range(1, len(str(_MAX_UNITS))) if rules.price_digits else ()
-    return [(0, 1), *((10 ** (rules.price_digits + each - 1), 10**each) for each in zeros)]
 
 
 def _most(rule: str) -> Decimal:

@@ -18,6 +18,7 @@ from matchengine.tools.demo.agents import Agents, MarketSettings, OrderGrid
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import fundings
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.tick_table import TickTable
 
 #: What the demonstrations trade, and what they pay with.
 SYMBOL: Final = "DEMO"
@@ -133,10 +134,7 @@ def order_grid(status: pb.InstrumentStatusResponse, price: int, size: float = US
     ``size`` is the notional of the smallest orders.
     """
     rules, tick, lot = status.rules, Decimal(status.instrument.tick_size), Decimal(status.instrument.lot_size)
-    table = [[int(Decimal(text) / tick) for text in each.split(":")] for each in rules.price_steps.split()]
-    steps = [step for start, step in table if price // 2 < start <= 2 * price]
-    steps += [step for start, step in table if start <= price // 2][-1:]
-    steps += [10 ** max(0, len(str(2 * price)) - rules.price_digits)] if rules.price_digits else []
+    steps = TickTable(status).steps_between(price // 2, 2 * price)
     notional = price * tick * lot  # of a lot
     least = (
         Decimal(size) / notional,

@@ -11,6 +11,7 @@ from matchengine.exchange.types import MAX_INT64, Reason
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import decimal_text
 from matchengine.venue.client.feed_batches import instrument_of
+from matchengine.venue.client.tick_table import TickTable
 
 #: A quantity above the maximum of an order is divided into at most so many orders.
 MAX_PARTS: Final = 1000
@@ -25,8 +26,7 @@ class OrderRules:
         self.band, self.static_band = self.ticks(rules.band), self.ticks(rules.static_band)
         self.reference_price = self.ticks(rules.reference_price)
         self._prices = range(self.ticks(rules.low_price) or 1, (self.ticks(rules.high_price) or MAX_INT64) + 1)
-        self._steps = [[*map(self.ticks, each.split(":"))] for each in rules.price_steps.split()]
-        self._digits = rules.price_digits
+        self._step = TickTable(status).step
         self.min_quantity = self.lots(rules.min_quantity) or 1
         self._max_lots = self.lots(rules.max_quantity) or MAX_INT64
         self._min_amount, _ = decimals.parse_amount(self.instrument, rules.min_amount)
@@ -113,8 +113,3 @@ class OrderRules:
     def max_lots(self, price: int) -> int:
         """The largest order that is valued at this price."""
         return max(1, min(self._max_lots, self._max_amount // price)) if self._max_amount else self._max_lots
-
-    def _step(self, price: int) -> int:
-        if self._digits:
-            return int(10 ** max(0, len(str(price)) - self._digits))
-        return next((step for start, step in reversed(self._steps) if start <= price), 1)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from matchengine.errors import BusyError, ForbiddenError, RefusedError
 from matchengine.exchange.bounds import RULE_UNITS
 from matchengine.exchange.client_ids import number_of
-from matchengine.exchange.decimals import PARSERS, parse_price
+from matchengine.exchange.decimals import PARSERS
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.levels import NEWEST_LEVEL, OPEN_ORDER_LIMITS
 from matchengine.exchange.reference.checks import Checks
@@ -23,6 +23,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
+from matchengine.venue.client.tick_table import TickTable
 from matchengine.venue.typed_commands import level_of_conditions, pack_commands
 from matchengine.venue.typed_records import reason_name
 
@@ -102,6 +103,7 @@ def broken_rule(order: pb.NewOrder, status: pb.InstrumentStatusResponse) -> str:
     state.time, book = status.exchange_time, state.open_book()
     instrument = replace(instrument_of(status.instrument), number=book.instrument)
     _set_rules(book.rules, status.rules, instrument)
+    book.rules.steps = TickTable(status).ranges
     typed = pb.Command(new_order=order)
     # The books know client ids by their numbers.
     typed.new_order.cl_ord_id, typed.new_order.text_id = order.cl_ord_id or number_of(order.text_id), ""
@@ -110,9 +112,7 @@ def broken_rule(order: pb.NewOrder, status: pb.InstrumentStatusResponse) -> str:
 
 
 def _set_rules(rules: Rules, typed: pb.InstrumentRules, instrument: Instrument) -> None:
-    rules[Rule.PHASE], rules[Rule.PRICE_DIGITS] = typed.phase, typed.price_digits
+    rules[Rule.PHASE] = typed.phase
     for field, value in typed.ListFields():
         if field.number in RULE_UNITS:
             rules[field.number] = PARSERS[RULE_UNITS[Rule(field.number)]](instrument, value)[0]
-    for entry in typed.price_steps.split():
-        rules.add_step(*(parse_price(instrument, text)[0] for text in entry.split(":")))
