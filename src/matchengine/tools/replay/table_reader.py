@@ -48,6 +48,7 @@ _NUMBER: Final = re.compile(r"[+-]?(\d+(\.\d*)?|\.\d+)(e[+-]?\d{1,3})?", re.ASCI
 _GROUPED: Final = re.compile(r"[+-]?[1-9]\d{0,2}[.,]\d{3}")
 #: Before the point, as in the largest number of 64 bits.
 _MAX_DIGITS: Final = 20
+_TOO_LONG: Final = f"has more than {_MAX_DIGITS} digits before the point or {MAX_DECIMALS} after it"
 _REMEMBERED: Final = 4096
 
 
@@ -97,9 +98,29 @@ class TableReader:
         """The line of the latest row, from 1."""
         return int(self._skipped + self._rows.line_num)
 
-    def error(self, cause: str) -> InputError:
-        """The error for the latest row."""
-        return InputError(f"{self.path}: line {self.line}: {cause}")
+    def place(self, line: int) -> str:
+        """Where the user finds a line."""
+        return f"line {line}"
+
+    def error(self, cause: str, line: int = 0) -> InputError:
+        """The error for a line, by default that of the latest row."""
+        return InputError(f"{self.path}: {self.place(line or self.line)}: {cause}")
+
+    def skip_subheaders(self) -> None:
+        """Pass over the rows that pandas writes below the header for its further levels, such as Ticker,SPY,SPY."""
+        with contextlib.suppress(csv.Error):  # reading the rows reports it
+            rows = self._reader(self._separator, self._skipped)
+            skipped = self._skipped
+            for cells in rows:
+                if not _is_subheader([cell.strip() for cell in cells]):
+                    break
+                self._skipped = skipped + rows.line_num
+        self._rows = self._reader(self._separator, self._skipped)
+
+    def other_columns(self, read: Collection[str], pattern: re.Pattern[str]) -> list[str]:
+        """The columns besides those that are ``read`` in whose :func:`column_key` the pattern is found."""
+        keys = {*map(column_key, read)}
+        return [name for name in self.first if column_key(name) not in keys and pattern.search(column_key(name))]
 
     def has_column(self, name: str) -> bool:
         """Whether the header has this name, in any spelling."""
@@ -171,8 +192,8 @@ class TableReader:
             mark for mark in ".," if re.search(f"[{edge}] *{number.format(mark)} *([{edge}]|$)".encode(), self._utf8)
         }
 
-    def decimal(self, text: str) -> str:
-        """The parser for a number, which may have an exponent; gives a decimal string without one."""
+    def number(self, text: str) -> Decimal:
+        """The parser for a number with any number of decimals, which may have an exponent."""
         # Spreadsheets write semicolons where the comma is the decimal mark, and the point may group thousands.
         if self._separator == ";" or (self._separator == "\t" and "," in self._decimal_marks):
             if _GROUPED.fullmatch(text) and self._decimal_marks != {text[-4]}:
@@ -181,9 +202,16 @@ class TableReader:
             text = text.replace(",", ".")
         if not _NUMBER.fullmatch(text):
             raise ValueError("is not a number such as 1234.5, without a unit or a separator of thousands")
-        whole, point, fraction = f"{Decimal(text):f}".partition(".")
-        if len(whole.lstrip("-")) > _MAX_DIGITS or fraction[MAX_DECIMALS:].strip("0"):
-            raise ValueError(f"has more than {_MAX_DIGITS} digits before the point or {MAX_DECIMALS} after it")
+        number = Decimal(text)
+        if number and number.adjusted() >= _MAX_DIGITS:
+            raise ValueError(_TOO_LONG)
+        return number
+
+    def decimal(self, text: str) -> str:
+        """The parser for a number, which may have an exponent; gives a decimal string without one."""
+        whole, point, fraction = f"{self.number(text):f}".partition(".")
+        if fraction[MAX_DECIMALS:].strip("0"):
+            raise ValueError(_TOO_LONG)
         return whole + point + fraction[:MAX_DECIMALS]
 
     def integer(self, low: int, high: int, *, is_id: bool = False) -> CellParser:
@@ -200,6 +228,13 @@ class TableReader:
             return int(whole)
 
         return parse
+
+
+def _is_subheader(cells: list[str]) -> bool:
+    """Whether a row has at most a label without digits, and one name for all other columns."""
+    label = "".join(cells[:1])
+    names = {*filter(None, cells[1:])}
+    return len(names) <= 1 and not any(map(str.isdigit, label)) and not any(map(_NUMBER.fullmatch, names))
 
 
 def one_of(*words: str) -> CellParser:

@@ -1,33 +1,33 @@
-"""Reads a file of candles, as Binance's public data and spreadsheets have them."""
+"""Reads a file of candles, as exchanges, data vendors, bots and spreadsheets write them.
+
+Rules of this file.  Whatever is rounded, moved, skipped or ignored is told in one warning.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections import Counter
+from collections.abc import Iterator
 from decimal import Decimal
-from functools import partial
 from itertools import pairwise
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from matchengine.errors import InputError
-from matchengine.exchange.decimals import parse_units
-from matchengine.exchange.layout import MAX_DECIMALS
 from matchengine.exchange.types import MAX_INT64
 from matchengine.gateways.web.candles import INTERVALS, MONTH
-from matchengine.tools.replay.files import read_recording
-from matchengine.tools.replay.table_reader import CellParser, TableReader, optional
-from matchengine.tools.replay.table_times import parse_time, resolve_times
+from matchengine.tools.replay.table_reader import CellParser, TableReader
+from matchengine.tools.replay.table_times import WrittenTime, parse_time, resolve_times
+from matchengine.tools.up.candle_columns import find_columns
+from matchengine.tools.up.candle_formats import PRICES, open_table
+from matchengine.tools.up.events import OnEvent, VenueEvent
 from matchengine.tools.venue_file.model import InstrumentEntry
 
-#: A year of minutes from Binance has 527,040 lines and about 80 MB.
-MAX_LINES: Final = 600_000
-MAX_BYTES: Final = 200_000_000
 _PROGRESS_LINES: Final = 100_000
-_PRICES: Final = ("open", "high", "low", "close")
-#: Of these names for a column, the first that the header has counts.
-_TIMES: Final = ("open_time", "timestamp", "unix", "datetime", "date", "time")
-_VOLUMES: Final = ("volume", "vol")
 _NAMES: Final = {length_ms: name for name, length_ms in INTERVALS.items() if name != MONTH}
+#: What programs write for a value that is missing.
+_MISSING: Final = ("", "null", "nan", "none", "na", "n/a", "#n/a", "-")
+#: A time in seconds has at least so many digits.
+_TIME_DIGITS: Final = 9
 
 
 class FileCandle(NamedTuple):
@@ -48,108 +48,203 @@ class CandleFile(NamedTuple):
     candles: list[FileCandle]
 
 
-def read_candles(path: Path, instrument: InstrumentEntry, on_progress: Callable[[str], None]) -> CandleFile:
+def read_candles(path: Path, instrument: InstrumentEntry, on_event: OnEvent) -> CandleFile:
     """The candles of a file, for an instrument; InputError names the line, the column, the value and the cause."""
-    table = _open_table(path)
-    lines, times, values = [], [], []
-    for time, prices, volume in _rows(table, instrument):
-        lines.append(table.line)
-        times.append(time)
-        values.append((*prices, volume))
-        if not len(lines) % _PROGRESS_LINES:
-            on_progress(f"reading {path}: {len(lines):,} candles")
-    try:
-        times_ms = resolve_times(times) if times else []
-    except ValueError as error:
-        raise InputError(f"{path}: from line {lines[0]} on, {error}") from None
-    found: dict[int, tuple[int, FileCandle]] = {}
-    for line, time_ms, value in zip(lines, times_ms, values, strict=True):
-        candle = FileCandle(time_ms, *value)
-        # Downloads that were joined often overlap.
-        other, known = found.setdefault(time_ms, (line, candle))
-        if known != candle:
-            raise InputError(f"{path}: line {line}: this candle has the time of line {other}, but other values")
-    order = sorted(found)
-    interval = _interval(path, [(time_ms, found[time_ms][0]) for time_ms in order])
-    return CandleFile(interval, [found[time_ms][1] for time_ms in order])
+    reader = _Reader(open_table(path), instrument, on_event)
+    file = reader.read()
+    if reader.notes:
+        on_event(VenueEvent("warning", f"{path}: {'; '.join(reader.notes)}"))
+    return file
 
 
-def _open_table(path: Path) -> TableReader:
-    content = read_recording(path, MAX_BYTES)
-    if max(content.count(b"\n"), content.count(b"\r")) > MAX_LINES:
-        raise InputError(f"{path}: has more than {MAX_LINES:,} lines; use a part of it, or longer candles")
-    table = TableReader(path, (), content)
-    # Whatever stands above the numbers has to be a header: under unknown names, the order of the columns is unknown.
-    has_no_header = table.line == 0 and len(table.first) > len(_PRICES) and table.first[1][:1].isdigit()
-    return table if has_no_header else TableReader(path, _PRICES, content)
+class _Rounding:
+    """Rounds numbers to whole multiples of ``unit``, and remembers the one that has changed most for its size."""
+
+    def __init__(self, unit: str) -> None:
+        self._unit = unit
+        self._ratio = Decimal(unit).as_integer_ratio()
+        self._worst_share = 0.0
+        self._worst = ""
+
+    def units(self, number: Decimal) -> int:
+        """The nearest number of units; a half is rounded up."""
+        numerator, denominator = number.as_integer_ratio()
+        numerator *= self._ratio[1]
+        denominator *= self._ratio[0]
+        units = (2 * numerator + denominator) // (2 * denominator)
+        change = abs(units * denominator - numerator)
+        if change and change / numerator > self._worst_share:
+            self._worst_share = change / numerator
+            self._worst = f"{number} to {units * Decimal(self._unit):f}"
+        return units
+
+    def notes(self, what: str) -> list[str]:
+        """A note if anything was rounded."""
+        return [f"rounded {what} {self._unit}, at worst {self._worst}"] if self._worst else []
 
 
-def _rows(table: TableReader, instrument: InstrumentEntry) -> Iterator[tuple[Any, list[int], int]]:
-    """The time, the four prices and the volume of each row."""
-    has_header = table.has_column("open")
-    name = next(filter(table.has_column, _TIMES), "" if has_header else "time")
-    if not name:
-        raise table.error(f"the header has no column for the time; name it one of {', '.join(_TIMES)}")
-    is_split = name == "date" and table.has_column("time")
-    columns: dict[str, CellParser] = {name: str if is_split else parse_time}
-    columns |= dict.fromkeys(_PRICES, partial(_ticks, table, instrument))
-    if has_header or len(table.first) > len(columns):
-        columns[next(filter(table.has_column, _VOLUMES), "volume")] = optional(partial(_lots, table, instrument.lot))
-    if is_split:
-        columns["time"] = str
-    for time, first, high, low, last, *more in table.rows(columns, judge=lambda *_: None):
-        if not low <= min(first, last) <= max(first, last) <= high:
-            prices = zip(_PRICES, (first, high, low, last), strict=True)
-            shown = (f"{column} {ticks * Decimal(instrument.tick):f}" for column, ticks in prices)
-            raise table.error(f"{', '.join(shown)}: the open and the close are not between the low and the high")
+class _Reader:
+    """Reads ``table`` once, and collects ``notes`` for the user."""
+
+    def __init__(self, table: TableReader, instrument: InstrumentEntry, on_event: OnEvent) -> None:
+        self._table = table
+        self._instrument = instrument
+        self._on_event = on_event
+        self._columns = find_columns(table, instrument.symbol)
+        self._prices = _Rounding(instrument.tick)
+        self._volumes = _Rounding(instrument.lot)
+        self.notes = [*self._columns.notes]
+
+    def read(self) -> CandleFile:
+        """All candles."""
+        table = self._table
+        lines, times, values = [], [], []
+        for time, value in self._rows():
+            lines.append(table.line)
+            times.append(time)
+            values.append(value)
+            if not len(lines) % _PROGRESS_LINES:
+                self._on_event(VenueEvent("starting", f"reading {table.path}: {len(lines):,} candles"))
+        self.notes += self._prices.notes("prices to the tick") + self._volumes.notes("volumes to the lot")
         try:
-            written = parse_time(f"{time} {more[-1]}") if is_split else time
+            times_ms = resolve_times(times) if times else []
         except ValueError as error:
-            raise table.error(f"date and time {f'{time} {more[-1]}'[:40]!r} {error}") from None
-        yield written, [first, high, low, last], (more[0] if more else 0) or 0
+            raise InputError(f"{table.path}: from {table.place(lines[0])} on, {error}") from None
+        found: dict[int, tuple[FileCandle, int]] = {}
+        for line, time_ms, value in zip(lines, times_ms, values, strict=True):
+            candle = FileCandle(time_ms, *value)
+            # Downloads that were joined often overlap.
+            known, other = found.setdefault(time_ms, (candle, line))
+            if known != candle:
+                raise table.error(f"this candle has the time of {table.place(other)}, but other values", line)
+        ordered = sorted(found.values())
+        length_ms = self._length_ms(ordered)
+        return CandleFile(_NAMES[length_ms], self._whole_intervals_apart(ordered, length_ms))
 
+    # --- rows ------------------------------------------------------------------------------
 
-def _units(text: str) -> int:
-    return parse_units(text, MAX_DECIMALS, MAX_INT64**3)[0]
+    def _rows(self) -> Iterator[tuple[WrittenTime, tuple[int, ...]]]:
+        """The time of each row that has prices, with the four prices and the volume."""
+        table = self._table
+        time_name, *clock_name = self._columns.times
+        parsers: dict[str, CellParser] = {time_name: str if clock_name else self._time}
+        parsers |= dict.fromkeys(PRICES, self._ticks)
+        if self._columns.volume:
+            parsers[self._columns.volume] = self._lots
+        parsers |= dict.fromkeys(clock_name, str)
+        skipped = []
+        for time, first, high, low, last, *more in table.rows(parsers, judge=lambda *_: None):
+            written = self._joined_time(f"{time} {more.pop()}") if clock_name else time
+            prices = (first, high, low, last)
+            if any(prices):
+                self._check_prices(prices)
+                yield written, (*prices, more[0] if more else 0)
+            else:
+                skipped.append(table.line)
+        self._note_rows(skipped, "skipped", "without prices")
 
+    def _note_rows(self, lines: list[int], verb: str, rest: str) -> None:
+        if lines:
+            rows = "1 row" if len(lines) == 1 else f"{len(lines):,} rows"
+            self.notes.append(f"{verb} {rows} {rest}, first {self._table.place(lines[0])}")
 
-def _ticks(table: TableReader, instrument: InstrumentEntry, text: str) -> int:
-    price = _units(table.decimal(text))
-    ticks, rest = divmod(price, _units(instrument.tick))
-    if not price:
-        raise ValueError("is not above 0")
-    if rest:
-        raise ValueError(
-            f"is not a multiple of the tick {instrument.tick} of {instrument.symbol}; "
-            "give the instrument a smaller tick, or round the prices"
-        )
-    low, high = instrument.rules.get("low_price"), instrument.rules.get("high_price")
-    if low and price < _units(low):
-        raise ValueError(f"is below the low_price {low} of {instrument.symbol}")
-    if ticks > MAX_INT64 or (high and price > _units(high)):
-        raise ValueError(f"is above the {f'high_price {high}' if high else 'highest price'} of {instrument.symbol}")
-    return ticks
+    def _check_prices(self, prices: tuple[int, int, int, int]) -> None:
+        first, high, low, last = prices
+        if not all(prices):
+            raise self._table.error(f"{PRICES[prices.index(0)]} is missing, although the row has other prices")
+        if not low <= min(first, last) <= max(first, last) <= high:
+            tick = Decimal(self._instrument.tick)
+            shown = ", ".join(f"{name} {ticks * tick:f}" for name, ticks in zip(PRICES, prices, strict=True))
+            raise self._table.error(f"{shown}: the open and the close are not between the low and the high")
 
+    # --- cells -----------------------------------------------------------------------------
 
-def _lots(table: TableReader, lot: str, text: str) -> int:
-    volume = table.decimal(text)
-    if volume.startswith("-"):
-        raise ValueError("is below 0")
-    return (_units(volume) + _units(lot) // 2) // _units(lot)
+    def _time(self, text: str) -> WrittenTime:
+        if self._columns.is_index and len(text) < _TIME_DIGITS and text.replace(".", "", 1).isdigit():
+            raise ValueError("may be the number of a row; give the column of the times the name time")
+        return parse_time(text)
 
+    def _joined_time(self, text: str) -> WrittenTime:
+        try:
+            return parse_time(text)
+        except ValueError as error:
+            raise self._table.error(f"date and time {text[:40]!r} {error}") from None
 
-def _interval(path: Path, times: list[tuple[int, int]]) -> str:
-    """The name of the smallest distance between ordered times, each of which comes with its line."""
-    if len(times) < 2:
-        raise InputError(f"{path}: has {len(times)} candles; at least 2 are needed to determine their interval")
-    distances = [(later - earlier, line, other) for (earlier, other), (later, line) in pairwise(times)]
-    length_ms = min(distances)[0]
-    for distance_ms, line, other in distances:
-        if distance_ms == length_ms and length_ms not in _NAMES:
+    def _ticks(self, text: str) -> int:
+        """0 for a price that is missing."""
+        if text.lower() in _MISSING:
+            return 0
+        instrument = self._instrument
+        symbol = instrument.symbol
+        price = self._table.number(text)
+        if price <= 0:
+            raise ValueError("is not above 0")
+        ticks = self._prices.units(price)
+        if not ticks:
+            raise ValueError(f"is below half the tick {instrument.tick} of {symbol}; give it a smaller tick")
+        rounded = ticks * Decimal(instrument.tick)
+        if (low := instrument.rules.get("low_price")) and rounded < Decimal(low):
+            raise ValueError(f"is below the low_price {low} of {symbol}")
+        if (high := instrument.rules.get("high_price")) and rounded > Decimal(high):
+            raise ValueError(f"is above the high_price {high} of {symbol}")
+        if ticks > MAX_INT64:
+            raise ValueError(f"is above the highest price of {symbol}")
+        return ticks
+
+    def _lots(self, text: str) -> int:
+        if text.lower() in _MISSING:
+            return 0
+        volume = self._table.number(text)
+        if volume < 0:
+            raise ValueError("is below 0")
+        return self._volumes.units(volume)
+
+    # --- times; each candle comes with its line ----------------------------------------------
+
+    def _length_ms(self, ordered: list[tuple[FileCandle, int]]) -> int:
+        """The smallest distance between two candles if it divides all others, and else the most frequent one."""
+        table = self._table
+        if len(ordered) < 2:
+            raise InputError(
+                f"{table.path}: has {len(ordered)} candles; at least 2 are needed to determine their interval"
+            )
+        distances = [later.time_ms - earlier.time_ms for (earlier, _), (later, _) in pairwise(ordered)]
+        counts = Counter(distances)
+        smallest = min(counts)
+        if smallest in _NAMES and not any(distance % smallest for distance in counts):
+            return smallest
+        usual = max(sorted(counts), key=counts.__getitem__)
+        if usual not in _NAMES:
+            at = distances.index(usual)
+            cause = f"the time is {usual / 1000:.15g} s after {table.place(ordered[at][1])}"
             rule = f"which is not one of the intervals {', '.join(_NAMES.values())}"
-        elif length_ms in _NAMES and distance_ms % length_ms:
-            rule = f"which is not a multiple of the interval {_NAMES[length_ms]}"
-        else:
-            continue
-        raise InputError(f"{path}: line {line}: the time is {distance_ms / 1000:.15g} s after line {other}, {rule}")
-    return _NAMES[length_ms]
+            raise table.error(f"{cause}, {rule}", ordered[at + 1][1])
+        return usual
+
+    def _whole_intervals_apart(self, ordered: list[tuple[FileCandle, int]], length_ms: int) -> list[FileCandle]:
+        """Move candles that are out of step with most others, as after an outage or a change to summer time."""
+        [(phase_ms, _)] = Counter(candle.time_ms % length_ms for candle, _ in ordered).most_common(1)
+        candles: list[FileCandle] = []
+        moved, merged = [], []
+        for written, line in ordered:
+            candle = written
+            if late_ms := (written.time_ms - phase_ms) % length_ms:
+                shift_ms = -late_ms if 2 * late_ms <= length_ms else length_ms - late_ms
+                candle = written._replace(time_ms=written.time_ms + shift_ms)
+                moved.append(line)
+            if candles and candles[-1].time_ms == candle.time_ms:
+                candle = _merged(candles.pop(), candle)
+                merged.append(line)
+            candles.append(candle)
+        self._note_rows(moved, "moved", f"to the nearest start of a {_NAMES[length_ms]} candle")
+        self._note_rows(merged, "merged", "into the candle before")
+        return candles
+
+
+def _merged(earlier: FileCandle, later: FileCandle) -> FileCandle:
+    return earlier._replace(
+        high=max(earlier.high, later.high),
+        low=min(earlier.low, later.low),
+        close=later.close,
+        volume=earlier.volume + later.volume,
+    )

@@ -84,7 +84,7 @@ class DeclaredVenue:
                 bookmark = self.directory / f"{name}.played"
                 yield RecordedOrders(each.symbol, recording, each.flow.speed, bookmark, self._on_event)
             elif isinstance(each.flow, CandleFlow):
-                candles = read_candles(each.flow.path, each, lambda text: self._on_event(VenueEvent("starting", text)))
+                candles = read_candles(each.flow.path, each, self._on_event)
                 bookmark = self.directory / f"{name}.candle"
                 yield FollowedCandles(each.symbol, each.flow, candles, bookmark, self._on_event)
 
