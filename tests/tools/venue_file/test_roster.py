@@ -27,6 +27,11 @@ def read(tmp_path, content):
         "name\nZoë Müller\n李 明",
         "\ufeffClass list by name\r\n\r\nNr;Student Name;Mail\r\n1; Zoe\u0308\u00a0 Müller ;z@x\r\n;;\r\n2;李 明;\r\n",
         "Last name\tFirst name\nMüller\tZoë\n明\t李\n".encode("utf-16"),
+        "Name,Surname\nZoë,Müller\n李,明\n",
+        "Name,Surname\nZoë Müller,Müller\n李 明,明\n",
+        "Name;Vorname\nMüller;Zoë\n明;李\n",
+        "Nachname;Vorname\nMüller;Zoë\n明;李\n",
+        'Student,ID,Quiz\n    Points Possible,,10\nZoë Müller,1,9\n李 明,2,8\n"Student, Test",3,\n',
         '"Surname","First Name","Price"\n"Müller","Zoë",1\n"明","李",2\n',
     ],
 )
@@ -53,6 +58,17 @@ def test_a_roster_is_read_as_it_was_saved(tmp_path, content):
 def test_a_mistake_in_a_roster_is_named(tmp_path, content, cause):
     with pytest.raises(InputError, match=cause):
         read(tmp_path, content)
+
+
+@pytest.mark.parametrize(
+    "column", ["Surname", "Vorname", "First Name", "Middle name", "Prénom", "Apellidos", "Last", "Account no."]
+)
+@pytest.mark.parametrize("known", ["Name", "Student", "Full name"])
+def test_a_column_that_looks_needed_is_read_or_named(tmp_path, known, column):
+    (path := tmp_path / "roster.csv").write_text(f"{known},{column},Mail\nAnn,Lee,a@x\n", "utf-8")
+    roster = read_roster(path, range(1, 4))
+    (name,) = roster.people
+    assert ("Lee" in name) != (column in "".join(roster.notes))
 
 
 def handed_out(directory, roster):
@@ -83,3 +99,16 @@ def test_an_account_that_somebody_has_used_goes_only_to_the_name_that_asks_for_i
             venue.client(name).new_order("X", BUY, "1", "1", cl_ord_id=1)
     found = handed_out(tmp_path, "name,account\nAnn,\nBob,2\n")
     assert (found["Ann"][0], found["Bob"][0]) == (3, 2)
+
+
+def test_an_account_with_only_the_column_name_stays_with_its_person(tmp_path):
+    first = handed_out(tmp_path, "name\nAnn\nBob\n")
+    second = handed_out(tmp_path, "name,surname\nBob,Ray\nAnn,Lee\n")
+    assert second["Ann Lee"] == first["Ann"]
+    assert second["Bob Ray"] == first["Bob"]
+
+
+def test_the_start_tells_what_it_has_left_out_of_a_roster(tmp_path, caplog):
+    caplog.set_level("INFO", "matchengine")
+    handed_out(tmp_path, "Student,Nickname\nPoints Possible,\nAnn,A\n")
+    assert caplog.text.count("Nickname") == caplog.text.count("Points Possible") == 1

@@ -155,6 +155,10 @@ class Roster(msgspec.Struct, frozen=True):
     accounts: range
     #: For each name, its account if the file gives one.
     people: dict[str, int | None]
+    #: For a name from the column ``name`` and another, the first alone.  Release 0.4.0 has named accounts so.
+    short_names: dict[str, str]
+    #: What was skipped or ignored.
+    notes: list[str]
 
 
 class VenueFile(msgspec.Struct, frozen=True):

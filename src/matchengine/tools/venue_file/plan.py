@@ -321,6 +321,7 @@ def _spelt(name: str, value: Any) -> str:
 
 
 async def _compare_names(roster: Roster, keys: Path, reader: ExchangeReader, found: VenuePlan) -> None:
+    found.notes += roster.notes
     names = read_names(keys)
     try:
         assigned = await assign_accounts(roster, names, reader)
@@ -331,13 +332,13 @@ async def _compare_names(roster: Roster, keys: Path, reader: ExchangeReader, fou
         if (name := assigned.get(account)) is None and account in names:
             found.notes.append(f"{names[account]} is not in {roster.path}, and keeps account {account} and its keys")
         elif name is not None and name != names.get(account):
-            found.changes.append(
-                VenueChange(name, f"gets account {account}", partial(_store_name, keys, account, name))
-            )
+            # Another run may give an account without a name away before the plan is carried out.
+            store = partial(_store_name, keys, account, name, may_replace=account in names)
+            found.changes.append(VenueChange(name, f"gets account {account}", store))
 
 
-async def _store_name(keys: Path, account: int, name: str, _client: ExchangeClient) -> None:
-    put_name(keys, account, name, may_replace=False)  # another run may have given the account away since the plan
+async def _store_name(keys: Path, account: int, name: str, _client: ExchangeClient, *, may_replace: bool) -> None:
+    put_name(keys, account, name, may_replace=may_replace)
 
 
 # --- keys ----------------------------------------------------------------------------------

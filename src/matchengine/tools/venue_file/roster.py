@@ -1,11 +1,14 @@
 """A roster: the real names for the accounts of a table, from a CSV file.
 
 Rules of this file.  The place of a row never decides whose account it is.  A name keeps the account that it got first,
-also after it has left the roster, and a new name gets only an account that has had no name and no order.
+also after it has left the roster, and a new name gets only an account that has had no name and no order.  A column
+that looks like a part of a name or like the account is read, or the user is told its name.
 """
 
 from __future__ import annotations
 
+import re
+from collections import Counter
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -20,18 +23,28 @@ from matchengine.util.user_files import read_bytes
 from matchengine.venue.client.reader import ExchangeReader
 
 _MAX_BYTES: Final = 1_000_000
+_FIRST_NAMES: Final = ("first name", "given name")
+_LAST_NAMES: Final = ("last name", "surname", "family name")
+#: Pairs in which ``name`` may be the first name, the last name or the whole name.
+_BESIDE_NAME: Final = (
+    *(("name", last) for last in (*_LAST_NAMES, "nachname")),
+    *((first, "name") for first in ("forename", "vorname")),
+)
 #: The columns that make a name, in the order in which they are looked for.
 _HEADERS: Final = (
-    *(
-        (first, last)
-        for first in ("first name", "given name")
-        for last in ("last name", "surname", "family name", "name")
-    ),
+    *((first, last) for first in _FIRST_NAMES for last in (*_LAST_NAMES, "name")),
     ("full name",),
     ("student name",),
+    *_BESIDE_NAME,
     ("name",),
     ("student",),
+    ("forename", "surname"),
+    ("vorname", "nachname"),
 )
+#: This and the next two are spelled as by ``column_key``.
+_LOOKS_NEEDED: Final = re.compile(r"name|nom$|nombre|apellido|account|^(first|middle|last|given|family|student)$")
+#: Rows of a gradebook from Canvas.
+_NO_PEOPLE: Final = ("pointspossible", "studenttest")
 _NO_NAMES: Final = ("", "total")
 #: Not the space, which names contain.
 _SEPARATORS: Final = ",;\t|"
@@ -43,8 +56,19 @@ def read_roster(path: Path, accounts: range) -> Roster:
     parsers = dict.fromkeys(columns, _parse_part) | {"account": optional(table.integer(accounts[0], accounts[-1]))}
     people: dict[str, int | None] = {}
     lines: dict[str | int, int] = {}
+    short_names: dict[str, str] = {}
+    notes = []
+    if ignored := table.other_columns(parsers, _LOOKS_NEEDED):
+        notes.append(f"{path}: read the names from {' and '.join(columns)}, and ignored {', '.join(ignored)}")
     for *parts, account in table.rows(parsers, judge=lambda *_: None):
         name = " ".join(filter(None, parts))
+        if columns in _BESIDE_NAME:
+            short_name = parts[columns.index("name")]
+            name = short_name if _has_all_words(short_name, name) else name
+            short_names[name] = short_name
+        if column_key(name) in _NO_PEOPLE:
+            notes.append(f"{path}: skipped line {table.line}, because {name} is not a person")
+            continue
         if column_key(name) in _NO_NAMES:
             raise table.error("this row has no name; add one, or delete the row")
         if (line := lines.setdefault(name.casefold(), table.line)) != table.line:
@@ -56,7 +80,13 @@ def read_roster(path: Path, accounts: range) -> Roster:
         raise InputError(f"{path}: there is no name below the header")
     if len(people) > len(accounts):
         raise InputError(f"{path}: has {len(people)} names for {len(accounts)} accounts; raise count, and the ranking")
-    return Roster(path, accounts, people)
+    return Roster(path, accounts, people, short_names, notes)
+
+
+def _has_all_words(short_name: str, name: str) -> bool:
+    """Whether the column ``name`` has the whole name already, so that the other column only repeats a part of it."""
+    words = set(re.findall(r"\w+", short_name))
+    return len(words) > 1 and words.issuperset(re.findall(r"\w+", name))
 
 
 def _table_of(path: Path) -> tuple[TableReader, tuple[str, ...]]:
@@ -77,7 +107,7 @@ def _parse_part(text: str) -> str:
 
 async def assign_accounts(roster: Roster, names: Mapping[int, str], reader: ExchangeReader) -> dict[int, str]:
     """The people of a roster by account, given the ``names`` that accounts have; RefusedError if one cannot get any."""
-    holders = {name.casefold(): account for account, name in names.items()}
+    holders = _holders(roster, names)
     assigned: dict[int, str] = {}
     waiting = []
     for name, wanted in roster.people.items():
@@ -102,6 +132,17 @@ async def assign_accounts(roster: Roster, names: Mapping[int, str], reader: Exch
             "account that this person has used in a column account. A name must be spelled as on the page"
         )
     return assigned
+
+
+def _holders(roster: Roster, names: Mapping[int, str]) -> dict[str, int]:
+    """The accounts by name, without letter case.  One that has only a person's short name is that person's."""
+    holders = {name.casefold(): account for account, name in names.items()}
+    uses = Counter(name.casefold() for name in (*roster.people, *roster.short_names.values()))
+    for name, short_name in roster.short_names.items():
+        held = holders.get(short_name.casefold())
+        if held is not None and held in roster.accounts and uses[short_name.casefold()] == 1:
+            holders.setdefault(name.casefold(), held)
+    return holders
 
 
 async def _is_unused(reader: ExchangeReader, account: int) -> bool:
