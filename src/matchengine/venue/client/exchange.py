@@ -57,6 +57,7 @@ from matchengine.venue.client.order_wire import Batch as Batch  # noqa: PLC0414
 from matchengine.venue.client.order_wire import GatewayBatch, OrderWire, RequestBatch, TimedBatch, timed
 from matchengine.venue.client.order_wire import KeyedBatch as KeyedBatch  # noqa: PLC0414
 from matchengine.venue.client.reader import ExchangeReader as ExchangeReader  # noqa: PLC0414 - programs import it here
+from matchengine.venue.client.sides import NamedSide
 from matchengine.venue.order_attributes import ATTRIBUTES
 
 logger = logging.getLogger(__name__)
@@ -71,8 +72,8 @@ MAX_FUNDINGS: Final = 1000
 #: Each of a trade's two orders can end once while a bust is in flight.
 _BUST_ATTEMPTS: Final = 3
 
-BUY: Final = pb.SIDE_BUY
-SELL: Final = pb.SIDE_SELL
+BUY: Final = cast("pb.Side", NamedSide.BUY)
+SELL: Final = cast("pb.Side", NamedSide.SELL)
 
 #: Good till cancel, immediate or cancel, fill or kill, until the trading day ends.
 GTC: Final = pb.TIME_IN_FORCE_GTC
