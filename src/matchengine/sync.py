@@ -28,6 +28,7 @@ from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.replication.contracts.machine import Machine
 from matchengine.util.grpc_poller import ignore_poller_errors
+from matchengine.util.real_time import keep_real_time
 from matchengine.v1 import exchange_pb2
 from matchengine.venue.client import exchange, feeds
 from matchengine.venue.client.feed_batches import ReportBatch
@@ -67,6 +68,7 @@ class _Blocking(Generic[X]):
         self._process = os.getpid()
         self._loop = loop = asyncio.new_event_loop()
         ignore_poller_errors(loop)
+        keep_real_time(loop)
         self._thread = threading.Thread(target=loop.run_forever, name="matchengine-sync", daemon=True)
         self._thread.start()
         try:

@@ -256,7 +256,7 @@ async def test_orders_and_instruments_of_a_stranger_cost_no_entry(exchange_node,
 async def test_the_list_shows_what_closes_a_session_and_nothing_that_writes_in_it(bounded, serving, monkeypatch):
     clock = SimpleNamespace(monotonic_ns=lambda: clock.now)
     clock.now = 10**12
-    monkeypatch.setattr("matchengine.replication.server.sessions.time", clock)
+    monkeypatch.setattr("matchengine.replication.server.sessions.real_time", clock)
     node = bounded()
     async with serving(node, machine_services) as channel:
         session = await opened(channel, "desk")

@@ -97,7 +97,7 @@ class Laptop:
 @asynccontextmanager
 async def running_on(laptop, monkeypatch, speed):
     """A clock that runs from 0."""
-    monkeypatch.setattr("matchengine.tools.up.clock.time", laptop)
+    monkeypatch.setattr("matchengine.tools.up.clock.real_time", laptop)
     clock = VenueClock(0, speed)
     running = asyncio.create_task(clock.run())
     await asyncio.sleep(0)
@@ -324,8 +324,8 @@ def test_an_advance_begins_a_new_interval_of_the_limit_of_orders():
 
 def test_the_time_of_limits_passes_while_the_clock_stands_and_is_the_markets_while_it_runs(monkeypatch):
     standing, running = (MovableClock(lambda: 100 * SECOND, speed) for speed in (0, 1))
-    later_ms = machine_ms() + 10_000
-    monkeypatch.setattr("matchengine.gateways.web.clocks._machine_ms", lambda: later_ms)
+    later_s = time.monotonic() + 10
+    monkeypatch.setattr("matchengine.util.real_time.monotonic", lambda: later_s)
     assert (standing.limits_s() >= 110, running.limits_s()) == (True, 100)
 
 

@@ -74,7 +74,7 @@ async def all_orders(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     symbol = await gateway.ever_listed(parameters.text("symbol"))
     first = first_id(parameters, "orderId")
     query = partial(reader.past_orders, symbol=symbol, first_order_id=first, packed=True)
-    orders = await read_rows(query, page_rows, parameters, first)
+    orders = await read_rows(query, page_rows, parameters, first, gateway.clock)
     # Only the last one can be a stop whose list ends behind these rows.
     lists = await read_lists(reader, [order for order in orders if order.partner] + orders[-1:], orders)
     return [answers.queried(order, lists.get(order.order_id)) for order in orders]
@@ -103,7 +103,7 @@ async def own_trades(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     first = first_id(parameters, "fromId")
     reader, order_id = gateway.reader_of(call), parameters.number("orderId", 0, low=1)
     query = partial(reader.past_reports, symbol=symbol, order_id=order_id, first_trade_id=first, executions=True)
-    fills = await read_rows(partial(query, packed=True), page_rows, parameters, first)
+    fills = await read_rows(partial(query, packed=True), page_rows, parameters, first, gateway.clock)
     async with in_time():
         lists = await read_lists(reader, fills)
     return [answers.own_trade(fill, lists.get(fill.order_id), gateway.settings.quote) for fill in fills]

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from matchengine.gateways.web.numbers import milliseconds
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import MAX_AHEAD_MS, MAX_WINDOW_MS
+from matchengine.util import real_time
 from matchengine.v1 import exchange_pb2 as pb
 
 #: Of the offsets, and of the keys of requests, that a gateway remembers.
@@ -41,6 +42,10 @@ class GatewayClock:
     def limits_s(self) -> float:
         """The time in whose intervals request weight and orders are counted."""
         return time.time()
+
+    def end_in_market_ms(self, end_ms: int) -> int:
+        """The market's time that a client means by an ``endTime``."""
+        return end_ms
 
     def signer_ms(self, _parameters: Parameters) -> int:
         """The time by the clock with which a request was signed."""
@@ -79,6 +84,8 @@ class MovableClock(GatewayClock):
     def __init__(self, read_ns: Callable[[], int], speed: float = 0) -> None:
         self._read_ns, self._speed = read_ns, speed
         self._started_ms = _machine_ms()
+        self._started_s = real_time.monotonic()
+        self._first_ms = self.now_ms()
         #: In ascending order.
         self._offsets_ms = [0]
         #: The keys that the nodes have got, by the names that their requests have.
@@ -105,7 +112,14 @@ class MovableClock(GatewayClock):
 
     def limits_s(self) -> float:
         """See :class:`GatewayClock`.  It follows the market's time, but is never slower than real time: bots wait."""
-        return (self.now_ms() + (_machine_ms() - self._started_ms) * max(0, 1 - self._speed)) / 1000
+        return self.now_ms() / 1000 + (real_time.monotonic() - self._started_s) * max(0, 1 - self._speed)
+
+    def end_in_market_ms(self, end_ms: int) -> int:
+        """See :class:`GatewayClock`.  The machine's now means the market's now, if the market began later."""
+        is_machines_now = abs(end_ms - _machine_ms()) <= MAX_WINDOW_MS
+        # Otherwise it may be a time that the client has seen in the market.
+        is_before_the_market = end_ms + MAX_WINDOW_MS < self._first_ms
+        return self.now_ms() if is_machines_now and is_before_the_market else end_ms
 
     def signer_ms(self, parameters: Parameters) -> int:
         """See :class:`GatewayClock`.  It is the earliest clock of which the ``timestamp`` is not too far ahead."""

@@ -173,7 +173,7 @@ async def trades(gateway: WebGateway, call: Call, *, are_aggregates: bool = Fals
     found: Sequence[pb.Trade]
     if first or parameters.has("startTime") or parameters.has("endTime"):
         query = partial(gateway.reader.past_trades, symbol, first_trade_id=first)
-        found = await read_rows(query, lambda page: page.trades, parameters, first)
+        found = await read_rows(query, lambda page: page.trades, parameters, first, gateway.clock)
     else:
         async with in_time():
             limit = parameters.limit(DEFAULT_ROWS, MAX_ROWS)
@@ -189,7 +189,7 @@ async def candles(gateway: WebGateway, call: Call) -> list[list[Any]]:
         raise ApiError(-1120, "Invalid interval.")
     if (zone := parameters.optional("timeZone")) and not _UTC.fullmatch(zone):
         raise unsupported(wrong("timeZone", zone, "is not 0: candles are those of UTC"))
-    limit, (start_ns, end_ns) = parameters.limit(DEFAULT_ROWS, MAX_ROWS), period(parameters)
+    limit, (start_ns, end_ns) = parameters.limit(DEFAULT_ROWS, MAX_ROWS), period(parameters, gateway.clock)
     symbol = await gateway.ever_listed(parameters.text("symbol"))
     now_ms = gateway.clock.now_ms()
     until = now_ms if end_ns is None else min(milliseconds(end_ns) - 1, now_ms)

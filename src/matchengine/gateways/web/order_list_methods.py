@@ -158,7 +158,7 @@ async def open_lists(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
 async def all_lists(gateway: WebGateway, call: Call) -> list[dict[str, Any]]:
     """The lists of the account from an id or a time on, or the latest.  It searches all orders of that range."""
     reader, parameters = gateway.reader_of(call), call.parameters
-    first, (since, until) = first_id(parameters, "fromId"), period(parameters)
+    first, (since, until) = first_id(parameters, "fromId"), period(parameters, gateway.clock)
     seconds: deque[AnyReport] = deque(maxlen=parameters.limit(DEFAULT_ROWS, MAX_ROWS))
     has_beginning = bool(first) or since is not None
     # The second leg tells that there is a list.

@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from typing import Any, Final, TypeVar
 
 from matchengine.gateways.web.api_errors import TIMEOUT, ApiError
+from matchengine.gateways.web.clocks import GatewayClock
 from matchengine.gateways.web.numbers import NS_IN_MS, milliseconds
 from matchengine.gateways.web.order_session import TIMEOUT_S
 from matchengine.gateways.web.parameters import Parameters
@@ -23,13 +24,14 @@ def first_id(parameters: Parameters, name: str) -> int:
     return max(parameters.number(name), 1) if parameters.has(name) else 0
 
 
-def period(parameters: Parameters) -> tuple[int | None, int | None]:
+def period(parameters: Parameters, clock: GatewayClock) -> tuple[int | None, int | None]:
     """The nanoseconds from which on and before which rows are wanted, or None for a bound that is missing."""
     since = parameters.time_ns("startTime") if parameters.has("startTime") else None
     if not parameters.has("endTime"):
         return since, None
+    end_ms = clock.end_in_market_ms(milliseconds(parameters.time_ns("endTime")))
     # Rows have milliseconds, so the end includes all of its own.
-    return since, max((milliseconds(parameters.time_ns("endTime")) + 1) * NS_IN_MS, since or 0)
+    return since, max((end_ms + 1) * NS_IN_MS, since or 0)
 
 
 @asynccontextmanager
@@ -43,10 +45,14 @@ async def in_time() -> AsyncIterator[None]:
 
 
 async def read_rows(
-    query: Callable[..., Awaitable[Any]], rows_of: Callable[[Any], Sequence[T]], parameters: Parameters, first: int
+    query: Callable[..., Awaitable[Any]],
+    rows_of: Callable[[Any], Sequence[T]],
+    parameters: Parameters,
+    first: int,
+    clock: GatewayClock,
 ) -> list[T]:
     """The rows of a query from its ``first`` id or from ``startTime`` on, or else the newest; the oldest first."""
-    limit, (since, until) = parameters.limit(DEFAULT_ROWS, MAX_ROWS), period(parameters)
+    limit, (since, until) = parameters.limit(DEFAULT_ROWS, MAX_ROWS), period(parameters, clock)
     if since is not None and since == until:
         return []
     rows: list[T] = []

@@ -8,7 +8,6 @@ node counts as one that is down, as long as any address answers for the client's
 from __future__ import annotations
 
 import asyncio
-import time
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final
@@ -17,6 +16,7 @@ from matchengine.errors import WrongClusterError
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.server_role import is_leader
+from matchengine.util import real_time
 from matchengine.v1.cluster_pb2 import StatusResponse
 
 #: How long a new client waits for the other nodes after the first one, so that a machine that is off costs little.
@@ -34,7 +34,7 @@ def cluster_of(status: StatusResponse) -> str | None:
 async def learn_cluster(addresses: Sequence[str], channels: Channels, timeout_s: float = ATTEMPT_S) -> None:
     """Keep to the cluster at ``addresses``, unless the client has one; WrongClusterError if they are of several."""
     cluster = channels.cluster
-    cluster.ask_again_s = time.monotonic() + ASK_AGAIN_S
+    cluster.ask_again_s = real_time.monotonic() + ASK_AGAIN_S
     found = {} if cluster.id else await _statuses_at(addresses, channels, timeout_s)
     # Another client with the same ClusterIdentity may have learned it meanwhile.
     own = cluster.id or next((status.cluster_id for status in found.values() if status.cluster_id), "")
@@ -61,8 +61,8 @@ async def adopt_identity(addresses: Sequence[str], channels: Channels) -> None:
 async def notice_upgrade(address: str, addresses: Sequence[str], channels: Channels) -> None:
     """After an answer from ``address``: learn an identity that the cluster has got since the client met it."""
     cluster = channels.cluster
-    if not cluster.id and time.monotonic() >= cluster.ask_again_s:
-        cluster.ask_again_s = time.monotonic() + ASK_AGAIN_S
+    if not cluster.id and real_time.monotonic() >= cluster.ask_again_s:
+        cluster.ask_again_s = real_time.monotonic() + ASK_AGAIN_S
         # The others are asked only then, because one that is off would delay the reader each time.
         if (status := await channels.try_status(address)) is not None and status.cluster_id:
             await learn_cluster([*addresses, address], channels)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
-import time
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from typing import Any, Final, TypeVar
 
@@ -18,6 +17,7 @@ from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_search import pause_s
 from matchengine.replication.client.server_role import is_leader
 from matchengine.replication.contracts.failures import LEADER_KEY, FailureReason, read_leader, read_reason
+from matchengine.util import real_time
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.machine_pb2_grpc import SessionsStub
@@ -90,7 +90,7 @@ class Calls:
         self._asking[address] = done
 
     async def _ask_status(self, address: str) -> None:
-        began_s = time.monotonic()
+        began_s = real_time.monotonic()
         status, found = await self.channels.try_status(address, max(self.timeout_s, ATTEMPT_S)), None
         try:
             if status is not None and await self._is_usable(address, status):
@@ -101,7 +101,7 @@ class Calls:
                     self.nodes.ask_for_members(address)
                 elif found.leader_address in self._asking:
                     # The leader is being asked already.  The slower the machines are, the less often this node is.
-                    await asyncio.sleep(_BACKOFF * (time.monotonic() - began_s))
+                    await asyncio.sleep(_BACKOFF * (real_time.monotonic() - began_s))
         except WrongClusterError as error:
             self._on_wrong_cluster(error)
         if done := self._asking.pop(address, None):

@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import math
 import os
-import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Container, Coroutine, Sequence
 from hashlib import blake2b
@@ -22,6 +21,7 @@ from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.cluster_check import adopt_identity, learn_cluster
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.shared_reads import stub_on
+from matchengine.util import real_time
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.wire.raft_admin_pb2 import GetConfigurationRequest, GetConfigurationResponse
 from matchengine.wire.raft_admin_pb2_grpc import RaftAdminStub
@@ -122,7 +122,7 @@ class KnownNodes:
             self.indexes[cluster] = index
         if address not in self._nonvoters:
             self._failed.discard(address)
-        if time.monotonic() >= self._due_s:
+        if real_time.monotonic() >= self._due_s:
             self._due_s = math.inf
             self._begin(self._take_survey, address)
 
@@ -173,7 +173,7 @@ class KnownNodes:
             await self.learn_members(leader, timeout_s)
         if self.channels.cluster.id:
             self._add(leader)
-        self._due_s = time.monotonic() + SURVEY_S
+        self._due_s = real_time.monotonic() + SURVEY_S
 
     async def learn_members(
         self, address: str, timeout_s: float = ATTEMPT_S
@@ -225,7 +225,7 @@ class KnownNodes:
             nonvoters = [*self._nonvoters]
         await asyncio.gather(self._probe_nonvoters(nonvoters), *map(self._probe, self._failed))
         self.surveys += 1
-        self._due_s = time.monotonic() + SURVEY_S
+        self._due_s = real_time.monotonic() + SURVEY_S
 
     async def _probe_nonvoters(self, nonvoters: Sequence[str]) -> None:
         if self._is_current is not None:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-import time
 from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar, cast
 from weakref import WeakKeyDictionary
@@ -19,6 +18,7 @@ import grpc
 from matchengine.replication.auth.method_roles import READS
 from matchengine.replication.client.read_queue import ReadQueue
 from matchengine.replication.contracts.reads import MAX_REQUEST_BYTES
+from matchengine.util import real_time
 from matchengine.v1.reads_pb2 import ReadResult, ReadsRequest
 from matchengine.v1.reads_pb2_grpc import ReadsStub
 
@@ -53,7 +53,7 @@ class SharingChannel:
         alone = self._channel.unary_unary(method, request_serializer, response_deserializer, **options)
 
         async def shared(request: Any, timeout_s: float) -> Any:
-            data, began_s = request_serializer(request), time.monotonic()
+            data, began_s = request_serializer(request), real_time.monotonic()
             if len(data) > MAX_REQUEST_BYTES or began_s < self._unshared_until_s:
                 return await alone(request, timeout=timeout_s)
             stream = self._open_stream()
@@ -64,8 +64,8 @@ class SharingChannel:
             if stream.is_refused:
                 # The node is of an older version, or else the call gets the reason.  The stream's status does not
                 # tell: gRPC replaces it with INTERNAL if a write comes too late.
-                self._unshared_until_s = time.monotonic() + UNSHARED_S
-                return await alone(request, timeout=began_s + timeout_s - time.monotonic())
+                self._unshared_until_s = real_time.monotonic() + UNSHARED_S
+                return await alone(request, timeout=began_s + timeout_s - real_time.monotonic())
             metadata = grpc.aio.Metadata(*result.metadata.items())
             raise grpc.aio.AioRpcError(code, grpc.aio.Metadata(), metadata, result.details)
 

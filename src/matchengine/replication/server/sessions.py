@@ -33,6 +33,7 @@ from matchengine.replication.sessions import (
     end_named_envelope,
     end_session_envelope,
 )
+from matchengine.util import real_time
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.machine_pb2_grpc import SessionsServicer, add_SessionsServicer_to_server
 
@@ -134,7 +135,7 @@ class SessionsService(SessionsServicer):
             ),
             key=lambda info: info.number,
         )
-        idle_ns = self._expiry.idle_times_ns(time.monotonic_ns())
+        idle_ns = self._expiry.idle_times_ns(real_time.monotonic_ns())
         page = found[: request.limit or MAX_LISTED]
         return pb.ListSessionsResponse(
             sessions=(_shown(info, idle_ns.get(info.id)) for info in page), more=len(found) > len(page)
@@ -225,7 +226,7 @@ async def end_idle_sessions(node: RaftNode, expiry: SessionExpiry) -> None:
         await asyncio.sleep(expiry.interval_ns / 1e9)
         if node.machine_is_readable:  # an entry that is executed in part may end more sessions
             log_endings(expiry)
-        if node.is_leader and (envelope := expiry.expire(time.monotonic_ns(), time.time_ns())):
+        if node.is_leader and (envelope := expiry.expire(real_time.monotonic_ns(), time.time_ns())):
             with contextlib.suppress(MatchEngineError):  # the sessions are still idle at the next poll
                 await node.propose_envelope(envelope)
 

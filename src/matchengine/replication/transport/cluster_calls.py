@@ -5,6 +5,7 @@ The name is in the metadata of gRPC, which HashiCorp's nodes and older versions 
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, cast
@@ -12,6 +13,7 @@ from typing import Any, Final, cast
 import grpc
 
 from matchengine.replication.contracts.failures import CLUSTER_KEY, FailureReason, failure_metadata, read_cluster
+from matchengine.util import real_time
 
 #: With it a caller finds out to which cluster a node belongs.
 _STATUS: Final = "/matchengine.v1.Cluster/Status"
@@ -39,6 +41,9 @@ class _NamingChannel:
     def _call(self, method: Callable[..., Any], *arguments: Any, metadata: Any = None, **options: Any) -> Any:
         if cluster_id := self._cluster_id():
             metadata = (*(metadata or ()), (CLUSTER_KEY, cluster_id))
+        if options.get("timeout") is not None:
+            # gRPC adds the timeout to time.time(), which a test may have patched, and compares that with the real time.
+            options["timeout"] += -time.time() + real_time.time_ns() / 1e9
         return method(*arguments, metadata=metadata, **options)
 
     def __getattr__(self, name: str) -> Any:

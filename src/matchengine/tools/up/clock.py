@@ -18,6 +18,7 @@ from matchengine.exchange.types import MAX_INT64
 from matchengine.replication.host.clock_watch import ClockWatch
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.storage.data_dir import is_used
+from matchengine.util import real_time
 from matchengine.util.durable_files import replace_file
 from matchengine.venue.server.node_exchange import engine_of, pass_time
 
@@ -54,12 +55,12 @@ class _Stopwatch:
 
     def __init__(self) -> None:
         #: The most by which the wall clock has been ahead of the monotonic clock.
-        self._offset_ns = time.time_ns() - time.monotonic_ns()
+        self._offset_ns = real_time.time_ns() - real_time.monotonic_ns()
 
     def read_ns(self) -> int:
         """A time of which only differences have a meaning."""
-        wall_ns = time.time_ns()  # first, so that a delay between the two readings does not look like a sleep
-        monotonic_ns = time.monotonic_ns()
+        wall_ns = real_time.time_ns()  # first, so that a delay between the two readings does not look like a sleep
+        monotonic_ns = real_time.monotonic_ns()
         self._offset_ns = max(self._offset_ns, wall_ns - monotonic_ns)
         return monotonic_ns + self._offset_ns
 
