@@ -6,9 +6,10 @@ nothing of the package until a test asks for a venue.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import sys
+from collections.abc import Generator, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -64,3 +65,17 @@ def _venue_class(fixture: str) -> type[Venue]:
     if missing:  # outside the handler, so that pytest prints no traceback
         pytest.fail(f"the fixture {fixture} cannot open: {missing}", pytrace=False)
     return Venue
+
+
+# The older kind of wrapper, because a project's pluggy may not know the newer one.
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+    """Add the bot's requests to the report of a failed test, for each of its fixtures that is a venue."""
+    report = (yield).get_result()
+    module = sys.modules.get("matchengine.testing.venue")
+    if report.failed and module:
+        fixtures = getattr(item, "funcargs", None) or {}
+        venues = {value: name for name, value in fixtures.items() if isinstance(value, module.Venue)}
+        for each, name in venues.items():
+            if text := each.report():
+                report.sections.append((f"Requests to {name}", text))

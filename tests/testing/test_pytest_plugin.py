@@ -1,30 +1,16 @@
 """The fixtures, as a project that has installed the package uses them."""
 
-import os
 import shutil
-import subprocess
-import sys
-import tomllib
 
 import pytest
 from tests.docs.page_blocks import ROOT, blocks_of, run_by
+from tests.testing.user_project import run_pytest
 
 from missing import require_packages
 
 pytestmark = pytest.mark.ci
 
 PAGE = "docs/test-venue.md"
-ENTRY_POINTS = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["entry-points"]
-
-
-def run_pytest(directory, **files):
-    """Its output, with this plugin and no other one."""
-    for name, text in files.items():
-        (directory / f"{name}.py").write_text(text)
-    command = [sys.executable, "-m", "pytest", "-q", "-W", "error", "-p", ENTRY_POINTS["pytest11"]["matchengine"]]
-    environment = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-    done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, timeout=600, check=False)
-    return done.stdout.decode()
 
 
 def test_the_manual_shows_the_example_whole_and_all_its_tests_pass(tmp_path):

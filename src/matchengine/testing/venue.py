@@ -1,6 +1,7 @@
 """A venue in the test's own process.
 
 Rules of this file.  The venue has a thread and an event loop of its own, so a test may block its thread or its loop.
+That loop keeps real time, so a test may also freeze its clock.
 """
 
 from __future__ import annotations
@@ -25,12 +26,15 @@ from matchengine import sync
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.testing.records import Balance, Fill, OpenOrder
+from matchengine.testing.waiting import Wait
 from matchengine.tools.up.controls import ResumedPhase
 from matchengine.tools.up.embedded import EmbeddedVenue, embed_venue
 from matchengine.tools.up.events import VenueEvent
+from matchengine.tools.up.request_log import SentRequest, describe
 from matchengine.tools.venue_file.model import MAX_CLOCK_SPEED, clock_time_ns
 from matchengine.tools.venue_file.reading import read_venue
 from matchengine.util.grpc_poller import ignore_poller_errors
+from matchengine.util.real_time import keep_real_time
 from matchengine.util.scratch import scratch_directory
 from matchengine.util.user_files import expand_home
 from matchengine.v1 import exchange_pb2 as pb
@@ -274,6 +278,35 @@ class Venue:
         """Run it in the venue's thread."""
         return asyncio.run_coroutine_threadsafe(work, self._loop).result()
 
+    # --- what the bot has done -------------------------------------------------------------
+
+    def wait_until(self, condition: Callable[[], object], *, timeout_s: float = 10) -> Any:
+        """Call ``condition`` until it returns a true value, and return that value.  In a coroutine, await the call.
+
+        Raises TimeoutError after ``timeout_s`` of real time, with the last value, the streams and the bot's requests.
+        """
+        return Wait(condition, timeout_s, self._seen).run()
+
+    def _seen(self) -> str:
+        streams = ", ".join(sorted(self.streams())) or "none"
+        return f"subscribed streams: {streams}\nrequests:\n{self.report() or 'none'}"
+
+    def streams(self) -> set[str]:
+        """Return the streams that have a subscriber, such as ``btcusdt@trade`` and ``alice@userData``.
+
+        The names lack a pace such as ``@100ms``.  A subscriber gets the events of every later control.
+        """
+        return self._call(self._venue.streams())
+
+    def requests(self) -> list[SentRequest]:
+        """Return the last 10,000 requests by REST and the WebSocket API, oldest first, without keys and signatures."""
+        has_opened = self._opened.done() and not self._opened.cancelled() and not self._opened.exception()
+        return self._opened.result().requests() if has_opened else []
+
+    def report(self) -> str:
+        """Return the bot's last requests and their outcomes as text, which pytest shows for a failed test."""
+        return describe(self.requests())
+
     # --- what a test asserts ---------------------------------------------------------------
 
     def fills(self, account: str | int) -> list[Fill]:
@@ -293,11 +326,9 @@ class Venue:
 
     def balances(self, account: str | int) -> dict[str, Balance]:
         """Return the account's balance in each of the venue's assets, by symbol."""
-        balances = {
-            asset.symbol: Balance(Decimal(0), Decimal(0)) for asset in self._read(account, ExchangeReader.assets)
-        }
+        balances = {asset.symbol: Balance.from_texts() for asset in self._read(account, ExchangeReader.assets)}
         for each in self._read(account, ExchangeReader.balances).balances:
-            balances[each.asset] = Balance(Decimal(each.free), Decimal(each.locked))
+            balances[each.asset] = Balance.from_texts(each.free, each.locked)
         return balances
 
     def _read(self, account: str | int, read: Callable[[ExchangeReader], Awaitable[T]]) -> T:
@@ -343,7 +374,8 @@ class Venue:
         self.open()
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(self, _kind: object = None, error: BaseException | None = None, _trace: object = None) -> None:
+        self._add_report(error)
         self.close()
 
     async def __aenter__(self) -> Self:
@@ -355,9 +387,15 @@ class Venue:
             raise
         return self
 
-    async def __aexit__(self, *_: object) -> None:
+    async def __aexit__(self, _kind: object = None, error: BaseException | None = None, _trace: object = None) -> None:
+        self._add_report(error)
         # The loop goes on meanwhile, so that its clients can answer a Logout or the end of a WebSocket.
         await asyncio.to_thread(self.close)
+
+    def _add_report(self, error: BaseException | None) -> None:
+        """For a test that opens its venue itself, where the plugin finds no fixture."""
+        if isinstance(error, AssertionError) and (text := self.report()):
+            error.add_note(f"Requests to the venue:\n{text}")
 
     @property
     def _venue(self) -> EmbeddedVenue:
@@ -390,6 +428,7 @@ class Venue:
         assert task is not None
         self._loop = task.get_loop()
         ignore_poller_errors(self._loop)
+        keep_real_time(self._loop)
         asyncio.wrap_future(self._lease).add_done_callback(lambda _: task.cancel())
         async with embed_venue(self._file, directory, _log) as venue:
             self._opened.set_result(venue)

@@ -275,6 +275,10 @@ class SharedFeeds(Generic[K, F]):
     def __iter__(self) -> Iterator[F]:
         return iter([*self._feeds.values()])
 
+    def streams(self) -> list[tuple[K, str]]:
+        """The feed's key and the name of each stream that has subscribers."""
+        return [(key, stream) for key, feed in self._feeds.items() for stream in feed.streams]
+
     def find(self, key: K) -> F | None:
         """The feed for ``key`` if it is running; this does not count as a use."""
         return self._feeds.get(key)

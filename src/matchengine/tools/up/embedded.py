@@ -6,6 +6,7 @@ Rules of this file.  Nothing of the process changes: no signal, logger or settin
 from __future__ import annotations
 
 import asyncio
+import math
 import socket
 import ssl
 import time
@@ -28,7 +29,6 @@ from matchengine.gateways.web.server import certificate_in, listen, serving
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.settings import FAST
 from matchengine.replication.server.sessions import sessions_of
-from matchengine.tools.faults.interference import Interference
 from matchengine.tools.faults.proxy import proxying
 from matchengine.tools.up.clock import ExchangeTimer, StoredTime, VenueClock, stored_time_ns
 from matchengine.tools.up.control_routes import control_operations
@@ -37,7 +37,8 @@ from matchengine.tools.up.declared import DeclaredVenue
 from matchengine.tools.up.directory import VenueAddresses, locked, settle_addresses
 from matchengine.tools.up.events import OnEvent
 from matchengine.tools.up.past import exchange_node
-from matchengine.tools.venue_file.model import VenueFile
+from matchengine.tools.up.request_log import LoggingInterference, SentRequest
+from matchengine.tools.venue_file.model import CandleFlow, SimulatedFlow, VenueFile
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import ranked_accounts
 from matchengine.venue.server.instrument_status import InstrumentStatuses
@@ -77,9 +78,19 @@ async def open_test_venue(file: VenueFile, on_event: OnEvent) -> AsyncIterator[E
 
 def _clock_of(file: VenueFile) -> VenueClock:
     speed = 1 if file.up.clock_speed is None else file.up.clock_speed
-    # A standing clock is ahead for as long as a test may take, so that what a bot asks for since its own now is found.
-    start_ns = time.time_ns() if speed else ((time.time_ns() + _HOUR_NS) // _DAY_NS + 1) * _DAY_NS
+    start_ns = time.time_ns() if speed else _standing_start_ns(file)
     return VenueClock(file.up.clock_start or start_ns, speed)
+
+
+def _standing_start_ns(file: VenueFile) -> int:
+    """A midnight so late that the market and its past stay ahead of the machine for as long as a test may take.
+
+    So what a bot asks for since a time of its own clock is found, and is the same at every time of day.
+    """
+    flows = [each.flow for each in file.instruments]
+    past_s = max((flow.past_s for flow in flows if isinstance(flow, SimulatedFlow | CandleFlow)), default=0)
+    past_days = math.ceil(past_s * 10**9 / _DAY_NS)
+    return ((time.time_ns() + _HOUR_NS) // _DAY_NS + 1 + past_days) * _DAY_NS
 
 
 class EmbeddedVenue(DeclaredVenue):
@@ -97,9 +108,26 @@ class EmbeddedVenue(DeclaredVenue):
         self.clock = _clock_of(file)
         self.clock.stamp(self.node)
         self.fix_gateway: FixGateway | None = None
-        interference = self._interference = Interference(is_recording=False)
+        interference = self._interference = LoggingInterference()
         self.controls = Controls(self.address, self.clock, self._flows, interference, self.settle, self.advance_to)
         self._stored_time = StoredTime(self.directory, self.clock)
+
+    # --- what bots have done ---------------------------------------------------------------
+
+    def requests(self) -> list[SentRequest]:
+        """The last requests to Binance's API.  Any thread may call this, also after the venue has stopped."""
+        return [*self._interference.requests.copy()]
+
+    async def streams(self) -> set[str]:
+        """The streams that have subscribers; the user data stream of an account is ``NAME@userData``."""
+        gateway = self.gateway
+        names = {each.number: each.name for each in self.file.accounts}
+        of_markets = gateway.books.streams() + gateway.trades.streams()
+        return {
+            *(f"{symbol.lower()}@{stream}" for symbol, stream in of_markets),
+            *(f"!{stream}@arr" for _, stream in gateway.all_markets.streams()),
+            *(f"{names.get(account, account)}@userData" for (account, _), _ in gateway.accounts.streams()),
+        }
 
     # --- for the controls ------------------------------------------------------------------
 
