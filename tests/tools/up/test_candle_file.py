@@ -168,6 +168,11 @@ def test_a_file_that_is_read_whole_gets_no_warning(read, events):
     assert events == []
 
 
+def test_a_missing_volume_is_0_and_is_told(read, events):
+    assert read(HEADER + rows().replace("98.5,0", "98.5,NaN")) == CLEAN
+    assert "line 3" in events[0].text
+
+
 def test_one_warning_tells_what_was_rounded_and_skipped(read, events):
     text = rows().replace("99.95", "99.97").replace("102", "102.001").replace("7.5", "7.5004")
     assert read(HEADER + "2024-03-12 21:00" + ",null" * 5 + "\n" + text) == CLEAN

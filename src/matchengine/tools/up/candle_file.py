@@ -133,15 +133,20 @@ class _Reader:
             parsers[self._columns.volume] = self._lots
         parsers |= dict.fromkeys(clock_name, str)
         skipped = []
+        without_volume = []
         for time, first, high, low, last, *more in table.rows(parsers, judge=lambda *_: None):
             written = self._joined_time(f"{time} {more.pop()}") if clock_name else time
             prices = (first, high, low, last)
-            if any(prices):
-                self._check_prices(prices)
-                yield written, (*prices, more[0] if more else 0)
-            else:
+            if not any(prices):
                 skipped.append(table.line)
+                continue
+            self._check_prices(prices)
+            volume = more[0] if more else 0
+            if volume is None:
+                without_volume.append(table.line)
+            yield written, (*prices, volume or 0)
         self._note_rows(skipped, "skipped", "without prices")
+        self._note_rows(without_volume, "found", "without a volume")
 
     def _note_rows(self, lines: list[int], verb: str, rest: str) -> None:
         if lines:
@@ -191,9 +196,9 @@ class _Reader:
             raise ValueError(f"is above the highest price of {symbol}")
         return ticks
 
-    def _lots(self, text: str) -> int:
+    def _lots(self, text: str) -> int | None:
         if text.lower() in _MISSING:
-            return 0
+            return None
         volume = self._table.number(text)
         if volume < 0:
             raise ValueError("is below 0")
@@ -225,7 +230,8 @@ class _Reader:
         """Move candles that are out of step with most others, as after an outage or a change to summer time."""
         [(phase_ms, _)] = Counter(candle.time_ms % length_ms for candle, _ in ordered).most_common(1)
         candles: list[FileCandle] = []
-        moved, merged = [], []
+        moved = []
+        merged = []
         for written, line in ordered:
             candle = written
             if late_ms := (written.time_ms - phase_ms) % length_ms:
