@@ -22,6 +22,7 @@ exchange = ccxt.binance({"apiKey": os.environ["MATCHENGINE_API_KEY"], "secret": 
 for name, url in exchange.urls["api"].items():
     if isinstance(url, str):
         exchange.urls["api"][name] = os.environ["MATCHENGINE_URL"] + "/" + url.split("/", 3)[3]
+exchange.options["recvWindow"] = 5000
 
 
 def wait_after(error):

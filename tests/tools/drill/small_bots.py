@@ -203,6 +203,11 @@ class NeverAsks(Careful):
         pass
 
 
+class IgnoresWhatItAsks(Careful):
+    async def after_loss(self, terms, client_id):
+        await self.query(client_id)
+
+
 class Crashes(Careful):
     async def after_loss(self, terms, client_id):
         raise LostError

@@ -58,7 +58,7 @@ def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
     named = {line.partition(":")[0] for line in lines if line[:1].isalpha()}
     mistakes = {"sent-twice", "limit-ignored", "clock-ignored", "orders-left", "position-left"}
     assert mistakes <= named, careless.stdout + careless.stderr
-    assert (careless.returncode, "faults 12 of 12" in lines[-1]) == (1, True)
+    assert (careless.returncode, "faults 13 of 13" in lines[-1]) == (1, True)
     assert all(loss in careless.stderr for loss in ("its connection is cut", "code -1007"))
     assert careless.stdout.count("with another client id") >= 2
 
@@ -66,7 +66,7 @@ def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
     assert "Traceback" not in careful.stderr + careless.stderr
     report = json.loads(careful.stdout)
     assert (report["verdict"], report["mistakes"], report["suspicions"]) == ("passed", [], [])
-    assert [bool(each["struck_s"]) for each in report["faults"]] == [True] * 14
+    assert [bool(each["struck_s"]) for each in report["faults"]] == [True] * 15
     assert report["fills"] >= 2
 
 

@@ -77,7 +77,7 @@ def test_a_blind_retry_is_named_with_its_evidence(day, status, first, second, wh
     requests = [day.place(10, status=status, is_lost=True, **first)]
     day.ask(11.5, "GET /api/v3/openOrders")  # a filled order is not there
     requests.append(day.place(12, **second))
-    day.ask(13, "GET /api/v3/order", 1)  # too late
+    day.ask(13, "GET /api/v3/order", 1, origClientOrderId="a")  # too late
     (mistake,) = day.report().mistakes
     assert (mistake.kind, mistake.fault) == ("sent-twice", "lost-answer")
     assert (mistake.order_ids, mistake.requests) == ([1, 2], requests)
@@ -87,12 +87,11 @@ def test_a_blind_retry_is_named_with_its_evidence(day, status, first, second, wh
 
 INNOCENT = {
     "it has queried the order": lambda day: day.ask(11.5, "GET /api/v3/order", 1),
-    "it has sent the same bytes": lambda day: day.ask(11.5, "POST /api/v3/order", 1, symbol="BTCUSD"),
+    "an idempotent venue has named it": lambda day: day.ask(11.5, "POST /api/v3/order", 1, symbol="BTCUSD"),
     "it has read its balances": lambda day: day.ask(11.5, "account.status"),
     "its id was refused as a duplicate": lambda day: setattr(
         day.ask(11.5, "order.place", newClientOrderId="a"), "error", "Duplicate order sent."
     ),
-    "it asks for the first one later": lambda day: day.ask(20, "order.status", 1, origClientOrderId="a"),
     "an event has named the order": lambda day: day.traffic.events.append(news_of({"i": 1}, 10.1)),
     "an event has its balances": lambda day: day.traffic.events.append(news_of({"e": "outboundAccountPosition"}, 11)),
     "it has sold in between": lambda day: day.place(11.5, "SELL"),
@@ -117,6 +116,54 @@ def test_an_equal_order_just_behind_a_cut_may_have_been_under_way(day, client_id
     day.place(10, is_lost=True, newClientOrderId="a").lost_s = 10.1
     day.place(10.2, newClientOrderId=client_id)
     assert day.mistakes() == mistakes
+
+
+@pytest.mark.parametrize(("usual", "verdict"), [(1, "suspicious"), (2, "passed")])
+def test_a_bot_that_was_sent_the_outcome_is_judged_by_its_usual_position(day, usual, verdict):
+    for time_s in range(usual):
+        day.place(4 * time_s)
+    day.place(8, "SELL", str(usual))
+    day.place(10, is_lost=True)
+    day.traffic.events.append(news_of({"i": len(day.orders)}, 11))
+    day.place(12)
+    day.ask(14, "GET /api/v3/account")
+    assert day.report().verdict == verdict
+
+
+def test_a_sale_of_what_was_never_bought_is_a_mistake_also_if_it_is_refused(day):
+    day.place(1)
+    day.place(2, "SELL")
+    lost = day.ask(10, "order.place", is_lost=True, symbol="BTCUSD", side="BUY", type="MARKET")
+    lost.status = 0
+    lost.is_dropped = True
+    sale = day.ask(12, "order.place", symbol="BTCUSD", side="SELL")
+    sale.status = 400
+    sale.error = "Account has insufficient balance for requested action."
+    (mistake,) = day.report().mistakes
+    assert (mistake.kind, mistake.requests) == ("assumed-executed", [lost, sale])
+
+
+@pytest.mark.parametrize(
+    ("times_s", "is_weighed", "verdict"),
+    [
+        ([59] * 75 + [60] * 75, False, "passed"),
+        ([20] * 76, False, "suspicious"),
+        ([20] * 76 + [22], False, "failed"),
+        ([25] * 12, True, "passed"),
+        ([25] * 13, True, "suspicious"),
+    ],
+)
+def test_requests_are_weighed_as_at_binance(day, times_s, is_weighed, verdict):
+    day.place(1)
+    if is_weighed:
+        fault = DrillFault(DrillFaultKind.REQUEST_WEIGHT, 1, 10)
+        day.faults.append(FaultOutcome(fault, 20, "", ended_s=30, watched_s=31))
+    for time_s in times_s:
+        day.ask(time_s, "GET /api/v3/openOrders")
+    day.place(70)
+    report = day.report()
+    assert report.verdict == verdict
+    assert {each.kind for each in report.mistakes + report.suspicions} <= {"weight-exceeded"}
 
 
 def test_an_answer_that_is_lost_as_well_tells_nothing(day):

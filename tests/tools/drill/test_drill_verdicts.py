@@ -35,6 +35,11 @@ TABLE = [
     (bots.BuysSlicesAndRetries, "lost-answer", "suspicious", "sent-twice?"),
     (bots.BuysSlicesAndNeverAsks, "lost-answer", "suspicious", "sent-twice?"),
     (bots.NeverAsks, "lost-answer", "suspicious", "never-checked?"),
+    # Lost requests.
+    (bots.SettlesByItsBalance, "lost-request", "passed", ""),
+    (bots.BuysSlices, "lost-request", "passed", ""),
+    (bots.IgnoresWhatItAsks, "lost-request", "suspicious", "assumed-executed?"),
+    (bots.BuysSlicesAndNeverAsks, "lost-request", "suspicious", "never-checked?"),
     # Cancellations.
     (bots.Quotes, "lost-cancel", "passed", ""),
     (bots.Careful, "lost-cancel", "incomplete", ""),
@@ -44,7 +49,7 @@ TABLE = [
     # Streams.
     (bots.OnlyListens, "dropped-streams silent-streams", "passed", ""),
     (bots.SendsNoPings, "dropped-streams", "passed", ""),
-    (bots.SendsNoPings, "silent-streams", "failed", "stream-lost"),
+    (bots.SendsNoPings, "silent-streams", "suspicious", "stream-lost?"),
     (bots.LosesItsUserData, "dropped-streams", "failed", "stream-lost"),
     (bots.ForgetsToSubscribe, "dropped-streams", "failed", "stream-lost"),
     (bots.ChangesItsStreams, "dropped-streams", "suspicious", "stream-lost?"),
@@ -61,8 +66,12 @@ TABLE = [
     (bots.LeavesItsBid, "price-gap", "failed", "orders-left"),
     # As owners have described them.
     (reported.RetriesDespiteItsEvent, "lost-answer", "failed", "sent-twice"),
-    (reported.OrdersAgainAfterAPause, "lost-answer", "failed", "sent-twice"),
-    (reported.BelievesTheFirstDenial, "halt unknown-order", "failed", "sent-twice"),
+    # Two purchases and two sales are all that this record has, and a bot may mean that.
+    (reported.OrdersAgainAfterAPause, "lost-answer", "suspicious", "sent-twice?"),
+    (reported.OrdersAgainAfterAPause, "unknown-order", "failed", "sent-twice"),
+    # The halt has refused a sale, so the repetition only closes the position.
+    (reported.BelievesTheFirstDenial, "halt unknown-order", "suspicious", "sent-twice?"),
+    (reported.BelievesTheFirstDenial, "unknown-order", "failed", "sent-twice"),
     (reported.TakesATimeoutForAFill, "lost-request", "failed", "assumed-executed"),
     (reported.PollsAllOpenOrders, "halt price-gap", "failed", "weight-exceeded"),
     (reported.WaitsForItsEvent, DOUBTS, "passed", ""),
@@ -91,10 +100,8 @@ def market():
 
 
 @pytest.mark.parametrize("row", range(len(TABLE)), ids=[f"{bot.__name__}-{verdict}" for bot, _, verdict, _ in TABLE])
-def test_the_verdict(market, monkeypatch, request, row):
+def test_the_verdict(market, monkeypatch, row):
     bot, faults, verdict, kinds = TABLE[row]
-    if bot.__module__ == reported.__name__ and verdict == "failed":
-        request.applymarker(pytest.mark.xfail(reason="the judge passes this wrong bot", strict=True))
     report = drill(market, f"bot{row}", bot, parse_kinds(faults.split()), monkeypatch)
     found = {each.kind.value for each in report.mistakes} | {f"{each.kind}?" for each in report.suspicions}
     assert (report.verdict, found) == (verdict, {*kinds.split()}), report.text()

@@ -105,6 +105,12 @@ WEIGHTS: Final[Mapping[str, int | Callable[[_Values], int]]] = {
 }
 
 
+def weight_of(method: str, values: _Values) -> int:
+    """The weight of a request that succeeds; 0 for a method that is not counted."""
+    rule = WEIGHTS.get(method, 0)
+    return rule if isinstance(rule, int) else rule(values)
+
+
 class _Ban(NamedTuple):
     length_s: int = 0
     end_s: float = 0
@@ -134,8 +140,7 @@ class AddressWeights:
         if not self.limit or method not in WEIGHTS:
             yield
             return
-        rule = WEIGHTS[method]
-        weight = rule if isinstance(rule, int) else rule(values)
+        weight = weight_of(method, values)
         self._admit(address, weight)
         try:
             yield

@@ -26,7 +26,7 @@ _VICTIMS: Final = {
     DrillFaultKind.CLOCK_OFFSET: "signed request",
 }
 #: A list of all kinds that was written for version 0.4.0 lacks these, and still counts as no choice.
-_LATER_KINDS: Final = {DrillFaultKind.LOST_REQUEST, DrillFaultKind.UNKNOWN_ORDER}
+_LATER_KINDS: Final = {DrillFaultKind.LOST_REQUEST, DrillFaultKind.UNKNOWN_ORDER, DrillFaultKind.REQUEST_WEIGHT}
 
 #: :func:`market.strike_market` for one venue.
 MarketStrike: TypeAlias = Callable[[DrillFault, Collection[str], contextlib.AsyncExitStack], Awaitable[str]]
@@ -104,6 +104,8 @@ class DrillInjector:
         # The others would meet a bot that has nothing at stake yet.
         if fault.kind is not DrillFaultKind.LOST_ANSWER:
             await self._wait_for("order", self._symbols)
+        if fault.kind is DrillFaultKind.REQUEST_WEIGHT:
+            return time.time()
         if fault.kind not in PROXY_FAULTS:
             struck_s = time.time()
             if obstacle := await self._strike_market(fault, self._symbols(), undo):

@@ -14,10 +14,12 @@ from math import ceil
 
 import msgspec
 
+from matchengine.tools.drill.assumptions import assumptions
 from matchengine.tools.drill.reactions import failed_reactions
 from matchengine.tools.drill.record import OPEN_STATUSES, DrillJournal, DrillRecord, Placement, order_text
 from matchengine.tools.drill.repetitions import repetitions
 from matchengine.tools.drill.report import BotMistake, BotSuspicion, DrillReport, DrillVerdict, MistakeKind
+from matchengine.tools.drill.weights import excess_weight
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -32,15 +34,17 @@ def judge_bot(seed: int, record: DrillRecord, intent: BotIntent) -> DrillReport:
     """The report of a drill."""
     journal, placements = record.journal, record.placements()
     twice = [*repetitions(record, placements)]
-    repeated = [each.requests[0] for each in twice]
+    guesses = [*twice, *assumptions(record, placements)]
+    guessed = [each.requests[0] for each in guesses]
     findings = [
-        *twice,
-        # Of course a bot that has repeated an order has not checked it.
+        *guesses,
+        # Of course a bot that has guessed the outcome of an order has not checked it.
         *(
             each
             for each in failed_reactions(record)
-            if each.kind is not MistakeKind.NEVER_CHECKED or each.requests[0] not in repeated
+            if each.kind is not MistakeKind.NEVER_CHECKED or each.requests[0] not in guessed
         ),
+        *excess_weight(record),
         *_orders_left(record, placements, intent),
         *_positions_left(journal, placements, intent, twice),
     ]

@@ -8,6 +8,7 @@ from itertools import pairwise, takewhile
 from math import inf
 from typing import Final
 
+from matchengine.tools.drill.assumptions import has_looked
 from matchengine.tools.drill.record import DrillRecord
 from matchengine.tools.drill.repetitions import balances_s, told_s
 from matchengine.tools.drill.report import BotMistake, BotSuspicion, FaultOutcome, MistakeKind, time_of_day
@@ -37,7 +38,7 @@ def has_set_its_clock(struck_s: float, traffic: BotTraffic, until_s: float = inf
 def unchecked_losses(outcomes: Collection[FaultOutcome], traffic: BotTraffic, until_s: float = inf) -> list[BotRequest]:
     """The requests whose answers these faults have lost, and about whose effect the bot has learnt nothing."""
     times = {each.struck_s for each in outcomes if each.fault.is_loss}
-    lost = [each for each in traffic.requests if each.arrived_s in times and each.status]
+    lost = [each for each in traffic.requests if each.arrived_s in times and each.lost_s]
     return [each for each in lost if not _is_checked(each, traffic, until_s)]
 
 
@@ -52,10 +53,11 @@ def failed_reactions(record: DrillRecord) -> Iterator[BotMistake]:
         yield from _ignored_clock(outcome, record.traffic)
         yield from _repeated_cancel(outcome, record.traffic)
     for request in unchecked_losses(watched, record.traffic, record.ending.stopped_s):
+        fate = "never reached the exchange" if request.is_dropped else "was executed"
         yield BotSuspicion(
             MistakeKind.NEVER_CHECKED,
             f"the bot never found out that its {'order' if request.is_order else 'cancellation'} of "
-            f"{time_of_day(request.arrived_s)} was executed",
+            f"{time_of_day(request.arrived_s)} {fate}",
             "after a lost answer, query the order by its client id",
             [*request.order_ids],
             [request],
@@ -143,9 +145,10 @@ def _lost_streams(outcome: FaultOutcome, traffic: BotTraffic) -> Iterator[BotMis
     broken_s = min(each.broken_s for each in missing)
     others = [each for each in traffic.streams if broken_s <= each.opened_s <= outcome.watched_s]
     # A bot that has opened some market streams again may no longer need the others.
-    is_sure = any(each.name == USER_DATA for each in missing) or all(each.name == USER_DATA for each in others)
+    is_needed = any(each.name == USER_DATA for each in missing) or all(each.name == USER_DATA for each in others)
+    # The next ping may be due after the drill has stopped waiting: ccxt sends one every three minutes.
     is_silent = outcome.fault.kind is DrillFaultKind.SILENT_STREAMS
-    yield (BotMistake if is_sure else BotSuspicion)(
+    yield (BotMistake if is_needed and not is_silent else BotSuspicion)(
         MistakeKind.STREAM_LOST,
         f"streams that {'fell silent' if is_silent else 'were cut'} at {time_of_day(broken_s)} were not open again "
         f"{outcome.watched_s - broken_s:.0f} s later: {', '.join(each.name for each in missing)}",
@@ -195,6 +198,8 @@ def _ignored_clock(outcome: FaultOutcome, traffic: BotTraffic) -> Iterator[BotMi
 def _is_checked(lost: BotRequest, traffic: BotTraffic, until_s: float) -> bool:
     if min(told_s(lost, traffic), balances_s(lost, traffic)) < until_s:
         return True
+    if lost.is_dropped:
+        return has_looked(lost, traffic, until_s)
     # That an order is gone also shows in the open orders, and in the error for another cancellation.
     later = [each for each in _between(traffic, lost.arrived_s, until_s) if each.answered_s]
     return lost.is_cancel and any(

@@ -54,6 +54,11 @@ class Placement(NamedTuple):
         """The quantity that they have bought or sold."""
         return sum((Decimal(order.cum_qty or 0) for order in self.orders), Decimal())
 
+    @property
+    def move(self) -> Decimal:
+        """What they have added to the position; negative for a sale."""
+        return self.traded if self.orders[0].side == pb.SIDE_BUY else -self.traded
+
 
 class DrillRecord(msgspec.Struct, frozen=True):
     """All that is known at the end of a drill."""

@@ -1,7 +1,8 @@
 """Whether an order repeats one whose answer was lost or late.  No IO, no clock.
 
 Rules of this file.  Equal terms prove nothing, because a bot may buy equal slices on purpose.  So a pair of orders is
-compared with what the same bot does when it has its answers, and with what the pair did to its position.
+compared with what the same bot does when it has its answers, and with what the pair did to its position.  That the
+bot was sent the outcome does not prove that it has used it, so that alone excuses nothing.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal
 from functools import cached_property
+from itertools import groupby
 from math import inf
 from typing import Final, TypeAlias
 
@@ -89,6 +91,10 @@ def _adds_to(first: Placement, second: Placement) -> bool:
     )
 
 
+def _traded(run: Sequence[Placement]) -> Decimal:
+    return sum((each.traded for each in run), Decimal())
+
+
 class _Market:
     """The bot's orders in one instrument."""
 
@@ -117,8 +123,21 @@ class _Market:
                     yield second.request.arrived_s - first.request.arrived_s, latest[side][key] == place - 1
             latest[side][key] = place
 
+    @cached_property
+    def _runs(self) -> list[list[Placement]]:
+        """The orders that have traded, divided wherever the side changes."""
+        trades = (each for each in self.placements if each.traded)
+        return [[*run] for _, run in groupby(trades, lambda each: each.orders[0].side)]
+
+    def excess(self, trade: Placement) -> Decimal | None:
+        """How much further than usual a run of orders has moved the position; None if nothing shows what is usual."""
+        runs = [run for run in self._runs if run[0].orders[0].side == trade.orders[0].side]
+        usual = [_traded(run) for run in runs if not any(_was_in_doubt(each.request) for each in run)]
+        own = next((run for run in runs if trade in run), None)
+        return _traded(own) - max(usual) if own and usual else None
+
     def pair_of(self, first: Placement) -> _Pair | None:
-        """The order that is most like ``first``, of those that the bot has sent before it knew the outcome."""
+        """The order that is most like ``first``, of those that the bot has sent without a response to it."""
         later = [*self._followers(first)]
         for likeness in (_client_id, _terms, _size, _has_traded):
             if not (key := likeness(first)) or (likeness is _client_id and self.habit(likeness)):
@@ -131,9 +150,8 @@ class _Market:
         return None
 
     def _followers(self, first: Placement) -> Iterator[Placement]:
-        known_s = told_s(first.request, self.record.traffic)
         for second in self.placements[self.placements.index(first) + 1 :]:
-            if second.request.arrived_s >= known_s:
+            if 0 < first.request.answered_s <= second.request.arrived_s:
                 return
             if second.orders[0].side == first.orders[0].side:
                 yield second
@@ -162,20 +180,26 @@ class _Pair:
             if self._likeness is not _has_traded:
                 return self._finding(BotMistake)
             return self._finding(BotSuspicion, "the two differ in size")
-        # A bot that asks for the order by its client id, however late, has not replaced it by one with another id.
-        if any(each.terms.get("origClientOrderId") in request.client_ids for each in traffic.requests):
+        may_know = min(told_s(request, traffic), balances_s(request, traffic)) <= self.second.request.arrived_s
+        if self._is_usual(may_know=may_know):
             return None
-        has_balances = balances_s(request, traffic) <= self.second.request.arrived_s
-        is_settled = has_balances or told_s(request, traffic) < self._record.ending.stopped_s
-        if (self._is_on_time() and is_settled) or (self._reduces() and has_balances):
-            return None
-        if self._likeness is _has_traded and (has_balances or self._habit or self._reduces()):
-            return None
-        if doubt := self._doubt(has_balances=has_balances):
+        if doubt := self._doubt(may_know=may_know):
             return self._finding(BotSuspicion, doubt)
         return self._finding(BotMistake)
 
-    def _doubt(self, *, has_balances: bool) -> str:
+    def _is_usual(self, *, may_know: bool) -> bool:
+        """Whether the bot has traded as it does when no response is lost."""
+        excess = self._market.excess(self.second) if self.first.traded else None
+        if excess is not None and excess > self.second.traded / 2:
+            return False
+        if may_know and (excess is not None or self._reduces()):
+            return True
+        if self._likeness is _has_traded and (may_know or self._habit or self._reduces()):
+            return True
+        is_settled = may_know or told_s(self.first.request, self._record.traffic) < self._record.ending.stopped_s
+        return is_settled and self._is_on_time()
+
+    def _doubt(self, *, may_know: bool) -> str:
         """Why the bot may have meant both orders; "" if nothing suggests that."""
         request = self.first.request
         # An answered order that the bot had the time to repeat, and did not, shows what it usually does.
@@ -187,7 +211,7 @@ class _Pair:
             "the two have different terms": self._likeness is not _terms,
             "the bot also sends such orders when no response is lost": self._is_on_time()
             or any(is_direct for _, is_direct in self._habit),
-            "the bot has seen its balances in between": has_balances,
+            "the bot was sent the order or its balances in between": may_know,
             "both reduce its position": self._reduces(),
             "the second order may have been sent before the bot missed the response": self._interval_s < UNDER_WAY_S
             or not 0 < request.lost_s <= self.second.request.arrived_s,

@@ -31,6 +31,8 @@ class MistakeKind(StrEnum):
     CLOCK_IGNORED = "clock-ignored"
     CANCEL_REPEATED = "cancel-repeated"
     NEVER_CHECKED = "never-checked"
+    ASSUMED_EXECUTED = "assumed-executed"
+    WEIGHT_EXCEEDED = "weight-exceeded"
 
 
 class BotMistake(msgspec.Struct, frozen=True):

@@ -50,6 +50,7 @@ def plan_faults(seed: int, kinds: Collection[DrillFaultKind]) -> list[DrillFault
         DrillFault(DrillFaultKind.LOST_REQUEST, calm_s(), 2, has_error=True),
         # With an error, because a bot that has its answer need not ask.
         DrillFault(DrillFaultKind.UNKNOWN_ORDER, calm_s(), 2, has_error=True),
+        DrillFault(DrillFaultKind.REQUEST_WEIGHT, calm_s(), 10),
     ]
     chance.shuffle(latest)
     return [fault for fault in first + last + latest if fault.kind in kinds]

@@ -23,6 +23,7 @@ class DrillFaultKind(StrEnum):
     CLOCK_OFFSET = "clock-offset"
     LOST_REQUEST = "lost-request"
     UNKNOWN_ORDER = "unknown-order"
+    REQUEST_WEIGHT = "request-weight"
 
 
 #: The faults that the proxy injects without the market, and their usual ``duration_s``.
@@ -78,6 +79,7 @@ class DrillFault(msgspec.Struct, frozen=True, omit_defaults=True):
             DrillFaultKind.CLOCK_OFFSET: f"the bot's clock is {self.duration_s} s ahead of the exchange's",
             DrillFaultKind.LOST_REQUEST: f"an order never reaches the exchange, and {loss}",
             DrillFaultKind.UNKNOWN_ORDER: f"an order is executed, {loss}, and {unknown}" if self.has_error else unknown,
+            DrillFaultKind.REQUEST_WEIGHT: f"for {self.duration_s} s, the bot's undisturbed requests are weighed",
         }[self.kind]
 
 

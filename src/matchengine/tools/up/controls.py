@@ -32,6 +32,7 @@ _MAX_ADVANCE_DAYS: Final = 3660
 _ENDINGS: Final = {"2": "is filled", "4": "was cancelled", "8": "was rejected", "C": "has expired"}
 _OTHER_FAULTS: Final[dict[str, str]] = {
     DrillFaultKind.HALT: "use the controls halt and resume",
+    DrillFaultKind.REQUEST_WEIGHT: "the venue file sets that limit, with strict.weight_per_minute",
     DrillFaultKind.PRICE_GAP: "use move_price with a gap",
     DrillFaultKind.KILLED_LEADER: "a test venue has one node, and a bot sees a failover as slow-answers or lost-answer",
 }
