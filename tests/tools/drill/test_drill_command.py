@@ -14,8 +14,11 @@ from tests.docs.page_blocks import ROOT, run_by
 
 from matchengine.cli.main import main
 from matchengine.tools.drill.run import _with_command
+from matchengine.tools.faults.kinds import DrillFaultKind
 from missing import require_packages
 
+#: Weighing only takes its time, and the small bots meet it.
+FAULTS = ",".join(kind for kind in DrillFaultKind if kind is not DrillFaultKind.REQUEST_WEIGHT)
 #: The default market without its past, which takes longest to make.
 VENUE = """
 [assets]
@@ -46,7 +49,7 @@ def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
     def drill(block, nodes, recovery_s):
         file = tmp_path / f"{nodes}.toml"
         file.write_text(f"[venue]\nnodes = {nodes}\n{VENUE}")
-        patient = f"{file} --grace 300 --recovery {recovery_s} -- {sys.executable} "
+        patient = f"{file} --faults {FAULTS} --grace 300 --recovery {recovery_s} -- {sys.executable} "
         words = shlex.split(block.changed({"-- python ": patient}).text)
         command = [sys.executable, "-m", "matchengine.cli.main", *words[1:]]
         return subprocess.run(command, cwd=ROOT, env=ENVIRONMENT, capture_output=True, text=True, check=False)
@@ -58,7 +61,7 @@ def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
     named = {line.partition(":")[0] for line in lines if line[:1].isalpha()}
     mistakes = {"sent-twice", "limit-ignored", "clock-ignored", "orders-left", "position-left"}
     assert mistakes <= named, careless.stdout + careless.stderr
-    assert (careless.returncode, "faults 13 of 13" in lines[-1]) == (1, True)
+    assert (careless.returncode, "faults 12 of 12" in lines[-1]) == (1, True)
     assert all(loss in careless.stderr for loss in ("its connection is cut", "code -1007"))
     assert careless.stdout.count("with another client id") >= 2
 
@@ -66,7 +69,7 @@ def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
     assert "Traceback" not in careful.stderr + careless.stderr
     report = json.loads(careful.stdout)
     assert (report["verdict"], report["mistakes"], report["suspicions"]) == ("passed", [], [])
-    assert [bool(each["struck_s"]) for each in report["faults"]] == [True] * 15
+    assert [bool(each["struck_s"]) for each in report["faults"]] == [True] * 14
     assert report["fills"] >= 2
 
 

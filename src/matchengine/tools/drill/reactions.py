@@ -56,7 +56,7 @@ def failed_reactions(record: DrillRecord) -> Iterator[BotMistake]:
         fate = "never reached the exchange" if request.is_dropped else "was executed"
         yield BotSuspicion(
             MistakeKind.NEVER_CHECKED,
-            f"the bot never found out that its {'order' if request.is_order else 'cancellation'} of "
+            f"the bot did not find out that its {'order' if request.is_order else 'cancellation'} of "
             f"{time_of_day(request.arrived_s)} {fate}",
             "after a lost answer, query the order by its client id",
             [*request.order_ids],
