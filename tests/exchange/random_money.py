@@ -8,7 +8,7 @@ from random_batches import BANDS, DAY, EDGES, FEES, GTC, IOC, PHASE, SCHEDULE, S
 from matchengine.exchange.codec import Conditions, pack_batch_header
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.layout import COMMAND, KIND_TIME, TERMS_FLAGS_AT
-from matchengine.exchange.levels import BALANCES, CONDITIONS, KEPT_CHOICES, OPEN_ORDER_LIMITS
+from matchengine.exchange.levels import BALANCES, CONDITIONS, KEPT_CHOICES, LOSS_ACTIVATIONS, OPEN_ORDER_LIMITS
 from matchengine.exchange.money_codec import (
     AssetNaming,
     FundingRequest,
@@ -89,7 +89,11 @@ class MoneyMarket(Market):
         return self._flagged(AttributeFlag.TAKE_PROFIT, self._stop(**more))
 
     def _activated(self, **more):
-        return self._flagged(AttributeFlag.ACTIVATION, self._trailing_stop(least=self.pick(self.prices), **more))
+        flags = AttributeFlag.ACTIVATION
+        # The histories of released levels are pinned, so they draw no further number.
+        if self.level >= LOSS_ACTIVATIONS:
+            flags |= self.pick((0, AttributeFlag.AFTER_LOSS))
+        return self._flagged(flags, self._trailing_stop(least=self.pick(self.prices), **more))
 
     def _oco(self):
         if self.chance.random() < 0.7:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from itertools import product
+from random import Random
 
 import pytest
 from compared_histories import compare, on_kernel
 from damaged_snapshots import damaged_snapshot, outcome
 from exchange_tools import BUY, SELL, batch, cancel, listed, new, reports, rules_batch
-from implementations import BUILDS, ReferenceEngine, every_build, needs_kernel
+from implementations import BUILDS, ReferenceEngine, every_build, needs_kernel, restored
 from large_history import large_history
 from told_events import difference, play
+from worked_examples import Market
 
 from matchengine.exchange.full_reports import unpack_full_reports
 from matchengine.exchange.matching_engine import MatchingEngine
@@ -24,6 +26,37 @@ SEEDS = range(96)
 @pytest.mark.parametrize("seed", [*SEEDS[:12], *ci(SEEDS[12:])])
 def test_in_a_random_history(seed):
     compare(seed)
+
+
+def sweeps_through_stops(chance):
+    """Commands for a deep book with stops of all kinds, some of them OCO legs, and for sweeps in both directions."""
+    for number in range(1, 13):
+        yield f"A{number} buys 1 at {20 - number}"
+        yield f"B{number} sells 1 at {20 + number}"
+    for number in range(1, 20):
+        side = chance.choice(("buys", "sells"))
+        for name, partner in (f"C{number}", ""), (f"C{number + 20}", chance.choice(("", f", or C{number}"))):
+            price = chance.randrange(8, 33)
+            trail = f"trailing {chance.choice((1, 2, 3, 12))}"
+            kinds = f"stop {price}", f"stop {price}, take profit", f"{trail}, active from {price}"
+            kind = chance.choice((*kinds, *3 * [f"{trail}, stop {price}"]))
+            yield f"{name} {side} 1 at {1 if side == 'buys' else 99}, {kind}, day{partner}"
+    for number in range(1, 4):
+        yield f"D{number} {chance.choice(('buys', 'sells'))} {chance.randrange(2, 8)}"
+    yield "at 24:00"
+
+
+@needs_kernel
+@pytest.mark.parametrize("seed", range(20))
+def test_where_sweeps_activate_stops(seed):
+    kernel = Market(MatchingEngine())
+    reference = Market(ReferenceEngine())
+    for command in sweeps_through_stops(Random(seed)):
+        assert kernel.execute(command) == reference.execute(command), command
+        assert b"".join(kernel.engine.snapshot()) == b"".join(reference.engine.snapshot()), command
+        if command.startswith("D1"):
+            kernel.engine = restored(kernel.engine)
+            reference.engine = restored(reference.engine)
 
 
 @needs_kernel

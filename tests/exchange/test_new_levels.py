@@ -6,7 +6,14 @@ import pytest
 from implementations import every_build, restored
 from worked_examples import Market
 
-from matchengine.exchange.levels import LENIENT_CHANGES, NEWEST_LEVEL, REPORTED_ADMISSIONS, ROUNDED_UP_TRAILS
+from matchengine.exchange.levels import (
+    LENIENT_CHANGES,
+    LOSS_ACTIVATIONS,
+    NEWEST_LEVEL,
+    REPORTED_ADMISSIONS,
+    ROUNDED_UP_TRAILS,
+    TWO_STOP_LEGS,
+)
 
 
 @pytest.mark.parametrize("levels", [(2, NEWEST_LEVEL), (3, NEWEST_LEVEL), (3, 4, NEWEST_LEVEL)])
@@ -68,3 +75,20 @@ def test_a_distance_that_was_rounded_down_stays_until_the_stop_moves(build):
     for command in ("A sells 1 at 250", "B buys 1 at 250"):
         market.execute(command)
     assert market.engine.order(ord("C"), 1).stop_price == 247
+
+
+@pytest.mark.parametrize(
+    ("level", "command", "reason"),
+    [
+        (LOSS_ACTIVATIONS, "C2 sells 5, trailing 5, stop 90", "INVALID_STOP_PRICE"),
+        (TWO_STOP_LEGS, "C2 sells 5, stop 110, take profit, or C", "INVALID_PARTNER"),
+    ],
+)
+@every_build
+def test_a_kind_of_stop_is_accepted_from_its_level_on(build, level, command, reason):
+    market = Market(build(level=level - 1))
+    market.execute("C sells 5, stop 95")
+    assert market.execute(command) == [f"C2 rejected, {reason}"]
+    market.engine.raise_level(level)
+    assert market.execute(command) == []
+    assert restored(market.engine).order(ord("C"), 2) == market.engine.order(ord("C"), 2) is not None

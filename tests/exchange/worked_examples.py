@@ -186,6 +186,9 @@ class Market:
         numbers = {found[1]: int(found[2]) for word in words if (found := AMOUNT.match(word))}
         end = next((_time(found) for word in words if (found := CLOCK.match(word))), 0)
         trail, follows = next((found for word in words if (found := TRAIL.match(word))), None), Trail.PRICE
+        is_after_loss = bool(trail) and "stop" in numbers
+        if is_after_loss:
+            numbers["active from"] = numbers["stop"]
         if trail:
             follows = Trail.PERCENT if trail[2] else Trail.TICKS
             numbers["stop"] = int(trail[1]) * (100 if trail[2] else 1)
@@ -205,6 +208,7 @@ class Market:
             "offset": int(peg[2] or 0) if peg else 0,
             "flags": AttributeFlag.TAKE_PROFIT * ("take profit" in words)
             | AttributeFlag.ACTIVATION * ("active from" in numbers)
+            | AttributeFlag.AFTER_LOSS * is_after_loss
             | AttributeFlag.BY_AMOUNT * bool(by_amount),
         }
         before = terms(**given) if any(given.values()) else b""

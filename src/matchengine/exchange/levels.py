@@ -128,3 +128,7 @@ LEGS_COUNT_ONCE: Final = 8
 
 #: The conditions of a new order can limit the account's open orders, stop orders and OCO pairs in its instrument.
 OPEN_ORDER_LIMITS: Final = 9
+#: A trailing stop can wait for a loss before it trails, and any trade of a sweep can activate a trailing stop.
+LOSS_ACTIVATIONS: Final = 9
+#: Both legs of an OCO pair can be stop orders.
+TWO_STOP_LEGS: Final = 9

@@ -50,7 +50,8 @@ The key is the price, or the stop price of a waiting order, and is negated for b
 whose ``cum`` is below 0 has terms, and has executed -1 - ``cum``.  If a waiting order was reached while orders were
 collected (from level 4 on), its key is that of the first stop price to be reached, and ``hidden`` is its own one.
 A take-profit order has the key of a stop of the other side.  Trailing stops that are not active come behind the others,
-buys first; their key is the activation price, negated for buys, and ``hidden`` is the distance.
+first those that wait for falling prices; their key is the activation price, negated for those, and ``hidden`` is the
+distance.
 
 There is one format for each feature level, which is lower by one.  Format 1 has neither ``sequences`` nor stops,
 endings and terms, format 2 has no statistics, rules, timers, limits, positions, client ids, grants and OCO legs, format
@@ -89,6 +90,8 @@ OPENING_ONLY: Final = 9
 FOR_DAY: Final = 1
 TAKES_PROFIT: Final = 2
 NOT_ACTIVE: Final = 4
+#: With NOT_ACTIVE: the activation price is on the side of a loss.
+WAITS_FOR_LOSS: Final = 16
 #: In the place of an order's fee rounding: it was entered below the level RUNNING_FEES, and has not traded at that
 #: level.  It still holds the fee for each lot, so that a rise of the level changes no balance.
 PER_LOT: Final = -1

@@ -111,6 +111,8 @@ class AttributeFlag(IntEnum):
     ACTIVATION = 2
     #: The quantity of a market order is a budget, in ticks times lots.
     BY_AMOUNT = 4
+    #: With ACTIVATION, from level 9 on: that price is reached like a stop price, and not like a take-profit price.
+    AFTER_LOSS = 8
 
 
 class ConditionFlag(IntEnum):

@@ -165,6 +165,12 @@ def _flags(order: pb.NewOrder) -> int:
     )
 
 
+def _trails_after_loss(order: pb.NewOrder, level: int) -> bool:
+    """Whether the stop price of an order is where it starts to trail.  Three terms share the field for that price."""
+    is_field_free = not (order.activation_price or order.min_quantity)
+    return bool(order.trail and order.stop_price) and is_field_free and level >= levels.LOSS_ACTIVATIONS
+
+
 def _new_order(command: pb.Command, batch: _Batch) -> CommandRecord:
     # Each field is read once, because that makes a new object each time.
     order, account = command.new_order, command.account
@@ -204,11 +210,12 @@ def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attrib
     """The attributes of an order, and the first reason against the order or them."""
     instrument, level = batch.find(order.symbol), batch.level
     amounts, trail, offset = [0, 0, 0], int(Trail.PRICE), 0
+    is_after_loss = _trails_after_loss(order, level)
     if instrument is not None:
         if order.peg_offset:
             offset, reason = _peg_offset(instrument, order.peg_offset)
             invalid = invalid or reason
-        if order.trail and order.stop_price:
+        if order.trail and order.stop_price and not is_after_loss:
             trail = _UNKNOWN_TRAIL
         elif order.trail:
             trail, amounts[0], reason = _trail(instrument, order.trail)
@@ -216,7 +223,7 @@ def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attrib
         if order.activation_price and order.min_quantity:  # they have one field
             trail = _UNKNOWN_TRAIL
         for place, text, parse in (
-            (0, order.stop_price, parse_price),
+            (2 if is_after_loss else 0, order.stop_price, parse_price),
             (1, order.display_quantity, parse_quantity),
             (2, order.min_quantity, parse_quantity),
             (2, order.activation_price, parse_price),
@@ -227,7 +234,8 @@ def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attrib
     oco_leg = _order_name(order.partner, order.partner_text_id, level)
     invalid = invalid or _fault_of_optional_name(order.partner_text_id, level)
     stop, display, least = amounts
-    found = Attributes(trail, _peg(order), offset, stop, display, least, order.expire_time, oco_leg, _flags(order))
+    flags = _flags(order) | (AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS if is_after_loss else 0)
+    found = Attributes(trail, _peg(order), offset, stop, display, least, order.expire_time, oco_leg, flags)
     return found, invalid
 
 

@@ -338,7 +338,9 @@ def _add_attributes(row: AnyReport, attributes: Attributes, instrument: Instrume
         row.display_quantity = format_quantity(instrument, attributes.display_quantity)
     if flags := attributes.flags:
         row.take_profit, row.by_amount = bool(flags & AttributeFlag.TAKE_PROFIT), bool(flags & AttributeFlag.BY_AMOUNT)
-    if flags & AttributeFlag.ACTIVATION:
+    if flags & AttributeFlag.AFTER_LOSS:
+        row.stop_price = format_price(instrument, attributes.min_quantity)
+    elif flags & AttributeFlag.ACTIVATION:
         row.activation_price = format_price(instrument, attributes.min_quantity)
     elif attributes.min_quantity:
         row.min_quantity = format_quantity(instrument, attributes.min_quantity)

@@ -36,7 +36,9 @@ async def refuse(trader):
     for changes, code in (
         ({"side": "BUY"}, -1165),
         ({"belowType": "LIMIT_MAKER"}, -1168),
-        ({"aboveType": "TAKE_PROFIT"}, -1158),
+        ({"aboveType": "LIMIT"}, -1158),
+        ({"aboveType": "STOP_LOSS"}, -1197),
+        ({"belowType": "TAKE_PROFIT"}, -1199),
         ({"abovePrice": "110.001"}, -1111),
         ({"abovePrice": 99}, -2010),
         ({"belowStopPrice": 100}, -2010),

@@ -73,7 +73,7 @@ def test_terms_are_translated(text, terms):
         (f"{LIMIT}&pegFloating=true", -1104),
         ("type=MARKET&quoteOrderQty=5", -1106),
         ("type=STOP_LOSS", -1128),
-        ("type=STOP_LOSS&stopPrice=1&trailingDelta=5", -1128),
+        ("type=STOP_LOSS&stopPrice=1&trailingDelta=5&trailingAmount=1", -1128),
         (f"{LIMIT}&stopPrice=1", -1106),
         (f"{LIMIT}&pegPriceType=MIDPOINT", -1210),
         (f"{LIMIT}&icebergQty=", -1105),

@@ -144,7 +144,7 @@ def choose_markets(address):
 
 
 async def refuse_addresses(address):
-    for path, code in (("ws?timeUnit=MICROSECOND", -1020), ("ws-api/v3?responseFormat=sbe", -1104), ("none", -1020)):
+    for path, code in (("ws?timeUnit=MICROSECOND", -1020), ("ws-api/v3?responseFormat=sbe", -1020), ("none", -1020)):
         with pytest.raises(InvalidStatus) as caught:
             await connect(f"ws://{address}/{path}")
         assert json.loads(caught.value.response.body)["code"] == code

@@ -90,6 +90,13 @@ cdef inline void report_end(State* state, Order* order, uint8_t exec_type, uint8
 
 # --- one cancels the other -------------------------------------------------------------------
 
+cdef inline bint can_pair(const State* state, uint8_t kind, uint8_t other) noexcept:
+    """Whether orders of two kinds can be legs.  Two in the book could both be part of one fill."""
+    if kind == WAITING and other == WAITING:
+        return state.level >= TWO_STOP_LEGS
+    return (kind == WAITING and other == DISPLAYED) or (kind == DISPLAYED and other == WAITING)
+
+
 cdef inline void pair(State* state, Order* order, Order* leg) noexcept:
     own_terms(state, order).oco_leg = slot_of(state, leg)
     own_terms(state, leg).oco_leg = slot_of(state, order)
@@ -157,7 +164,22 @@ cdef inline void queue_stop(State* state, Order* order, int64_t price) noexcept:
 
 cdef inline uint8_t reached_like(const Order* order) noexcept:
     """BUY if rising prices reach a waiting order, and SELL if falling ones do."""
-    return opposite(order.side) if order.marks & (TAKES_PROFIT | NOT_ACTIVE) else order.side
+    return opposite(order.side) if waits_for_profit(order.marks) else order.side
+
+
+cdef inline bint waits_for_profit(uint8_t marks) noexcept:
+    return marks & (TAKES_PROFIT | NOT_ACTIVE) and not marks & WAITS_FOR_LOSS
+
+
+cdef inline uint32_t next_to_activate(const State* state, const Instrument* instrument, int64_t price) noexcept:
+    """The next trailing stop whose activation price a trade at ``price`` reaches, or 0."""
+    cdef const Level* level
+    cdef uint8_t side
+    for side in range(SELL, 0, -1):
+        level = best_level(state, &instrument.inactive[side])
+        if level.first and level.key <= key_of(side, price):
+            return level.first
+    return 0
 
 
 cdef inline int64_t waits_for(const State* state, const Order* order) noexcept:
@@ -166,7 +188,8 @@ cdef inline int64_t waits_for(const State* state, const Order* order) noexcept:
 
 
 cdef inline Ladder* _ladder_of_stop(Instrument* instrument, const Order* order) noexcept:
-    return &instrument.inactive[order.side] if order.marks & NOT_ACTIVE else &instrument.stops[reached_like(order)]
+    cdef uint8_t side = reached_like(order)
+    return &instrument.inactive[opposite(side)] if order.marks & NOT_ACTIVE else &instrument.stops[side]
 
 
 cdef inline void queue_hidden(State* state, Order* order) noexcept:
@@ -242,7 +265,8 @@ cdef inline void note_move(State* state, const Instrument* instrument) noexcept:
 cdef inline uint32_t first_of(const State* state, const Instrument* instrument, uint8_t kind, int queue) noexcept:
     """The first order of a kind, from one of its queues on, or 0; in the order of snapshots and mass cancels.
 
-    The queues are buys and sells.  Those of stops are: reached by falling prices, by rising ones, and not active.
+    The queues are buys and sells.  Those of stops are: reached by falling prices, by rising ones, and the same two for
+    stops that are not active.
     """
     cdef const Ladder* ladder
     for queue in range(queue, 4 if kind == WAITING else 2):
@@ -266,7 +290,7 @@ cdef inline uint32_t following(const State* state, const Order* order) noexcept:
     if order.kind == HIDDEN and not slot:
         slot = best_level(state, &group_at(state, group_at(state, terms_of(state, order).group).next).orders).first
     elif order.kind == WAITING:
-        queue = queue + 2 if order.marks & NOT_ACTIVE else SELL - reached_like(order)
+        queue = SELL - reached_like(order) + (2 if order.marks & NOT_ACTIVE else 0)
     return slot or first_of(state, instrument_at(state, order.instrument), order.kind, queue + 1)
 
 

@@ -85,8 +85,7 @@ cdef inline Order* oco_leg(const State* state) noexcept:
         return NULL
     if leg.cum or leg.auction or terms_of(state, leg).oco_leg:
         return NULL
-    # One is in the book and the other one waits: two in the book could both be part of one fill.
-    return leg if leg.kind == (DISPLAYED if is_stop(command) else WAITING) else NULL
+    return leg if book.can_pair(state, WAITING if is_stop(command) else DISPLAYED, leg.kind) else NULL
 
 
 cdef inline bint _has_limit(const Command* command) noexcept:
@@ -176,7 +175,7 @@ cdef inline uint8_t _form_of_new(const State* state) noexcept:
     if not command.cl_ord_id:
         return INVALID_CL_ORD_ID
     if state.attributes.type or is_stop(command) or time_in_force(command) == GTD:
-        return _attributes(command, &state.attributes, state.time)
+        return _attributes(command, &state.attributes, state.time, state.level)
     return 0
 
 
@@ -198,12 +197,14 @@ cdef inline bint _has_time_in_force(const Command* command, int level) noexcept:
     return ord_type(command) == LIMIT or (ord_type(command) == MARKET and level >= MARKET_AUCTIONS)
 
 
-cdef inline uint8_t _attributes(const Command* command, const Attributes* given, int64_t time) noexcept:
+cdef inline uint8_t _attributes(const Command* command, const Attributes* given, int64_t time, int level) noexcept:
     cdef Attributes others = given[0]
     others.flags &= ~BY_AMOUNT
     if given.flags & BY_AMOUNT and (ord_type(command) != MARKET or time_in_force(command) == FOK or has_any(&others)):
         return TERMS_NOT_ALLOWED
-    if given.stop_price < 0 or is_stop(command) != (given.stop_price > 0) or not _has_valid_flags(command, given):
+    if given.stop_price < 0 or is_stop(command) != (given.stop_price > 0):
+        return INVALID_STOP_PRICE
+    if not _has_valid_flags(command, given, level):
         return INVALID_STOP_PRICE
     if given.trail > TRAIL_PERCENT or (given.trail and not is_stop(command)):
         return INVALID_STOP_PRICE
@@ -223,10 +224,10 @@ cdef inline uint8_t _attributes(const Command* command, const Attributes* given,
     return 0 if _has_valid_peg(command, given) else INVALID_PEG
 
 
-cdef inline bint _has_valid_flags(const Command* command, const Attributes* given) noexcept:
+cdef inline bint _has_valid_flags(const Command* command, const Attributes* given, int level) noexcept:
     if given.flags == TAKE_PROFIT:
         return is_stop(command) and not given.trail
-    if given.flags == ACTIVATION:
+    if given.flags == ACTIVATION or (given.flags == ACTIVATION | AFTER_LOSS and level >= LOSS_ACTIVATIONS):
         return given.trail and activation_price(given) > 0
     return given.flags in (0, BY_AMOUNT)
 
@@ -482,7 +483,7 @@ cdef inline uint8_t _conditions_of_new(const State* state, const Instrument* ins
             return reason
         if not (_comes_before(leg.side, stop, last) and _comes_before(leg.side, last or stop, leg.price)):
             return INVALID_LEG_PRICES
-    cdef bint waits_for_profit = given.flags & (TAKE_PROFIT | ACTIVATION)
+    cdef bint waits_for_profit = given.flags in (TAKE_PROFIT, ACTIVATION)
     return STOP_PRICE_REACHED if _is_refused_as_reached(state, instrument, stop, leg.side, waits_for_profit) else 0
 
 

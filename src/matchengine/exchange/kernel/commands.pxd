@@ -29,7 +29,7 @@ cdef inline bint run(State* state) noexcept:
     cdef int64_t pause = max(state.work - UNITS, 0)
     while state.work > pause:
         state.work -= 1
-        if state.tasks & MATCHING:
+        if state.tasks & (ACTIVATING | MATCHING) == MATCHING:
             match.go_on(state)
         elif state.tasks:
             _go_on_with_task(state)
@@ -41,7 +41,9 @@ cdef inline bint run(State* state) noexcept:
 
 
 cdef inline void _go_on_with_task(State* state) noexcept:
-    if state.tasks & AIMING:
+    if state.tasks & ACTIVATING:
+        triggers.activate(state)
+    elif state.tasks & AIMING:
         match.aim(state)
     elif state.tasks & COUNTING:
         reserve.count_next(state)
@@ -244,7 +246,7 @@ cdef inline void _wait(State* state, const Instrument* instrument, Order* order)
     if given.flags & TAKE_PROFIT:
         order.marks |= TAKES_PROFIT
     if given.flags & ACTIVATION:
-        order.marks |= NOT_ACTIVE
+        order.marks |= NOT_ACTIVE | (WAITS_FOR_LOSS if given.flags & AFTER_LOSS else 0)
         terms.distance = check.trail_distance(given)
     elif given.trail:
         book.trail(state, order, instrument.last_price, check.trail_distance(given))

@@ -115,13 +115,13 @@ cdef inline Order* _queued_order(
     cdef int64_t key = saved.key, price = key if key > 0 else -key
     cdef bint is_inactive = saved.marks & NOT_ACTIVE != 0
     # Stops that wait for falling prices have the keys of bids.
-    cdef uint8_t side = BUY if (key < 0) != (is_stop and not saved.marks & (TAKES_PROFIT | NOT_ACTIVE)) else SELL
+    cdef uint8_t side = BUY if (key < 0) != (is_stop and not book.waits_for_profit(saved.marks)) else SELL
     cdef SavedTerms given = terms[0] if terms else SavedTerms(0, 0, 0, 0, 0, 0)
     cdef int64_t cum = -1 - saved.cum if terms else saved.cum, hidden = 0 if is_stop else given.hidden
     if key in (0, INT64_MIN) or (key < previous.key if is_inactive == previous.is_inactive else not is_inactive):
         refuse(saved.order_id, "is out of price order")
     previous.key, previous.is_inactive = key, is_inactive
-    if saved.marks & ~FOR_THE_DAY and not (is_stop and saved.marks & ~FOR_THE_DAY in (TAKES_PROFIT, NOT_ACTIVE)):
+    if saved.marks & ~FOR_THE_DAY and not (is_stop and _can_mark_stop(state, saved.marks & ~FOR_THE_DAY)):
         refuse(saved.order_id, "has impossible flags")
     if terms != NULL and not _can_be_terms(terms, is_stop, saved):
         refuse(saved.order_id, "has impossible terms")
@@ -169,6 +169,12 @@ cdef inline int _stop(State* state, Order* order, const SavedTerms* given, int64
     return 0
 
 
+cdef inline bint _can_mark_stop(const State* state, uint8_t marks) noexcept:
+    if marks == NOT_ACTIVE | WAITS_FOR_LOSS:
+        return state.level >= LOSS_ACTIVATIONS
+    return marks in (TAKES_PROFIT, NOT_ACTIVE)
+
+
 cdef inline bint _is_distance(int64_t distance) noexcept:
     return distance != 0 and distance > -pegs.WHOLE
 
@@ -187,7 +193,7 @@ cdef inline int pair_legs(State* state, uint64_t order_id, uint64_t leg_id, bint
     make_room(state)
     cdef Order* order = order_at(state, names.find_order_id(state, order_id))
     cdef Order* leg = order_at(state, names.find_order_id(state, leg_id))
-    if not is_mutual or order.kind == leg.kind:
+    if not is_mutual or order == leg or not book.can_pair(state, order.kind, leg.kind):
         refuse(order_id, "has an impossible OCO leg")
     if order.account != leg.account or order.instrument != leg.instrument or order.side != leg.side:
         refuse(order_id, "has an OCO leg of another account, instrument or side")

@@ -45,8 +45,10 @@ cdef inline void go_on(State* state) noexcept:
         return
     task.order = book.following(state, order)
     if task.ends_day:
-        # An OCO leg is of another kind, so the walk does not stand there.
         if order.marks & FOR_THE_DAY:
+            # Its OCO leg ends with it, so the walk must not stand there.
+            if task.order and task.order == terms_of(state, order).oco_leg:
+                task.order = book.following(state, order_at(state, task.order))
             book.expire(state, order, 0)
     elif task.account in (0, order.account) and task.side in (0, order.side):
         # The walk comes to the leg by itself.

@@ -32,7 +32,7 @@ cdef inline void begin(State* state, const Order* order, int64_t price, uint8_t 
     cdef Taker* taker = &state.taker
     taker.order, taker.price, taker.self_trade, taker.remainder = slot_of(state, order), price, self_trade, remainder
     taker.first_price = taker.shared = taker.min_quantity = taker.budget = 0
-    taker.sharer = taker.is_triggered = taker.may_wait = 0
+    taker.sharer = taker.has_traded = taker.is_triggered = taker.may_wait = 0
     state.tasks |= AIMING
 
 
@@ -162,7 +162,14 @@ cdef inline bint _is_prevented(const State* state, const Order* order, const Ord
 
 
 cdef inline void _trade(State* state, Order* order, Order* maker, int64_t price, int64_t quantity) noexcept:
-    state.taker.first_price = state.taker.first_price or price
+    cdef const Instrument* instrument = instrument_at(state, order.instrument)
+    if not state.taker.has_traded:
+        state.taker.has_traded = True
+        state.taker.first_price = price
+    cdef bint may_activate = instrument.waiting_orders and state.level >= LOSS_ACTIVATIONS
+    if may_activate and book.next_to_activate(state, instrument, price):
+        state.taker.instrument = order.instrument
+        state.tasks |= ACTIVATING
     settle.trade(state, order, maker, price, quantity, False)
     report.traded(state, maker, TRADED if maker.kind == DISPLAYED else UNSEEN, price, quantity)
     book.take_fill(state, maker, quantity)

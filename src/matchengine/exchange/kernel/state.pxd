@@ -26,9 +26,9 @@ cdef enum:
 cdef enum:
     DISPLAYED = 0, WAITING = 1, HIDDEN = 2, KINDS = 3
 
-# The marks of an order.  Snapshots have all but the last, which never outlasts a command.
+# The marks of an order.  Snapshots have all but HOLDS_NOTHING, which never outlasts a command.
 cdef enum:
-    FOR_THE_DAY = 1, TAKES_PROFIT = 2, NOT_ACTIVE = 4, HOLDS_NOTHING = 8
+    FOR_THE_DAY = 1, TAKES_PROFIT = 2, NOT_ACTIVE = 4, HOLDS_NOTHING = 8, WAITS_FOR_LOSS = 16
 
 cdef struct Order:
     Place place
@@ -178,8 +178,8 @@ cdef struct Market:
 
 # What comes before the next command, the lowest bit first: a task may cause those before it.
 cdef enum:
-    MATCHING = 1, AIMING = 2, COUNTING = 4, CHECKING_FILL = 8, CANCELING = 16, AUCTIONING = 32, TRIGGERING = 64
-    EXPIRING = 128, TALLYING = 256
+    ACTIVATING = 1, MATCHING = 2, AIMING = 4, COUNTING = 8, CHECKING_FILL = 16, CANCELING = 32, AUCTIONING = 64
+    TRIGGERING = 128, EXPIRING = 256, TALLYING = 512
 
 cdef struct Taker:
     uint32_t order
@@ -197,6 +197,9 @@ cdef struct Taker:
     Market market
     # The price of its first trade, until stops have been compared with it; its others lie between that and the last.
     int64_t first_price
+    bint has_traded
+    # While ACTIVATING: the instrument of its last trade.  The order itself may have ended.
+    uint32_t instrument
     # Pro rata: the key of the level that has been shared, the next order to get a share, and the terms of the ratio.
     int64_t shared, share_of
     uint32_t sharer

@@ -19,11 +19,9 @@ cdef inline int64_t any_price(uint8_t side) noexcept:
 cdef inline void go_on(State* state) noexcept:
     """Do the next thing that is due in the first instrument that has moved, or go to the next one."""
     cdef Instrument* instrument = instrument_at(state, state.first_moved)
-    cdef int64_t first = state.taker.first_price, last = instrument.last_price
+    cdef int64_t last = instrument.last_price
     # The taker's first trade came before its last one, and its others lie in between.
-    if _keep_reached(state, instrument, first):
-        return
-    if state.level >= TRAILS_IN_SWEEPS and _follow(state, instrument, first):
+    if _pass_trade(state, instrument, state.taker.first_price):
         return
     state.taker.first_price = 0
     # While time passes, what is due comes first: nothing trades behind a close, or begins an auction in its place.
@@ -36,6 +34,24 @@ cdef inline void go_on(State* state) noexcept:
     if state.first_moved == state.last_moved:
         state.tasks &= ~TRIGGERING
     state.first_moved += 1
+
+
+cdef inline void activate(State* state) noexcept:
+    """Let the stops follow a trade that activates one of them, before the taker makes its next trade."""
+    cdef Instrument* instrument = instrument_at(state, state.taker.instrument)
+    # A stop must not follow a trade from before its activation, so the first trade cannot wait for the taker's end.
+    if _pass_trade(state, instrument, state.taker.first_price):
+        return
+    state.taker.first_price = 0
+    if not _pass_trade(state, instrument, instrument.last_price):
+        state.tasks &= ~ACTIVATING
+
+
+cdef inline bint _pass_trade(State* state, Instrument* instrument, int64_t price) noexcept:
+    """Keep or move the next stop that a trade within a sweep concerns; whether there was one."""
+    if _keep_reached(state, instrument, price):
+        return True
+    return state.level >= TRAILS_IN_SWEEPS and _follow(state, instrument, price)
 
 
 cdef inline bint _keep_reached(State* state, Instrument* instrument, int64_t price) noexcept:
@@ -71,8 +87,15 @@ cdef inline bint _follow(State* state, Instrument* instrument, int64_t price) no
     book.stop_trailing(state, order)
     # It queues again: stops with one price are triggered in the order in which they have come to it.
     book.leave(state, order)
-    order.marks &= ~NOT_ACTIVE
-    terms.stop_price = pegs.trailed(order.side, price, distance, state.level) or terms.stop_price
+    cdef int64_t stop = pegs.trailed(order.side, price, distance, state.level)
+    cdef bint has_no_room = order.marks & WAITS_FOR_LOSS and not stop
+    order.marks &= ~(NOT_ACTIVE | WAITS_FOR_LOSS)
+    if has_no_room:
+        # The loss has left no room for the distance, so the order could never be triggered later.
+        terms.distance = 0
+        book.queue_stop(state, order, any_price(order.side))
+        return True
+    terms.stop_price = stop or terms.stop_price
     book.queue_stop(state, order, terms.stop_price)
     book.trail(state, order, price, distance)
     return True
@@ -81,10 +104,9 @@ cdef inline bint _follow(State* state, Instrument* instrument, int64_t price) no
 cdef inline Order* _next_to_follow(const State* state, const Instrument* instrument, int64_t price) noexcept:
     cdef const Level* level
     cdef uint8_t side
-    for side in range(SELL, 0, -1):
-        level = best_level(state, &instrument.inactive[side])
-        if level.first and level.key <= key_of(side, price):
-            return order_at(state, level.first)
+    cdef uint32_t slot = book.next_to_activate(state, instrument, price)
+    if slot:
+        return order_at(state, slot)
     for side in range(SELL, 0, -1):
         level = best_level(state, &instrument.marks[side])
         if level.first and level.key < key_of(side, price):

@@ -17,7 +17,16 @@ from matchengine.exchange.reference.accounts import INSTRUMENT_LIMITS
 from matchengine.exchange.reference.commands import IMMEDIATE, LASTING, NO_ATTRIBUTES, STOPS, DecodedCommand
 from matchengine.exchange.reference.funds import cost, is_fee_rate, own_hold
 from matchengine.exchange.reference.order_book import OrderBook
-from matchengine.exchange.reference.orders import AT_MARKET, BUY, NO_REASON, SELL, WHOLE_PRICE, Order, opposite
+from matchengine.exchange.reference.orders import (
+    AT_MARKET,
+    BUY,
+    NO_REASON,
+    SELL,
+    WHOLE_PRICE,
+    Order,
+    can_pair,
+    opposite,
+)
 from matchengine.exchange.reference.rules import DAILY
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import (
@@ -138,7 +147,7 @@ class Checks:
         if command.has(AttributeFlag.BY_AMOUNT):
             if given != _BY_AMOUNT or command.ord_type != OrdType.MARKET or command.time_in_force == TimeInForce.FOK:
                 return Reason.TERMS_NOT_ALLOWED
-        elif not _has_right_stop(command, given):
+        elif not _has_right_stop(command, given, self._state.level):
             return Reason.INVALID_STOP_PRICE
         if display and (display < 0 or not command.can_rest or self._has_too_many_parts(command.quantity, display)):
             return Reason.INVALID_DISPLAY_QUANTITY
@@ -224,8 +233,7 @@ class Checks:
         leg = command.attributes and self._state.find(command.account, command.attributes.oco_leg)
         if not leg or not command.lasts or leg.peg or leg.oco_leg or leg.cum or leg.is_for_auction:
             return None
-        # One is in the book and the other one waits: two in the book could both be part of one fill.
-        if command.is_stop == bool(leg.stop):
+        if not can_pair(command.is_stop, bool(leg.stop), self._state.level):
             return None
         return leg if (leg.instrument, leg.side) == (command.instrument, command.side) else None
 
@@ -517,7 +525,7 @@ def _conditions_of_new(command: DecodedCommand, conditions: Conditions, book: Or
         prices = [price for price in (stop, book.last_price, limit) if price]
         if any(low >= high for low, high in pairwise(prices if command.side == SELL else reversed(prices))):
             return Reason.INVALID_LEG_PRICES
-    waits_for_profit = command.has(AttributeFlag.TAKE_PROFIT) or command.has(AttributeFlag.ACTIVATION)
+    waits_for_profit = given.flags in (AttributeFlag.TAKE_PROFIT, AttributeFlag.ACTIVATION)
     is_reached = _is_reached(book, stop, opposite(command.side) if waits_for_profit else command.side)
     is_refused = is_reached and command.has_condition(ConditionFlag.REJECT_IF_REACHED)
     return Reason.STOP_PRICE_REACHED if is_refused else NO_REASON
@@ -528,13 +536,15 @@ def _is_reached(book: OrderBook, stop: int, side: int) -> bool:
     return bool(stop and book.last_price) and (book.last_price >= stop if side == BUY else book.last_price <= stop)
 
 
-def _has_right_stop(command: DecodedCommand, given: Attributes) -> bool:
+def _has_right_stop(command: DecodedCommand, given: Attributes, level: int) -> bool:
     """Whether an order has a stop price just if it is a stop order, and trail and flags that fit it."""
     if not command.is_stop:
         return not (given.stop_price or given.trail or given.flags)
     if not given.trail:
         return given.stop_price > 0 and given.flags in (0, AttributeFlag.TAKE_PROFIT)
-    has_right_flags = not given.flags or (given.flags == AttributeFlag.ACTIVATION and command.activation > 0)
+    is_after_loss = given.flags == AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS
+    is_activated = given.flags == AttributeFlag.ACTIVATION or (is_after_loss and level >= levels.LOSS_ACTIVATIONS)
+    has_right_flags = not given.flags or (is_activated and command.activation > 0)
     return given.stop_price > 0 and _is_trail(given) and has_right_flags
 
 

@@ -175,6 +175,7 @@ class CommandFlow:
         if given := command.stated_attributes:
             order.attributes, order.display, order.expire_time = given, given.display_quantity, given.expire_time
             order.activation, order.is_take_profit = command.activation, command.has(AttributeFlag.TAKE_PROFIT)
+            order.waits_for_loss = command.has(AttributeFlag.AFTER_LOSS)
             order.stop, mark = given.stop_price, order.activation or book.last_price
             if given.trail:
                 order.stop = trailed(order.side, mark, command.distance, self._state.level)

@@ -146,7 +146,7 @@ def _pack(layout: Struct, fields: tuple[int, ...]) -> bytes:
 
 def _flags(order: Order) -> int:
     waits = snapshot.TAKES_PROFIT * order.is_take_profit | snapshot.NOT_ACTIVE * bool(order.activation)
-    return snapshot.FOR_DAY * order.is_for_day | waits
+    return snapshot.FOR_DAY * order.is_for_day | waits | snapshot.WAITS_FOR_LOSS * order.waits_for_loss
 
 
 def _terms(order: Order) -> tuple[int, ...]:

@@ -19,6 +19,7 @@ from matchengine.exchange.reference.orders import (
     SELL,
     WHOLE_PRICE,
     Order,
+    can_pair,
     nearest_stop,
     opposite,
     trailed,
@@ -97,7 +98,7 @@ def load_orders(state: State, reader: ExchangeSnapshotReader) -> Generator[None,
     yield from _load_endings(state, reader.endings())
     yield from _load_trails(state, reader.trails())
     for order in state.orders.values():
-        if order.oco_leg and not _are_legs(order, state.orders.get(order.oco_leg)):
+        if order.oco_leg and not _are_legs(order, state.orders.get(order.oco_leg), state.level):
             raise ValueError(f"snapshot: order {order.order_id} has an impossible partner")
         _hold_again(state, order)
         if state.level < levels.RECORDED_ORDERS:
@@ -107,8 +108,10 @@ def load_orders(state: State, reader: ExchangeSnapshotReader) -> Generator[None,
         yield from _load_recorded(state, reader.recorded())
 
 
-def _are_legs(order: Order, leg: Order | None) -> bool:
-    if not leg or leg.oco_leg != order.order_id or bool(leg.stop) == bool(order.stop):
+def _are_legs(order: Order, leg: Order | None, level: int) -> bool:
+    if not leg or leg is order or leg.oco_leg != order.order_id:
+        return False
+    if not can_pair(bool(order.stop), bool(leg.stop), level):
         return False
     return (leg.account, leg.instrument, leg.side) == (order.account, order.instrument, order.side)
 
@@ -188,7 +191,7 @@ def _load_hidden(state: State, blocks: Iterable[bytes]) -> Iterator[None]:
             order_id, account, cl_ord_id, instrument, side, limit, leaves, cum, shown=leaves, display=display,
             place=turn, self_trade=choice, is_for_auction=is_for_close, peg=peg + FLOATING, peg_offset=offset,
         )  # fmt: skip
-        _load_flags(order, flags, *record[14:])
+        _load_flags(order, state.level, flags, *record[14:])
         _open(state, order)
         # A replica with another order in a queue would trade otherwise than the rest.
         queue = instrument, side, peg, offset, order.key
@@ -217,7 +220,7 @@ def _load_queues(state: State, blocks: Iterable[tuple[int, bytes, bytes]], *, ar
             order = Order(order_id, account, cl_ord_id, instrument, side, abs(key), leaves, cum, shown=leaves)
             if are_stops:
                 order.stop, order.price = order.price, 0
-            _load_flags(order, flags, *record[7:])
+            _load_flags(order, state.level, flags, *record[7:])
             if cum < 0 and state.level >= levels.ORDER_ATTRIBUTES:
                 order.cum = -1 - cum
                 _load_terms(state, order, next(all_terms, None))
@@ -231,12 +234,16 @@ def _load_queues(state: State, blocks: Iterable[tuple[int, bytes, bytes]], *, ar
             raise ValueError("snapshot: there are more terms than orders with terms")
 
 
-def _load_flags(order: Order, flags: int, fee_rounding: int = snapshot.PER_LOT) -> None:
+def _load_flags(order: Order, level: int, flags: int, fee_rounding: int = snapshot.PER_LOT) -> None:
     if not snapshot.PER_LOT <= fee_rounding < WHOLE_RATE:
         raise ValueError(f"snapshot: the fees of order {order.order_id} cannot be rounded by {fee_rounding} millionths")
     order.fee_rounding = fee_rounding
     order.is_for_day, kind = bool(flags & snapshot.FOR_DAY), flags & ~snapshot.FOR_DAY
     if not kind:
+        return
+    if order.stop and kind == snapshot.NOT_ACTIVE | snapshot.WAITS_FOR_LOSS and level >= levels.LOSS_ACTIVATIONS:
+        order.activation = order.stop
+        order.waits_for_loss = True
         return
     if not order.stop or kind not in (snapshot.TAKES_PROFIT, snapshot.NOT_ACTIVE):
         raise ValueError(f"snapshot: order {order.order_id} cannot have the flags {flags}")

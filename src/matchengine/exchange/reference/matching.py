@@ -14,7 +14,7 @@ from matchengine.exchange.reference.order_book import NO_TRADES, OrderBook, PegP
 from matchengine.exchange.reference.orders import AT_MARKET, BUY, NO_REASON, SELL, Order, opposite, price_key
 from matchengine.exchange.reference.reports import Fill, Reports
 from matchengine.exchange.reference.state import State
-from matchengine.exchange.reference.stops import follow_last_price, keep_reached_stops
+from matchengine.exchange.reference.stops import follow_last_price, keep_reached_stops, next_to_activate
 from matchengine.exchange.types import (
     MAX_INT64,
     MAX_SHARES,
@@ -358,7 +358,10 @@ class Matching:
         if book.waiting and self._state.level >= levels.STOPS_KEPT_ALWAYS:
             yield from keep_reached_stops(book)
             # A taker's prices only get worse, so its first and its last trade are the highest and the lowest.
-            if self._is_first_trade and self._state.level >= levels.TRAILS_IN_SWEEPS:
+            is_extreme = self._is_first_trade and self._state.level >= levels.TRAILS_IN_SWEEPS
+            # For a stop that this trade activates, it is the first one.
+            activates = self._state.level >= levels.LOSS_ACTIVATIONS and next_to_activate(book)
+            if is_extreme or activates:
                 yield from follow_last_price(book, self._state.level)
         self._is_first_trade = False
         if taker.budget is not None:

@@ -38,7 +38,7 @@ class BookSide:
         self.depth: dict[int, int] = {}
         #: Those that are reached like stops of this side, with the take-profit orders of the other one.
         self.stops: Queues[Order] = Queues()
-        #: The trailing stops that wait for their activation prices.
+        #: The trailing stops that wait for their activation prices, by :attr:`Order.activation_side`.
         self.inactive: Queues[Order] = Queues()
         #: The active trailing stops once more, by their marks: the first one is passed first.
         self.trailing: Queues[Order] = Queues()
@@ -121,7 +121,7 @@ class OrderBook:
                 del side.depth[order.price]
 
     def _stops_of(self, order: Order) -> Queues[Order]:
-        return self.sides[order.side].inactive if order.activation else self.sides[order.stop_side].stops
+        return self.sides[order.activation_side].inactive if order.activation else self.sides[order.stop_side].stops
 
     def show_less(self, order: Order, quantity: int) -> None:
         """Take a quantity from the part of a resting order that trades next."""

@@ -81,6 +81,8 @@ class Order(msgspec.Struct, gc=False):
     mark: int = 0
     #: The price for which a trailing stop waits before it is active, or 0.
     activation: int = 0
+    #: Whether that price is on the side of a loss.
+    waits_for_loss: bool = False
 
     #: A floating Peg, AT_MARKET or FOR_CLOSE.
     peg: int = 0
@@ -113,6 +115,11 @@ class Order(msgspec.Struct, gc=False):
         return opposite(self.side) if self.is_take_profit else self.side
 
     @property
+    def activation_side(self) -> int:
+        """The side among whose inactive stops it waits: BUY for falling prices, and SELL for rising ones."""
+        return opposite(self.side) if self.waits_for_loss else self.side
+
+    @property
     def key(self) -> int:
         """By what it queues among its kind, the lowest first.
 
@@ -120,7 +127,7 @@ class Order(msgspec.Struct, gc=False):
         or activation price.
         """
         if self.activation:
-            return price_key(self.side, self.activation)
+            return price_key(self.activation_side, self.activation)
         if self.stop:
             side = self.stop_side
             return -price_key(side, nearest_stop(side) if self.is_reached else self.stop)
@@ -130,7 +137,8 @@ class Order(msgspec.Struct, gc=False):
     def rank(self) -> tuple[int, ...]:
         """The order of mass cancellations: displayed orders of all instruments, then stops, then hidden orders."""
         if self.stop:
-            return 1, self.instrument, self.side if self.activation else -self.stop_side, self.key, self.place
+            queue = self.activation_side if self.activation else -self.stop_side
+            return 1, self.instrument, queue, self.key, self.place
         return 2 * bool(self.peg), self.instrument, self.side, self.peg, self.peg_offset, self.key, self.place
 
 
@@ -141,6 +149,11 @@ def by_rank(orders: Iterable[Order]) -> Generator[None, None, Iterator[Order]]:
         heapq.heappush(heap, (order.rank, order))
         yield
     return (heapq.heappop(heap)[1] for _ in range(len(heap)))
+
+
+def can_pair(waits: bool, other_waits: bool, level: int) -> bool:
+    """Whether two orders can be OCO legs, by which of them wait.  Two in the book could both be part of one fill."""
+    return waits != other_waits or (waits and level >= levels.TWO_STOP_LEGS)
 
 
 def opposite(side: int) -> int:

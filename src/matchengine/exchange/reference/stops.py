@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from matchengine.exchange.reference.order_book import OrderBook
-from matchengine.exchange.reference.orders import Order, nearest_stop, price_key, trailed
+from matchengine.exchange.reference.orders import BUY, SELL, Order, nearest_stop, price_key, trailed
 
 
 def keep_reached_stops(book: OrderBook) -> Iterator[None]:
@@ -23,19 +23,36 @@ def keep_reached_stops(book: OrderBook) -> Iterator[None]:
 
 def follow_last_price(book: OrderBook, level: int) -> Iterator[None]:
     """Activate the trailing stops whose activation prices it has reached, then move those whose marks it has passed."""
+    while order := next_to_activate(book):
+        _move(book, order, level)
+        yield
     for side, orders in book.sides.items() if book.last_price else ():
         last = price_key(side, book.last_price)
-        while (order := orders.inactive.first()) and orders.inactive.first_key() <= last:
-            _move(book, order, level)
-            yield
         while (order := orders.trailing.first()) and orders.trailing.first_key() < last:
             _move(book, order, level)
             yield
 
 
+def next_to_activate(book: OrderBook) -> Order | None:
+    """The next trailing stop whose activation price the last trade has reached."""
+    for side in (SELL, BUY) if book.last_price else ():
+        inactive = book.sides[side].inactive
+        if inactive and inactive.first_key() <= price_key(side, book.last_price):
+            return inactive.first()
+    return None
+
+
 def _move(book: OrderBook, order: Order, level: int) -> None:
     """Stops with one price are triggered in the order in which they have come to it."""
     book.remove(order)
-    book.trail(order, book.last_price, order.distance)
-    order.stop, order.activation = trailed(order.side, order.mark, order.distance, level) or order.stop, 0
+    stop = trailed(order.side, book.last_price, order.distance, level)
+    if order.waits_for_loss and not stop:
+        # The loss has left no room for the distance, so the order could never be triggered later.
+        book.trail(order, 0, 0)
+        order.is_reached = True
+    else:
+        book.trail(order, book.last_price, order.distance)
+        order.stop = stop or order.stop
+    order.activation = 0
+    order.waits_for_loss = False
     book.add(order)

@@ -58,7 +58,7 @@ def not_listed(symbol: str) -> ApiError:
 
 
 def unsupported(detail: str, status: int = 400) -> ApiError:
-    """The error for what Binance may have, but not this gateway."""
+    """The error for what this gateway does not have.  If Binance has it, see :mod:`.lacking`."""
     return ApiError(-1020, "This operation is not supported.", status, detail=detail)
 
 

@@ -21,6 +21,7 @@ from matchengine.gateways.web.cluster_watch import ClusterStream
 from matchengine.gateways.web.connection import WebConnection
 from matchengine.gateways.web.connection_limits import HttpConnection
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.lacking import OTHER_PRODUCTS, ROUTES, lacking
 from matchengine.gateways.web.market_streams import MarketStreams
 from matchengine.gateways.web.operations import (
     COINS,
@@ -50,6 +51,7 @@ _PLAIN_STREAMS: Final = ("/ws", "/ws/{names:path}", "/stream/ws", "/stream/ws/{n
 _SOCKETS: Final = (*_PLAIN_STREAMS, "/stream", "/ws-api/v3", "/cluster", "/{path:path}")
 #: Begins the paths of the controls of a test venue.
 CONTROLS_PATH: Final = "/operator/test/"
+_IS_SBE: Final = {"json": False, "sbe": True}
 _GET: Final = ("GET", "HEAD")
 
 
@@ -108,7 +110,14 @@ def _fits(pattern: str, path: str) -> bool:
 
 def _no_such_route(request: web.BaseRequest, allowed: list[str]) -> web.Response:
     """The response for a path that does not exist, or only with the ``allowed`` methods."""
-    response = json_response(unsupported(f"there is no {request.method} {request.path[:100]}").body(), 404)
+    route = f"{request.method} {request.path[:100]}"
+    if route in ROUTES:
+        error = lacking(route)
+    elif request.path.startswith(OTHER_PRODUCTS) and not allowed:
+        error = lacking("requests to its other products", f"there is no {route}")
+    else:
+        error = unsupported(f"there is no {route}")
+    response = json_response(error.body(), HTTPStatus.NOT_FOUND)
     if allowed:
         response.set_status(HTTPStatus.METHOD_NOT_ALLOWED)
         response.headers["Allow"] = ", ".join(allowed)
@@ -145,6 +154,8 @@ async def _operate(gateway: WebGateway, operation: ApiOperation, request: web.Ba
         values = parse_form(query, "" if gateway.settings.strict and operation.method == "GET" else body)
         with gateway.weights.counting(client, operation.name, values):
             require_milliseconds("X-MBX-TIME-UNIT", request.headers.get("x-mbx-time-unit", ""))
+            if request.headers.get("accept") == "application/sbe":
+                raise lacking("the header Accept: application/sbe", "its responses are JSON")
             if operation.is_signed:
                 key = request.headers.get("x-mbx-apikey", "")
                 call = signed_call(gateway, key, [unsigned(query) + unsigned(body)], values)
@@ -173,6 +184,8 @@ async def _connect(gateway: WebGateway, route: str, request: web.BaseRequest, cl
     elif route == "/stream":
         connection = MarketStreams(client, gateway, names_in(options.optional("streams")), is_combined=True)
     elif route == "/ws-api/v3":
+        if options.has("responseFormat") and options.choice("responseFormat", _IS_SBE):
+            raise lacking("responseFormat 'sbe'", "its responses are JSON")
         with gateway.weights.counting(client, CONNECTING, {}):
             connection = RequestConnection(client, gateway, tells_limits=options.flag("returnRateLimits", default=True))
     elif route == "/cluster":

@@ -14,10 +14,11 @@ from matchengine.errors import MatchEngineError
 from matchengine.gateways.web import commissions, filters, markets
 from matchengine.gateways.web import market_answers as answers
 from matchengine.gateways.web import market_tickers as tickers
-from matchengine.gateways.web.api_errors import ApiError, invalid, missing, unsupported, wrong
+from matchengine.gateways.web.api_errors import ApiError, invalid, missing, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.candles import DAY_MS, INTERVALS, interval_start, start_of_latest
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.lacking import lacking
 from matchengine.gateways.web.numbers import fixed, milliseconds
 from matchengine.gateways.web.order_session import TIMEOUT_S
 from matchengine.gateways.web.paging import DEFAULT_ROWS, MAX_ROWS, first_id, in_time, period, read_rows
@@ -188,7 +189,8 @@ async def candles(gateway: WebGateway, call: Call) -> list[list[Any]]:
     if interval not in INTERVALS:
         raise ApiError(-1120, "Invalid interval.")
     if (zone := parameters.optional("timeZone")) and not _UTC.fullmatch(zone):
-        raise unsupported(wrong("timeZone", zone, "is not 0: candles are those of UTC"))
+        _offset_ms(zone)  # Binance refuses what is no time zone
+        raise lacking(f"timeZone {zone!r}", "its candles are in UTC")
     limit, (start_ns, end_ns) = parameters.limit(DEFAULT_ROWS, MAX_ROWS), period(parameters, gateway.clock)
     symbol = await gateway.ever_listed(parameters.text("symbol"))
     now_ms = gateway.clock.now_ms()

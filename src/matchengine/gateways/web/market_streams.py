@@ -15,6 +15,7 @@ from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.candles import interval_start
 from matchengine.gateways.web.connection import WebConnection, parse_request
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.lacking import STREAM_METHODS, lacking
 from matchengine.gateways.web.market_feeds import KLINE
 from matchengine.gateways.web.outcome import STOPPED, api_error_of
 from matchengine.gateways.web.shared_feed import NO_CLUSTER, SharedFeed, StreamEvents, Subscriber
@@ -82,6 +83,8 @@ class MarketStreams(WebConnection):
         self.tell({"error": told.body(), "id": name})
 
     async def _execute(self, method: str, names: Any) -> Any:
+        if method in STREAM_METHODS:
+            raise lacking(f"the method {method}", "connect to /stream for combined events, and to /ws for plain ones")
         if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
             raise ApiError(2, "Invalid request: params is not a list of streams")
         match method:
@@ -115,7 +118,7 @@ class MarketStreams(WebConnection):
         if name in self._subscriptions:
             return
         if len(self._subscriptions) >= _MAX_STREAMS:
-            raise ApiError(2, f"Invalid request: a connection has at most {_MAX_STREAMS} streams")
+            raise lacking(f"more than {_MAX_STREAMS} streams on one connection", "open another connection")
         wanted = parse_stream(name)
         feed = await self._feed_of(wanted)
         await feed.catch_up()

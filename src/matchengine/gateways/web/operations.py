@@ -18,9 +18,10 @@ from matchengine.gateways.web import market_methods as market
 from matchengine.gateways.web import order_list_methods as lists
 from matchengine.gateways.web import order_methods as order
 from matchengine.gateways.web import wallet_methods as wallet
-from matchengine.gateways.web.api_errors import UNKNOWN_ORDER, ApiError, unsupported, wrong
+from matchengine.gateways.web.api_errors import UNKNOWN_ORDER, ApiError
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.lacking import lacking
 from matchengine.gateways.web.large_reads import in_turn
 from matchengine.gateways.web.order_session import TIMEOUT_S, before_sending
 from matchengine.gateways.web.parameters import Parameters
@@ -184,6 +185,6 @@ def _call_of(
 def require_milliseconds(name: str, unit: str) -> None:
     """Raise ApiError if a header or an address asks for times in another unit."""
     if unit.upper() == "MICROSECOND":
-        raise unsupported(wrong(name, unit, "is not supported: answers and events have milliseconds"))
+        raise lacking(f"{name} {unit!r}", "its responses and events have milliseconds")
     if unit.upper() not in ("", "MILLISECOND"):
         raise ApiError(-1194, "Invalid value for time unit; expected either MICROSECOND or MILLISECOND.")

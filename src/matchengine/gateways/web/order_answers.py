@@ -193,7 +193,7 @@ def _terms(order: AnyReport, status: str) -> dict[str, Any]:
         terms["trailingDelta"] = int(Decimal(order.trail[:-1]) * 100)
     elif order.trail:
         terms["trailingAmount"] = fixed(order.trail)
-    if order.trail and order.entry_time and not order.activation_price:
+    if order.trail and order.entry_time and not _stop_price(order):
         terms["trailingTime"] = milliseconds(order.entry_time)
     if order.peg in _PEGS:
         terms["pegPriceType"] = _PEGS[order.peg]

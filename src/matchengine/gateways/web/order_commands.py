@@ -14,12 +14,15 @@ from functools import partial
 from typing import Final
 
 from matchengine.errors import MatchEngineError
+from matchengine.exchange.levels import LOSS_ACTIVATIONS, TWO_STOP_LEGS
 from matchengine.gateways.web.api_errors import ApiError, rejection
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.lacking import lacking
 from matchengine.gateways.web.order_answers import OrderList, is_stop
 from matchengine.gateways.web.order_lists import read_lists
 from matchengine.gateways.web.order_refusals import IMPRECISE, error_of
+from matchengine.gateways.web.order_requests import WITH_STOP
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import older_levels
 from matchengine.venue.client.exchange import KeyedBatch
@@ -63,9 +66,22 @@ async def refuse(gateway: WebGateway, call: Call, step: str, refusal: ApiError |
         raise refusal
 
 
-async def _level(gateway: WebGateway, call: Call) -> int:
-    """The machine level of the cluster.  A new session learns it from its first answer."""
-    if not gateway.orders.level:
+async def require_level(gateway: WebGateway, call: Call, *orders: pb.NewOrder) -> None:
+    """Raise ApiError if the cluster's level is too low for one new order, or for the two of a list."""
+    if sum(order.ord_type in WITH_STOP for order in orders) > 1:
+        needed, what = TWO_STOP_LEGS, "an OCO list with a take-profit leg"
+    elif any(order.trail and order.stop_price for order in orders):
+        needed, what = LOSS_ACTIVATIONS, "a trailing stop loss with a stopPrice"
+    else:
+        return
+    if await _level(gateway, call, needed) < needed:
+        remedy = f"it needs machine level {needed}; upgrade the nodes, and run `matchengine cluster upgrade`"
+        raise lacking(what, remedy)
+
+
+async def _level(gateway: WebGateway, call: Call, wanted: int = 1) -> int:
+    """The machine level of the cluster.  A session learns it from answers, and asks for one below ``wanted``."""
+    if gateway.orders.level < wanted:
         await first_answer(gateway, call.as_new(), "level", [])
     return gateway.orders.level
 
@@ -97,6 +113,10 @@ async def rejection_error(gateway: WebGateway, call: Call, command: pb.Command, 
     if text := known_text(rejected):
         return rejection(rejected.reason, text)
     reader, reason = gateway.reader_of(call), rejected.reason
+    order = command.new_order
+    trails_at_once = order.trail.endswith("%") and not (order.stop_price or order.activation_price)
+    if reason == "INVALID_STOP_PRICE" and trails_at_once:
+        return lacking("a trailingDelta without a stopPrice before a market's first trade", "send a stopPrice too")
     facts = await read_facts(reader, command) if call.wants_figures else RejectionFacts()
     status = await read_status(reader, call.parameters.text("symbol")) if reason in IMPRECISE else None
     return error_of(gateway, call, reason, explain_rejection(command, reason, facts), status)

@@ -14,11 +14,12 @@ from matchengine.gateways.web import order_answers as answers
 from matchengine.gateways.web import order_refusals as refusals
 from matchengine.gateways.web import order_requests as requests
 from matchengine.gateways.web.account_methods import not_known
-from matchengine.gateways.web.api_errors import UNKNOWN_ORDER, ApiError, rejection
+from matchengine.gateways.web.api_errors import UNKNOWN_ORDER, ApiError, rejection, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.lacking import lacking
 from matchengine.gateways.web.order_answers import OrderList
-from matchengine.gateways.web.order_commands import execute, first_answer, refuse, rejection_error, send
+from matchengine.gateways.web.order_commands import execute, first_answer, refuse, rejection_error, require_level, send
 from matchengine.gateways.web.order_lists import read_lists, read_open_lists, read_order
 from matchengine.gateways.web.order_methods import cancel_command, canceled, placed
 from matchengine.gateways.web.order_requests import Target
@@ -26,7 +27,7 @@ from matchengine.gateways.web.paging import DEFAULT_ROWS, MAX_ROWS, first_id, in
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.feeds import oco_leg_number
-from matchengine.venue.client.order_checks import find_order, has_valid_id, read_status
+from matchengine.venue.client.order_checks import find_order, has_valid_id, is_reached, read_status
 from matchengine.venue.client.order_tracker import is_open
 from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
@@ -41,18 +42,21 @@ _LINKED: Final = pb.Conditions(linked=True)
 
 
 async def place(gateway: WebGateway, call: Call, *, is_old_form: bool = False) -> dict[str, Any]:
-    """A stop order and a limit order, of which one cancels the other.  The old form is that of ``order/oco``."""
+    """A stop loss and a profit leg, of which one cancels the other.  The old form is that of ``order/oco``."""
     legs = (requests.legs_in_old_form if is_old_form else requests.legs)(call.parameters)
     call = call if any(map(call.parameters.has, _CLIENT_IDS)) else call.as_new()
     is_strict = gateway.settings.strict is not None
-    stop, limit = sent = [
+    stop, profit = sent = [
         requests.new_order(leg, call.client_id(leg.text("type")), is_strict=is_strict) for leg in legs
     ]
     for leg in legs:
         leg.require_all_read()
     name = call.parameters.optional("listClientOrderId") or stop.text_id
     response_type = requests.response_type(call.parameters, "FULL")
-    reports = await _send_legs(gateway, call, name, stop, limit)
+    if name == profit.text_id != stop.text_id:
+        raise lacking(f"a listClientOrderId {name[:40]!r} that is also the id of the profit leg", "choose another one")
+    await require_level(gateway, call, stop, profit)
+    reports = await _send_legs(gateway, call, name, stop, profit)
     starts = [place for place, report in enumerate(reports) if report.exec_type == ReportType.NEW]
     bodies = [placed(gateway, reports[at:], request, response_type) for request, at in zip(sent, starts, strict=True)]
     latest = {report.order_id: report for report in reports}
@@ -60,18 +64,22 @@ async def place(gateway: WebGateway, call: Call, *, is_old_form: bool = False) -
 
 
 async def _send_legs(
-    gateway: WebGateway, call: Call, name: str, stop: pb.NewOrder, limit: pb.NewOrder
+    gateway: WebGateway, call: Call, name: str, stop: pb.NewOrder, profit: pb.NewOrder
 ) -> Sequence[AnyReport]:
     """The reports if both orders are accepted; otherwise ApiError, and neither stays open."""
-    between = pb.Conditions(other_leg_price=limit.price, reject_if_reached=not limit.price)
-    commands = [call.command(new_order=stop, conditions=between), call.command(new_order=limit, conditions=_LINKED)]
+    profit_price = profit.price or profit.stop_price or profit.activation_price
+    between = pb.Conditions(other_leg_price=profit_price, reject_if_reached=not profit_price)
+    linked = pb.Conditions(linked=True, reject_if_reached=profit.ord_type in requests.WITH_STOP)
+    commands = [call.command(new_order=stop, conditions=between), call.command(new_order=profit, conditions=linked)]
     # The stop comes under the name of the list, so that the journal keeps that, and gets its own in the same batch.
     commands[0].new_order.text_id, commands[1].new_order.partner = name, oco_leg_number(name)
     if name != stop.text_id:
         renaming = pb.ReplaceOrder(orig_text_id=name, text_id=stop.text_id)
         commands.append(call.command(symbol=stop.symbol, replace=renaming, conditions=_LINKED))
     refusals.limit_open_orders(gateway, commands[0], begins_list=True)
-    refusal = await refusals.of_orders(gateway, call, stop, limit) or await _refusal(gateway, call, name, stop, limit)
+    if profit.ord_type in requests.WITH_STOP:
+        refusals.limit_open_orders(gateway, commands[1])
+    refusal = await refusals.of_orders(gateway, call, stop, profit) or await _refusal(gateway, call, name, stop, profit)
     await refuse(gateway, call, "pair", refusal or await refusals.of_rate(gateway, call, 2))
     reports = await send(gateway, call, "pair", commands)
     rejected = next((report for report in reports if report.exec_type in REJECTIONS), None)
@@ -84,16 +92,25 @@ async def _send_legs(
 
 
 async def _refusal(
-    gateway: WebGateway, call: Call, name: str, stop: pb.NewOrder, limit: pb.NewOrder
+    gateway: WebGateway, call: Call, name: str, stop: pb.NewOrder, profit: pb.NewOrder
 ) -> ApiError | None:
     """What the exchange would find only after it has entered the stop, or not at all.  A usual list needs no read."""
     reader = gateway.reader_of(call)
-    is_usual = limit.time_in_force == pb.TIME_IN_FORCE_GTC and not (limit.display_quantity or limit.peg)
-    if not (is_usual and has_valid_id(stop) and has_valid_id(limit)):
+    takes_profit = profit.ord_type in requests.WITH_STOP
+    has_more_terms = takes_profit or profit.display_quantity or profit.peg
+    is_usual = profit.time_in_force == pb.TIME_IN_FORCE_GTC and not has_more_terms
+    if not (is_usual and has_valid_id(stop) and has_valid_id(profit)):
         market = await read_status(reader, stop.symbol)
-        for order in (stop, limit):
+        for order in (stop, profit):
             if market and (failure := refusals.broken_term(gateway, call, order, market)):
                 return failure
+        # Without a limit price, the conditions of the first leg cover this.
+        if market and profit.price and is_reached(profit, market.last_price):
+            rule = f"has been reached: the last price is {market.last_price}"
+            detail = wrong("stopPrice", profit.stop_price or profit.activation_price, rule)
+            return rejection("STOP_PRICE_REACHED", detail)
+    if takes_profit and (failure := await refusals.of_two_stops(gateway, call, stop.symbol)):
+        return failure
     namesake = (await _find_list(reader, Target("", 0, name)))[1] if name != stop.text_id else None
     if namesake and namesake.is_open:
         return rejection("DUPLICATE_CL_ORD_ID", f"client order id {name!r} is that of an open list")

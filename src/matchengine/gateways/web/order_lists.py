@@ -33,8 +33,16 @@ async def read_lists(
 
 
 async def read_open_lists(reader: ExchangeReader, orders: Sequence[AnyReport]) -> dict[int, OrderList]:
-    """The same for all open orders of a market.  A waiting stop needs no read: its other leg would be among them."""
-    return await read_lists(reader, [order for order in orders if not order.waiting], orders)
+    """The same for all open orders of a market."""
+    return await read_lists(reader, [*filter(may_show_list, orders)], orders)
+
+
+def may_show_list(order: AnyReport) -> bool:
+    """Whether an order has to be looked at among all that are open, or cancelled together.
+
+    A waiting stop without a partner needs no read: the second leg of its list would be among the others.
+    """
+    return bool(order.partner) or not order.waiting
 
 
 async def read_order(reader: ExchangeReader, order_id: int) -> AnyReport | None:

@@ -9,10 +9,11 @@ from typing import Any, Final
 from matchengine.gateways.web import order_answers as answers
 from matchengine.gateways.web import order_refusals as refusals
 from matchengine.gateways.web import order_requests as requests
-from matchengine.gateways.web.api_errors import UNKNOWN_ORDER, ApiError, not_listed, rejection, unsupported, wrong
+from matchengine.gateways.web.api_errors import UNKNOWN_ORDER, ApiError, not_listed, rejection, wrong
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.commissions import for_order
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.lacking import lacking
 from matchengine.gateways.web.order_answers import OrderList
 from matchengine.gateways.web.order_commands import (
     execute,
@@ -20,9 +21,11 @@ from matchengine.gateways.web.order_commands import (
     lists_of,
     refuse,
     rejection_error,
+    require_level,
     send,
     send_replacement,
 )
+from matchengine.gateways.web.order_lists import may_show_list
 from matchengine.gateways.web.order_requests import Target
 from matchengine.gateways.web.outcome import api_error_of
 from matchengine.v1 import exchange_pb2 as pb
@@ -52,6 +55,7 @@ async def place(gateway: WebGateway, call: Call) -> dict[str, Any]:
     call = call if call.parameters.has("newClientOrderId") else call.as_new()
     request = _new_order(gateway, call)
     response_type = requests.response_type(call.parameters)
+    await require_level(gateway, call, request)
     command = call.command(new_order=request)
     if request.stop_price or request.activation_price:
         command.conditions.reject_if_reached = True
@@ -71,6 +75,7 @@ async def try_out(gateway: WebGateway, call: Call) -> dict[str, Any]:
     _, market = await asyncio.gather(gateway.require_grant(call), read_status(reader, request.symbol))
     if market is None:
         raise not_listed(request.symbol)
+    await require_level(gateway, call, request)
     command = call.command(new_order=request)
     refusals.limit_open_orders(gateway, command)
     failure = await refusals.of_orders(gateway, call, request) or await refusals.of_open_orders(gateway, call, command)
@@ -108,8 +113,7 @@ def cancel_command(call: Call, target: Target, status: pb.RequiredStatus | None 
 
 
 async def _lists_of_canceled(gateway: WebGateway, call: Call, reports: Sequence[AnyReport]) -> dict[int, OrderList]:
-    # A waiting stop needs no read: the other leg of its list would be cancelled with it, and be among the reports.
-    orders = [each for each in reports if each.exec_type == ReportType.CANCELED and not each.waiting]
+    orders = [each for each in reports if each.exec_type == ReportType.CANCELED and may_show_list(each)]
     return await lists_of(gateway, call, [each for each in orders if each.account == call.account], reports)
 
 
@@ -204,6 +208,7 @@ async def cancel_and_place(gateway: WebGateway, call: Call) -> dict[str, Any]:
         cancel_if_too_fast=must_cancel,
         reject_if_reached=True,
     )
+    await require_level(gateway, call, request)
     command = call.command(new_order=request, conditions=conditions)
     refusals.limit_open_orders(gateway, command)
     refusal = await refusals.of_orders(gateway, call, request)
@@ -221,7 +226,7 @@ async def cancel_and_place(gateway: WebGateway, call: Call) -> dict[str, Any]:
     start = next((place for place, report in enumerate(reports) if report.exec_type in _ENTRIES), len(reports))
     if not start:
         if reports[0].reason == "UNKNOWN_COMMAND" and not must_cancel:
-            raise unsupported(wrong(_RATE_MODE, "DO_NOTHING", known_text(reports[0]).removeprefix("this ")))
+            raise lacking(f"{_RATE_MODE} 'DO_NOTHING'", known_text(reports[0]))
         raise await rejection_error(gateway, call, command, reports[0])
 
     async def failure(report: AnyReport) -> ApiError | None:

@@ -30,6 +30,7 @@ from matchengine.gateways.web.terms_feed import day_includes_average
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.order_checks import broken_rule, exceeded_limit, find_order, read_status, unless_refused
+from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection
 from matchengine.venue.typed_records import ReportType
@@ -124,6 +125,19 @@ async def of_open_orders(gateway: WebGateway, call: Call, command: pb.Command) -
     async with before_sending(call.deadline_s):
         reason = await exceeded_limit(gateway.reader_of(call), command)
     return rejection(reason, explain_rejection(command, reason, RejectionFacts())) if reason else None
+
+
+async def of_two_stops(gateway: WebGateway, call: Call, symbol: str) -> ApiError | None:
+    """The error of a strict gateway if the account has no room for a list of two stop orders."""
+    strict = gateway.settings.strict
+    if strict is None or not (most := strict.filters_of(symbol).max_num_algo_orders):
+        return None
+    async with before_sending(call.deadline_s):
+        orders = [row async for page in gateway.reader_of(call).order_pages(packed=True) for row in open_rows(page)]
+    present = sum(order.symbol == symbol and order.ord_type in WITH_STOP for order in orders)
+    if present + 2 <= most:
+        return None
+    return rejection("MAX_STOP_ORDERS_REACHED", f"the list adds 2 stop orders to {present}, and the maximum is {most}")
 
 
 async def of_rate(gateway: WebGateway, call: Call, new_orders: int) -> ApiError | None:

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from decimal import Decimal
 from typing import Final, NamedTuple
 
-from matchengine.gateways.web.api_errors import ApiError, filter_failure, missing, unsupported, wrong
+from matchengine.gateways.web.api_errors import ApiError, filter_failure, missing, wrong
+from matchengine.gateways.web.lacking import ORDER_PARAMETERS, lacking
 from matchengine.gateways.web.numbers import plain
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.v1 import exchange_pb2 as pb
@@ -39,11 +40,6 @@ _RESTRICTIONS: Final = {
     "ONLY_NEW": pb.REQUIRED_STATUS_NEW,
     "ONLY_PARTIALLY_FILLED": pb.REQUIRED_STATUS_PARTIALLY_FILLED,
 }
-#: Binance's terms of an order that the exchange lacks, each with the remedy.
-_UNSUPPORTED: Final = {
-    **dict.fromkeys(("strategyId", "strategyType"), "cannot be kept; put it into the client order id"),
-    **dict.fromkeys(("pegOffsetValue", "pegOffsetType"), "counts price levels; send a distance as pegOffsetAmount"),
-}
 #: Parameters that both legs of a list share, and those that each has behind ``above`` or ``below``.
 _OF_BOTH: Final = {name: name for name in ("symbol", "side", "quantity", "selfTradePreventionMode", "extended")}
 _OF_EACH: Final = {
@@ -52,7 +48,7 @@ _OF_EACH: Final = {
         name[0].upper() + name[1:]: name
         for name in (
             *("price", "stopPrice", "trailingDelta", "trailingAmount", "icebergQty", "timeInForce", "goodTillDate"),
-            *("pegPriceType", *_UNSUPPORTED),
+            *("pegPriceType", *ORDER_PARAMETERS),
         )
     },
 }
@@ -66,6 +62,9 @@ _OLD_OF_STOP: Final = {
 }
 _OF_STOPS: Final = frozenset(("stopPrice", "trailingDelta", "trailingAmount"))
 _STOP_LOSSES: Final = ("STOP_LOSS", "STOP_LOSS_LIMIT")
+_TAKE_PROFITS: Final = ("TAKE_PROFIT", "TAKE_PROFIT_LIMIT")
+_LEG_TYPES: Final = ("LIMIT_MAKER", *_STOP_LOSSES, *_TAKE_PROFITS)
+_IMMEDIATE: Final = (pb.TIME_IN_FORCE_IOC, pb.TIME_IN_FORCE_FOK)
 #: The exchange's type for each of Binance.  It tells ``LIMIT_MAKER`` and ``TAKE_PROFIT`` by attributes.
 ORDER_TYPES: Final = {
     "LIMIT": pb.ORD_TYPE_LIMIT,
@@ -102,9 +101,9 @@ def self_trade_modes(*, is_strict: bool) -> tuple[str, list[str]]:
 
 def new_order(parameters: Parameters, drawn_id: str, *, is_strict: bool = False) -> pb.NewOrder:
     """The order that is asked for; ``drawn_id`` is its client id if the caller has not chosen one."""
-    if parameters.has_any(_UNSUPPORTED.keys()):
-        name = next(filter(parameters.has, _UNSUPPORTED))
-        raise unsupported(wrong(name, parameters.text(name), _UNSUPPORTED[name]))
+    if parameters.has_any(ORDER_PARAMETERS.keys()):
+        name = next(filter(parameters.has, ORDER_PARAMETERS))
+        raise lacking(f"{parameters.sent_as(name)} {parameters.text(name)[:40]!r}", ORDER_PARAMETERS[name])
     order = pb.NewOrder(
         ord_type=parameters.choice("type", ORDER_TYPES, _BAD_TYPE),
         symbol=parameters.text("symbol"),
@@ -124,7 +123,20 @@ def new_order(parameters: Parameters, drawn_id: str, *, is_strict: bool = False)
     is_extended = parameters.flag("extended")
     if is_strict and not is_extended:
         _require_terms_of_binance(order, parameters)
+    if order.ord_type == pb.ORD_TYPE_STOP_LIMIT:
+        _require_lasting_limit(order, parameters)
     return order
+
+
+def _require_lasting_limit(order: pb.NewOrder, parameters: Parameters) -> None:
+    """A stop-limit order of the exchange has its price from the start, and rests once it is triggered."""
+    if order.time_in_force in _IMMEDIATE:
+        name = "timeInForce"
+    elif order.peg in (pb.PEG_PRIMARY, pb.PEG_MARKET):
+        name = "pegPriceType"
+    else:
+        return
+    raise lacking(f"{parameters.sent_as(name)} {parameters.text(name)!r} for a {parameters.text('type')} order")
 
 
 def _require_terms_of_binance(order: pb.NewOrder, parameters: Parameters) -> None:
@@ -147,6 +159,8 @@ def _set_self_trade(order: pb.NewOrder, parameters: Parameters, *, is_strict: bo
     if not parameters.has(name):
         order.self_trade = SELF_TRADES[default]
         return
+    if parameters.text(name) == "TRANSFER":
+        raise lacking(f"{name} 'TRANSFER'")
     order.self_trade = parameters.choice(name, SELF_TRADES)
     if (mode := parameters.text(name)) not in allowed:
         detail = wrong(name, mode, f"is not one of {', '.join(allowed)}")
@@ -159,7 +173,7 @@ def _set_iceberg(order: pb.NewOrder, parameters: Parameters) -> None:
         return
     if order.ord_type not in WITH_PRICE:
         raise _not_allowed("icebergQty", parameters)
-    if order.time_in_force in (pb.TIME_IN_FORCE_IOC, pb.TIME_IN_FORCE_FOK):
+    if order.time_in_force in _IMMEDIATE:
         detail = wrong(
             "icebergQty", text, f"is given, but an order that is {parameters.text('timeInForce')} never rests"
         )
@@ -216,13 +230,12 @@ def _set_stop(order: pb.NewOrder, parameters: Parameters) -> None:
     sent = [name for name in ("stopPrice", "trailingDelta", "trailingAmount") if parameters.optional(name)]
     if sent and not has_stop:
         raise _not_allowed(sent[0], parameters)
-    # With STOP_LOSS, Binance begins to trail after a loss.  The exchange does so only after a profit.
-    if takes_profit and len(sent) == 2 and sent[0] == "stopPrice":
+    has_two_distances = "trailingDelta" in sent and "trailingAmount" in sent
+    if has_stop and (has_two_distances or not sent):
+        text = "send 'stopPrice', or one of 'trailingDelta' and 'trailingAmount', or both"
+        raise ApiError(-1128, f"Combination of optional parameters invalid: {text}.")
+    if takes_profit and len(sent) == 2:
         order.activation_price = parameters.decimal_text("stopPrice")
-    elif has_stop and len(sent) != 1:
-        text = "send one of 'stopPrice', 'trailingDelta' and 'trailingAmount'"
-        detail = "only TAKE_PROFIT and TAKE_PROFIT_LIMIT can have a stopPrice at which they begin to trail"
-        raise ApiError(-1128, f"Combination of optional parameters invalid: {text}.", detail=detail if sent else "")
     elif parameters.has("stopPrice"):
         order.stop_price, order.take_profit = parameters.decimal_text("stopPrice"), takes_profit
     if parameters.has("trailingAmount"):
@@ -244,20 +257,26 @@ def response_type(parameters: Parameters, default: str = "") -> str:
 
 
 def legs(parameters: Parameters) -> tuple[Parameters, Parameters]:
-    """The stop order and the limit order of ``orderList/oco``, each with the parameters of a single order."""
+    """The stop loss and the profit leg of ``orderList/oco``, each with the parameters of a single order."""
     is_sale = _side(parameters) == pb.SIDE_SELL
-    stop_at, limit_at = ("below", "above") if is_sale else ("above", "below")
-    stop_type, limit_type = parameters.text(f"{stop_at}Type"), parameters.text(f"{limit_at}Type")
-    if stop_type == limit_type == "LIMIT_MAKER":
+    side = "sell" if is_sale else "buy"
+    stop_at, profit_at = ("below", "above") if is_sale else ("above", "below")
+    stop_type = parameters.text(f"{stop_at}Type")
+    profit_type = parameters.text(f"{profit_at}Type")
+    if stop_type == profit_type == "LIMIT_MAKER":
         raise ApiError(-1168, "At least one OCO order must be contingent.")
     if stop_type == "LIMIT_MAKER":
-        code, side = (-1166, "sell") if is_sale else (-1165, "buy")
-        raise ApiError(code, f"A limit order in a {side} OCO must be {limit_at}.")
-    if stop_type not in _STOP_LOSSES or limit_type != "LIMIT_MAKER":
-        rule = f"{limit_at}Type has to be LIMIT_MAKER, and {stop_at}Type {' or '.join(_STOP_LOSSES)}"
-        raise ApiError(-1158, "Order type not supported in OCO.", detail=rule)
-    stop, limit = ({place + ending: name for ending, name in _OF_EACH.items()} for place in (stop_at, limit_at))
-    return _leg(parameters, stop_type, stop), _leg(parameters, limit_type, limit)
+        raise ApiError(-1166 if is_sale else -1165, f"A limit order in a {side} OCO must be {profit_at}.")
+    for name, kind in (f"{stop_at}Type", stop_type), (f"{profit_at}Type", profit_type):
+        if kind not in _LEG_TYPES:
+            detail = wrong(name, kind, f"is not one of {', '.join(_LEG_TYPES)}")
+            raise ApiError(-1158, "Order type not supported in OCO.", detail=detail)
+    if stop_type in _TAKE_PROFITS:
+        raise ApiError(-1199 if is_sale else -1198, f"A take profit order in a {side} OCO must be {profit_at}.")
+    if profit_type in _STOP_LOSSES:
+        raise ApiError(-1197 if is_sale else -1196, f"A stop loss order in a {side} OCO must be {stop_at}.")
+    stop, profit = ({place + ending: name for ending, name in _OF_EACH.items()} for place in (stop_at, profit_at))
+    return _leg(parameters, stop_type, stop), _leg(parameters, profit_type, profit)
 
 
 def legs_in_old_form(parameters: Parameters) -> tuple[Parameters, Parameters]:

@@ -19,6 +19,7 @@ from matchengine.gateways.web.api_errors import NOT_PERMITTED, ApiError, missing
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.connection import POLICY_VIOLATION, WebConnection, parse_request
 from matchengine.gateways.web.gateway import WebGateway
+from matchengine.gateways.web.lacking import METHODS, lacking
 from matchengine.gateways.web.operations import OPERATIONS, logged_on_call, public_call, signed_call
 from matchengine.gateways.web.outcome import STOPPED, outcome_of
 from matchengine.gateways.web.parameters import Parameters
@@ -123,6 +124,8 @@ class RequestConnection(WebConnection):
 
     def _call_of(self, method: str, values: Mapping[str, Any], texts: dict[str, str]) -> Call:
         """The call of a request: by its own signature, or else by the key of the session if it needs one."""
+        if method in METHODS:
+            raise lacking(f"the method {method}")
         if method not in _OPERATIONS and method not in self._own:
             raise ApiError(-1000, f"Unknown method {method[:40]!r}.", 404)
         if self._key is not None and not self._is_valid(self._key):

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.candles import INTERVALS
+from matchengine.gateways.web.lacking import STREAMS, lacking
 
 
 class StreamName(NamedTuple):
@@ -51,6 +52,8 @@ def parse_stream(name: str) -> StreamName:
     """The stream with this name; ApiError if there is none."""
     if name in _OF_ALL_MARKETS:
         return StreamName("", _OF_ALL_MARKETS[name], is_of_book=False)
+    if STREAMS.fullmatch(name):
+        raise lacking(f"the stream {name[:60]!r}")
     # From the end, because a symbol may have an "@" as well.
     rest, _, pace = name.rpartition("@")
     if pace not in _PACES:

@@ -218,6 +218,7 @@ class _Batch:
         self._lots, self._notional = Counter[int](), Counter[int]()
         stops = [order for order in orders if order.stop_price or order.trail]
         self.stop_prices = {rules.ticks(order.stop_price) for order in stops}
+        self.stop_prices |= {rules.ticks(order.activation_price) for order in stops if order.activation_price}
         self._stop_lots = sum(rules.lots(order.leaves_qty) for order in stops)
         #: (price, lots) of all that may rest on each side.  Much counts twice, but hidden quantities are included.
         self._resting = {

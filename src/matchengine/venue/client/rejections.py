@@ -55,8 +55,9 @@ _RULES: Final = {
     "PRICE_OFF_TICK": "price {price} is not on the price steps of {symbol}: {steps}",
     "PRICE_OUT_OF_LIMITS": "price {price} is outside the limits of {symbol}{prices}",
     "INVALID_STOP_PRICE": (
-        "stop {stop} is not valid: a stop order has either a stop price, or a trail below 100% from a last trade or an "
-        "activation price; only the first kind can take profit, or get a new stop price while it waits"
+        "stop {stop} is not valid: a stop order has a stop price, or a trail below 100% from a last trade, an "
+        "activation price or (from machine level 9) a stop price; only the first kind can take profit, or get a new "
+        "stop price while it waits"
     ),
     "QUANTITY_NOT_ALLOWED": "quantity {quantity} is given, but the change keeps the quantity",
     "QUANTITY_OVERFLOW": "quantity {quantity} is too large together with what has been executed",
