@@ -191,6 +191,12 @@ def test_a_column_that_looks_needed_is_read_or_named(read, events, volume, name)
     assert is_read or name in events[0].text
 
 
+def test_binances_own_header_gives_no_warning(read, events):
+    extras = "close_time,quote_volume,count,taker_buy_volume,taker_buy_quote_volume,ignore"
+    assert read(f"open_time,open,high,low,close,volume,{extras}\n" + binance(1000)) == CLEAN
+    assert not events
+
+
 @pytest.mark.parametrize(
     ("names", "lots"),
     [

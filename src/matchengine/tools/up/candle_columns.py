@@ -20,6 +20,8 @@ _VOLUME_IN: Final = re.compile(r"vol(?:ume)?(?!atil)(?:in)?(.+)|(.+?)vol(?:ume)?
 #: Binance has "base asset volume", and CryptoCompare "volumefrom".
 _BASES: Final = ("base", "baseasset", "from")
 _USUAL_QUOTE: Final = re.compile(r".*usd.?|eur|gbp|jpy|quote|quoteasset|to|currency")
+#: Binance's own files have these beside "open_time" and "volume", where they leave no doubt.
+_BINANCE_EXTRAS: Final = ("close_time", "quote_volume", "taker_buy_volume", "taker_buy_quote_volume")
 _LOOKS_NEEDED: Final = re.compile(r"open|high|low|close|vol|qty|quantity|amount|size|time|date|unix|^[tohlcv]$")
 
 
@@ -51,7 +53,10 @@ def find_columns(table: TableReader, symbol: str) -> CandleColumns:
         times = ["time"]
     volume = next(filter(table.has_column, _VOLUMES), None) or _base_volume(table.first, symbol)
     notes = _volume_notes(volume)
-    if ignored := table.other_columns([*times, *PRICES, volume or "volume"], _LOOKS_NEEDED):
+    known = [*times, *PRICES, volume or "volume"]
+    if times == ["open_time"] and volume == "volume":
+        known += _BINANCE_EXTRAS
+    if ignored := table.other_columns(known, _LOOKS_NEEDED):
         notes.append(f"ignored the columns {', '.join(ignored)}")
     return CandleColumns(times, is_index, volume, notes)
 
