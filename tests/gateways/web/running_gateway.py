@@ -38,7 +38,7 @@ LIMIT = {"type": "LIMIT", "timeInForce": "GTC"}
 
 def signed_request(method, path, key, **values):
     """A function that makes the request for the gateway at an address."""
-    payload = urlencode({**values, "timestamp": time.time_ns() // 1_000_000})
+    payload = urlencode({**values, "timestamp": values.get("timestamp", time.time_ns() // 1_000_000)})
     rest = f"{path}?{payload}&signature={sign(key.secret, payload)}"
     return lambda base: urllib.request.Request(base + rest, headers={"X-MBX-APIKEY": key.key}, method=method)
 

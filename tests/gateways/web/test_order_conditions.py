@@ -1,5 +1,7 @@
 """The conditions of requests: no trade comes between them and their commands, and older levels answer alike."""
 
+import time
+
 import pytest
 from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, STOP, A, bot_day, code_of, open_market, sign
 from running_gateway import acme_trader, found_at
@@ -69,7 +71,8 @@ async def test_a_request_takes_effect_once_across_the_rise_of_the_level(monkeypa
     async with acme_trader() as trader:
         await open_market(trader.node)
         requests = [
-            sign(trader, "DELETE order", **A),
+            # A test venue takes orders with a cancellation's own timestamp as the sign of a frozen clock.
+            sign(trader, "DELETE order", **A, timestamp=time.time_ns() // 10**6 - 1),
             sign(trader, REPLACE, **REPLACEMENT),
             sign(trader, "POST order", **BID | NAMED),
             sign(trader, AMEND, **A, newQty=4),

@@ -6,9 +6,11 @@ import time
 from bisect import bisect_left
 from collections import OrderedDict
 from collections.abc import Callable
+from hashlib import blake2b
 from secrets import token_bytes
 from typing import Final, NamedTuple
 
+from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.numbers import milliseconds
 from matchengine.gateways.web.parameters import Parameters
 from matchengine.gateways.web.signatures import MAX_AHEAD_MS, MAX_WINDOW_MS
@@ -55,9 +57,9 @@ class GatewayClock:
         """The key of a request with a time of the log, by which the nodes recognize a late repetition."""
         return key
 
-    def may_be_new(self, _name: bytes) -> bool:
-        """Whether a request has come before, and may all the same be a new one of a client whose clock is frozen."""
-        return False
+    def told_apart(self, _method: str, call: Call) -> Call:
+        """A call, with another name if it has the bytes of an earlier request but is not its repetition."""
+        return call
 
 
 MACHINE_CLOCK: Final = GatewayClock()
@@ -90,7 +92,8 @@ class MovableClock(GatewayClock):
         self._offsets_ms = [0]
         #: The keys that the nodes have got, by the names that their requests have.
         self._keys = OrderedDict[bytes, _DatedKey]()
-        self._names = OrderedDict[bytes, None]()
+        #: How many POST requests each account has signed with each time.
+        self._orders_signed = OrderedDict[tuple[int, int], int]()
         self._times_told = 0
         self._last_made_ns = 0
 
@@ -147,10 +150,18 @@ class MovableClock(GatewayClock):
                 self._keys.popitem(last=False)
         return pb.IdempotencyKey(name=dated.name, made_time=dated.made_ns)
 
-    def may_be_new(self, name: bytes) -> bool:
-        """See :class:`GatewayClock`."""
-        has_come = name in self._names
-        self._names[name] = None
-        if len(self._names) > _MAX_REMEMBERED:
-            self._names.popitem(last=False)
-        return has_come
+    def told_apart(self, method: str, call: Call) -> Call:
+        """See :class:`GatewayClock`.  A cancellation is a new one after each order with its ``timestamp``.
+
+        A frozen clock signs all requests with one time, and the first response would leave the later order open.
+        """
+        if call.key is None or method not in ("POST", "DELETE"):
+            return call
+        signed = call.account, call.parameters.time_ns("timestamp")
+        orders = self._orders_signed.get(signed, 0)
+        if method == "DELETE":
+            return call._replace(name=blake2b(call.name + b"%d" % orders).digest()) if orders else call
+        self._orders_signed[signed] = orders + 1
+        if len(self._orders_signed) > _MAX_REMEMBERED:
+            self._orders_signed.popitem(last=False)
+        return call

@@ -18,7 +18,7 @@ from matchengine.gateways.web import market_methods as market
 from matchengine.gateways.web import order_list_methods as lists
 from matchengine.gateways.web import order_methods as order
 from matchengine.gateways.web import wallet_methods as wallet
-from matchengine.gateways.web.api_errors import UNKNOWN_ORDER, ApiError
+from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.lacking import lacking
@@ -56,25 +56,15 @@ class ApiOperation(NamedTuple):
     async def answer(self, gateway: WebGateway, call: Call) -> Any:
         """Handle a call, if the limits admit it."""
         call.require_role(is_operator=self.is_for_operators)
+        call = gateway.clock.told_apart(self.method, call)
         is_large_read = self.method == "GET" and self.weight >= _LIST
         with gateway.limiter.admitted(call.client, self.weight, is_signed=self.is_signed):
             async with in_turn(gateway.limiter, call.client) if is_large_read else nullcontext():
-                answer = await self._handle_once(gateway, call)
+                answer = await (self._handle_strictly if gateway.settings.strict else self.handle)(gateway, call)
         # A method that changes something has to ask this before it does.
         if self.method == "GET" and self.path not in _IGNORING_PARAMETERS:
             call.parameters.require_all_read()
         return answer
-
-    async def _handle_once(self, gateway: WebGateway, call: Call) -> Any:
-        handle = self._handle_strictly if gateway.settings.strict else self.handle
-        # The first response would say "canceled" while a later order stays open, so such an order is looked for first.
-        if self.method == "DELETE" and gateway.clock.may_be_new(call.name):
-            try:
-                return await handle(gateway, call.as_new())
-            except ApiError as error:
-                if (error.code, error.text) != UNKNOWN_ORDER:
-                    raise
-        return await handle(gateway, call)
 
     async def _handle_strictly(self, gateway: WebGateway, call: Call) -> Any:
         check_parameters(self.path, call.parameters)
