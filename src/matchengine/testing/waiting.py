@@ -17,7 +17,7 @@ _POLL_S: Final = 0.005
 class Wait:
     """Ends with the first true value of ``condition``, or with a TimeoutError that includes what ``describe`` says."""
 
-    def __init__(self, condition: Callable[[], object], timeout_s: float, describe: Callable[[], str]) -> None:
+    def __init__(self, condition: object, timeout_s: float, describe: Callable[[], str]) -> None:
         if not callable(condition) or inspect.iscoroutinefunction(condition):
             raise TypeError(f"condition: {condition!r:.60} is not a plain function, such as `lambda: bot.orders`")
         if not 0 <= timeout_s < math.inf:
