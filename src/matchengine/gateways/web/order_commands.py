@@ -14,7 +14,6 @@ from functools import partial
 from typing import Final
 
 from matchengine.errors import MatchEngineError
-from matchengine.exchange.levels import LOSS_ACTIVATIONS, TWO_STOP_LEGS
 from matchengine.gateways.web.api_errors import ApiError, rejection
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.gateway import WebGateway
@@ -22,7 +21,6 @@ from matchengine.gateways.web.lacking import lacking
 from matchengine.gateways.web.order_answers import OrderList, is_stop
 from matchengine.gateways.web.order_lists import read_lists
 from matchengine.gateways.web.order_refusals import IMPRECISE, error_of
-from matchengine.gateways.web.order_requests import WITH_STOP
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import older_levels
 from matchengine.venue.client.exchange import KeyedBatch
@@ -68,13 +66,8 @@ async def refuse(gateway: WebGateway, call: Call, step: str, refusal: ApiError |
 
 async def require_level(gateway: WebGateway, call: Call, *orders: pb.NewOrder) -> None:
     """Raise ApiError if the cluster's level is too low for one new order, or for the two of a list."""
-    if sum(order.ord_type in WITH_STOP for order in orders) > 1:
-        needed, what = TWO_STOP_LEGS, "an OCO list with a take-profit leg"
-    elif any(order.trail and order.stop_price for order in orders):
-        needed, what = LOSS_ACTIVATIONS, "a trailing stop loss with a stopPrice"
-    else:
-        return
-    if await _level(gateway, call, needed) < needed:
+    needed, what = older_levels.needed_level(orders)
+    if needed and await _level(gateway, call, needed) < needed:
         remedy = f"it needs machine level {needed}; upgrade the nodes, and run `matchengine cluster upgrade`"
         raise lacking(what, remedy)
 

@@ -16,7 +16,7 @@ from itertools import pairwise
 from typing import TypeAlias
 
 from matchengine.exchange.full_reports import ReportType
-from matchengine.exchange.levels import CONDITIONS, OPEN_ORDER_LIMITS
+from matchengine.exchange.levels import CONDITIONS, LOSS_ACTIVATIONS, OPEN_ORDER_LIMITS, TWO_STOP_LEGS
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import report_of
 from matchengine.venue.client.order_checks import broken_rule, exceeded_limit, find_order, is_reached, read_status
@@ -31,6 +31,15 @@ Step: TypeAlias = Callable[[Sequence[pb.Command]], Awaitable[Sequence[AnyReport]
 def needs_no_reads(level: int) -> bool:
     """Whether the exchange checks all conditions itself at this machine level."""
     return level >= OPEN_ORDER_LIMITS
+
+
+def needed_level(orders: Sequence[pb.NewOrder]) -> tuple[int, str]:
+    """The machine level for what no read can replace in one order or an OCO pair, and words for it; or 0."""
+    if sum(bool(order.stop_price or order.trail) for order in orders) > 1:
+        return TWO_STOP_LEGS, "an OCO list with a take-profit leg"
+    if any(order.trail and order.stop_price for order in orders):
+        return LOSS_ACTIVATIONS, "a trailing stop loss with a stop price"
+    return 0, ""
 
 
 async def execute(commands: Sequence[pb.Command], level: int, reader: ExchangeReader, step: Step) -> list[AnyReport]:
