@@ -84,3 +84,12 @@ def test_below_their_level_a_command_with_conditions_is_unknown():
     assert (record.type, record.conditions) == (0, None)
     words = explain_rejection(command, "UNKNOWN_COMMAND", RejectionFacts(level=CONDITIONS - 1))
     assert words.startswith("a condition needs machine level 8")
+
+
+@pytest.mark.parametrize("limit", ["max_orders", "max_stop_orders", "max_oco_pairs"])
+def test_a_node_that_would_ignore_a_limit_finds_no_command(limit):
+    command = pb.Command(account=1, new_order=STOP, conditions={limit: 5})
+    (sent,) = OrderWire().request(1, 1, 0, [command], 0).commands
+    assert sent.WhichOneof("command") == "limited"
+    instruments = {"ACME": Instrument(1, "ACME", 2, 0, 1, 1)}.get
+    assert pack_commands([sent], instruments, CONDITIONS + 1) == pack_commands([command], instruments, CONDITIONS + 1)

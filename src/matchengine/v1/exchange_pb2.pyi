@@ -384,7 +384,7 @@ class Conditions(_message.Message):
     def __init__(self, order_id: _Optional[int] = ..., required_status: _Optional[_Union[RequiredStatus, str]] = ..., only_lower: _Optional[bool] = ..., reject_if_reached: _Optional[bool] = ..., other_leg_price: _Optional[str] = ..., linked: _Optional[bool] = ..., cancel_first: _Optional[_Union[CancelOrder, _Mapping]] = ..., allow_cancel_failure: _Optional[bool] = ..., cancel_if_too_fast: _Optional[bool] = ..., max_orders: _Optional[int] = ..., max_stop_orders: _Optional[int] = ..., max_oco_pairs: _Optional[int] = ...) -> None: ...
 
 class Command(_message.Message):
-    __slots__ = ("account", "new_order", "cancel", "reduce", "replace", "cancel_all", "newer", "conditional", "symbol", "conditions", "session", "session_commands", "trader")
+    __slots__ = ("account", "new_order", "cancel", "reduce", "replace", "cancel_all", "newer", "conditional", "limited", "symbol", "conditions", "session", "session_commands", "trader")
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     NEW_ORDER_FIELD_NUMBER: _ClassVar[int]
     CANCEL_FIELD_NUMBER: _ClassVar[int]
@@ -393,6 +393,7 @@ class Command(_message.Message):
     CANCEL_ALL_FIELD_NUMBER: _ClassVar[int]
     NEWER_FIELD_NUMBER: _ClassVar[int]
     CONDITIONAL_FIELD_NUMBER: _ClassVar[int]
+    LIMITED_FIELD_NUMBER: _ClassVar[int]
     SYMBOL_FIELD_NUMBER: _ClassVar[int]
     CONDITIONS_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
@@ -406,12 +407,13 @@ class Command(_message.Message):
     cancel_all: CancelAll
     newer: Command
     conditional: Command
+    limited: Command
     symbol: str
     conditions: Conditions
     session: GatewaySession
     session_commands: int
     trader: str
-    def __init__(self, account: _Optional[int] = ..., new_order: _Optional[_Union[NewOrder, _Mapping]] = ..., cancel: _Optional[_Union[CancelOrder, _Mapping]] = ..., reduce: _Optional[_Union[ReduceOrder, _Mapping]] = ..., replace: _Optional[_Union[ReplaceOrder, _Mapping]] = ..., cancel_all: _Optional[_Union[CancelAll, _Mapping]] = ..., newer: _Optional[_Union[Command, _Mapping]] = ..., conditional: _Optional[_Union[Command, _Mapping]] = ..., symbol: _Optional[str] = ..., conditions: _Optional[_Union[Conditions, _Mapping]] = ..., session: _Optional[_Union[GatewaySession, _Mapping]] = ..., session_commands: _Optional[int] = ..., trader: _Optional[str] = ...) -> None: ...
+    def __init__(self, account: _Optional[int] = ..., new_order: _Optional[_Union[NewOrder, _Mapping]] = ..., cancel: _Optional[_Union[CancelOrder, _Mapping]] = ..., reduce: _Optional[_Union[ReduceOrder, _Mapping]] = ..., replace: _Optional[_Union[ReplaceOrder, _Mapping]] = ..., cancel_all: _Optional[_Union[CancelAll, _Mapping]] = ..., newer: _Optional[_Union[Command, _Mapping]] = ..., conditional: _Optional[_Union[Command, _Mapping]] = ..., limited: _Optional[_Union[Command, _Mapping]] = ..., symbol: _Optional[str] = ..., conditions: _Optional[_Union[Conditions, _Mapping]] = ..., session: _Optional[_Union[GatewaySession, _Mapping]] = ..., session_commands: _Optional[int] = ..., trader: _Optional[str] = ...) -> None: ...
 
 class GatewaySession(_message.Message):
     __slots__ = ("name", "epoch", "next_in", "next_out", "answered", "reported", "began", "cluster")

@@ -331,7 +331,7 @@ def _replace(command: pb.Command, batch: _Batch) -> CommandRecord:
 
 def _record(command: pb.Command, batch: _Batch) -> CommandRecord:
     kind = command.WhichOneof("command")
-    if kind in ("newer", "conditional"):
+    if kind in ("newer", "conditional", "limited"):
         return _record(getattr(command, kind), batch)
     if not command.HasField("conditions"):
         return _COMMANDS[kind](command, batch)

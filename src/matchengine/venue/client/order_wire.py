@@ -11,13 +11,14 @@ from typing import Any, Final, TypeAlias
 import grpc
 
 from matchengine.exchange.full_reports import count_full_reports
-from matchengine.exchange.levels import ATTRIBUTE_FLAGS
+from matchengine.exchange.levels import ATTRIBUTE_FLAGS, CONDITIONS
 from matchengine.replication.sessions.request_table import NO_DEADLINE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.venue.client.leader_clock import LeaderClock
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.order_attributes import ATTRIBUTES
+from matchengine.venue.typed_commands import level_of_conditions
 
 #: Nodes from before their level would ignore these.
 _newer_attributes_of: Final = attrgetter(*(name for name, each in ATTRIBUTES.items() if each.level >= ATTRIBUTE_FLAGS))
@@ -144,7 +145,12 @@ def _safe_for_older_nodes(command: pb.Command) -> pb.Command:
         return command
     outer = pb.Command()
     outer.CopyFrom(command)
-    (outer.conditional if has_conditions else outer.newer).CopyFrom(command)
+    if not has_conditions:
+        outer.newer.CopyFrom(command)
+    elif level_of_conditions(command.conditions) == CONDITIONS:
+        outer.conditional.CopyFrom(command)
+    else:
+        outer.limited.CopyFrom(command)
     return outer
 
 
