@@ -67,7 +67,8 @@ def drill(
         Random seed for the order and severity of the faults; 0 chooses a seed and prints it.
     faults
         Kinds of faults, separated by commas; by default all: lost-answer, slow-answers, dropped-streams, rate-limit,
-        halt, price-gap, killed-leader, lost-cancel, silent-streams, clock-offset, lost-request, unknown-order, request-weight.
+        halt, price-gap, killed-leader, lost-cancel, silent-streams, clock-offset, lost-request, unknown-order,
+        request-weight.
     hold
         A position that the bot intends to keep, long or short, such as `BTC=0.5`. Repeat the option for each asset.
     leave_orders

@@ -18,7 +18,7 @@ class Wait:
     """Ends with the first true value of ``condition``, or with a TimeoutError that includes what ``describe`` says."""
 
     def __init__(self, condition: object, timeout_s: float, describe: Callable[[], str]) -> None:
-        if not callable(condition) or inspect.iscoroutinefunction(condition):
+        if inspect.iscoroutinefunction(condition) or not callable(condition):
             raise TypeError(f"condition: {condition!r:.60} is not a plain function, such as `lambda: bot.orders`")
         if not 0 <= timeout_s < math.inf:
             raise ValueError(f"timeout_s: {timeout_s} is not a finite number of 0 or more")

@@ -27,6 +27,7 @@ class Gateway:
 
     settings, account, level = SimpleNamespace(quote="USD", strict=None), 7, NEWEST_LEVEL
     unfilled = UnfilledOrders(None)
+    clock = None
 
     def __init__(self, *answers):
         self.steps, self.orders, self._answers = [], self, iter(answers)

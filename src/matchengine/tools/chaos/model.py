@@ -50,6 +50,7 @@ class BookOrder(msgspec.Struct, frozen=True, gc=False, repr_omit_defaults=True):
     is_for_day: bool = False
     is_take_profit: bool = False
     activation: int = 0
+    waits_for_loss: bool = False
     expire_time: int = 0
     distance: int = 0
     mark: int = 0
