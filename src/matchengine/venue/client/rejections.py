@@ -50,7 +50,7 @@ _RULES: Final = {
         f"id {{id}} is neither a number from 1 on nor 1 to {MAX_TEXT_ID} printable ASCII characters without spaces"
     ),
     "TOO_MANY_ACCOUNTS": f"account {{account}} is new, and the exchange has its limit of {MAX_ACCOUNTS} accounts",
-    "POST_ONLY_WOULD_TRADE": "the order is post-only, and would trade at once at {price}",
+    "POST_ONLY_WOULD_TRADE": "price {price} would trade at once, but the order is post-only",
     "PRICE_NOT_ALLOWED": "price {price} is given, but a market order has none",
     "PRICE_OFF_TICK": "price {price} is not on the price steps of {symbol}: {steps}",
     "PRICE_OUT_OF_LIMITS": "price {price} is outside the limits of {symbol}{prices}",
