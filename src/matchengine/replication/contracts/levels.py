@@ -35,6 +35,8 @@ OWNED_KEYS: Final = 5
 DEADLINES: Final = 6
 #: A command may consist of several requests, each with its own key and deadline.
 REQUEST_TABLES: Final = 6
+#: A ``Machine`` reads a command completely or stops, and its results keep the order of their dicts.
+EXACT_MACHINES: Final = 6
 #: The highest library level that this version can execute.
 NEWEST_LIBRARY_LEVEL: Final = 6
 #: A snapshot has two bytes for a level.

@@ -417,6 +417,7 @@ class SessionMachine:
             entry.appended_at,
             self.levels.machine,
             session.name,
+            self.levels.library,
         )
         return self._begin_inner(command)
 
