@@ -40,6 +40,7 @@ GROUPS = {
         "exchange_core": engines.exchange_core,
         "etcd": etcd.single_writes,
         "store": stores.writes_and_reads,
+        "keys": stores.many_keys,
         "nonvoters": readers.nonvoters,
         "growth": journal.growth,
     },
@@ -133,7 +134,7 @@ def main(arguments: list[str]) -> None:
             "stop them, or name some parts without --write to only print their figures"
         )
     if options.quick:
-        sizes = {"seconds": 0.2, "kills": 1, "resting_orders": 10_000, "kept_reports": 200_000}
+        sizes = {"seconds": 0.2, "kills": 1, "resting_orders": 10_000, "kept_reports": 200_000, "store_keys": 100}
         plan = Plan(generated_flow(10_000), options.beside, **sizes)
     else:
         plan = Plan(full_flow(ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")), options.beside)

@@ -48,6 +48,7 @@ class Plan:
     kills: int = 2
     resting_orders: int = 1_000_000
     kept_reports: int = 20_000_000
+    store_keys: int = 100_000
     #: The current round, from 1.
     round: int = 1
 

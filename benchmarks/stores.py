@@ -1,4 +1,4 @@
-"""Writes and linearizable reads of Python callers at three key-value stores: ours, etcd and PySyncObj."""
+"""Writes and linearizable reads of Python callers at our store, etcd and PySyncObj, and our store with many keys."""
 
 from __future__ import annotations
 
@@ -7,14 +7,16 @@ import json
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
-from subprocess import Popen
+from subprocess import Popen, check_output
 
 import aetcd
 
-from benchmarks.cluster import Plan, Rows, program, quiet_directory
+from benchmarks.cluster import Plan, Rows, compared_rows, program, quiet_directory
 from benchmarks.etcd import NEEDS_ETCD, etcd_leader, has_etcd
+from benchmarks.flow import ROOT
 from benchmarks.loops import closed_loop
 from benchmarks.pages import MEDIAN, Figures, Result
+from benchmarks.releases import Release
 from matchengine.cluster.processes import free_addresses
 from matchengine.store import StoreClient
 
@@ -35,6 +37,23 @@ async def writes_and_reads(plan: Plan) -> Rows:
     for load in _LOADS:
         for name in stores:
             yield f"{load}: {name}", results[name][load]
+
+
+async def many_keys(plan: Plan) -> Rows:
+    """Each release runs the same program, in a new process for each number of keys."""
+
+    async def rows_of(release: Release) -> dict[str, Figures]:
+        rows = {}
+        for count in (plan.store_keys // 10, plan.store_keys):
+            with quiet_directory() as directory:
+                script = ROOT / "benchmarks" / "large_store.py"
+                command = release.python(str(script), str(count), str(directory), *free_addresses(1))
+                costs_ms = json.loads(await asyncio.to_thread(check_output, command))
+            rows |= {f"{count:,} keys: {work}": {"CPU time, ms": cost_ms} for work, cost_ms in costs_ms.items()}
+        return rows
+
+    for row in (await compared_rows(plan, rows_of)).items():
+        yield row
 
 
 async def measure(

@@ -248,7 +248,7 @@ def test_the_parts_run():
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0 and "FAILED" not in done.stderr, done.stderr
     assert re.findall(r"^(\w+)\n\| ", done.stdout, re.MULTILINE) == parts
-    assert done.stdout.count(f"| beside {ROOT.name} |") == 4
+    assert done.stdout.count(f"| beside {ROOT.name} |") == 5
     for _, (row, _) in pages.HEADLINES.values():
         assert re.search(rf"^\| {row} \| [1-9]", done.stdout, re.MULTILINE)
     assert "<svg" in (ROOT / re.search(r"^drew (.*)", done.stderr, re.MULTILINE)[1]).read_text()

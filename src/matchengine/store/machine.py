@@ -7,15 +7,22 @@ order of their ids.  The id of the holder's lease therefore only rises, and is t
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
-from typing import Final, Literal, TypeAlias
+from collections.abc import Callable
+from operator import itemgetter
+from typing import Any, Final, Literal, TypeAlias, TypeVar
+from weakref import WeakValueDictionary
 
 from msgspec import Struct, field
 
 from matchengine import Machine, RejectedError, query, timer
 
+T = TypeVar("T", str, tuple[int, int])
+
 MAX_KEY_LENGTH: Final = 1024
 MIN_TTL_MS: Final = 100
 MAX_TTL_MS: Final = 365 * 24 * 3600 * 1000
+#: One pass over a list costs about as much as deleting this many of its items one by one.
+_DELETES_PER_PASS: Final = 256
 
 
 class _Command(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -154,7 +161,7 @@ class Store(Machine[Command, int]):
             case DeletePrefix(prefix, fence):
                 _check_key("prefix", prefix)
                 self._check_fence(fence)
-                return self._delete([found.key for found in self.get_prefix(prefix)])
+                return self._delete(self.keys[slice(*self._span(prefix))])
             case Grant(ttl_ms):
                 return self._grant(_Lease(ttl_ms))
             case Acquire(name, ttl_ms, value, owner):
@@ -164,7 +171,7 @@ class Store(Machine[Command, int]):
                 _check_key("owner", owner)
                 return self._revoke([each for each in self.queues.get(name, ()) if self.leases[each].owner == owner])
             case KeepAlive(lease) if lease in self.leases:
-                self._drop_deadline(lease)
+                _remove(self.deadlines, [(self.leases[lease].deadline_ns, lease)])
                 self._set_deadline(lease)
                 return 1
             case Revoke(lease) if lease in self.leases:
@@ -190,8 +197,8 @@ class Store(Machine[Command, int]):
         """Return up to ``limit`` keys that start with ``prefix`` and are greater than ``after``, in order."""
         if limit is not None and limit < 1:
             raise ValueError(f"limit: {limit} is not at least 1")
-        start = max(bisect_left(self.keys, prefix), bisect_right(self.keys, after))
-        end = bisect_right(self.keys, prefix, key=lambda key: key[: len(prefix)])
+        start, end = self._span(prefix)
+        start = max(start, bisect_right(self.keys, after))
         return [self.values[key] for key in self.keys[start : end if limit is None else min(end, start + limit)]]
 
     @query
@@ -208,7 +215,20 @@ class Store(Machine[Command, int]):
             return "ended"
         return "holds" if self.queues[lease.lock][0] == token else "waits"
 
+    def query_version(self, method: Callable[..., Any], *arguments: Any) -> object:
+        """Return a version for :meth:`get_prefix`: setting a key changes its mark, and deleting one its count."""
+        is_subclass = type(self) is not Store  # which may set keys without dropping their marks
+        if method is not Store.get_prefix or is_subclass:
+            return None
+        prefix = arguments[0]
+        start, end = self._span(prefix)
+        return _mark_of(self.values, prefix), end - start
+
     # --- keys ------------------------------------------------------------------------------
+
+    def _span(self, prefix: str) -> tuple[int, int]:
+        """Where the keys that start with ``prefix`` begin and end in ``keys``."""
+        return bisect_left(self.keys, prefix), bisect_right(self.keys, prefix, key=lambda key: key[: len(prefix)])
 
     def _put(self, put: Put) -> int:
         _check_key("key", put.key)
@@ -226,15 +246,19 @@ class Store(Machine[Command, int]):
             self.leases[put.lease].keys[put.key] = None
         self.revision += 1
         self.values[put.key] = KeyValue(put.key, put.value, self.revision, put.lease)
+        _drop_marks(self.values, put.key)
         return self.revision
 
     def _delete(self, keys: list[str]) -> int:
-        for key in reversed(keys):  # from the end, which moves fewer of the remaining keys
-            del self.keys[bisect_left(self.keys, key)]
+        self.revision += bool(keys)
+        self._forget(keys)
+        return len(keys)
+
+    def _forget(self, keys: list[str]) -> None:
+        _remove(self.keys, keys)
+        for key in keys:
             if lease := self.values.pop(key).lease:
                 del self.leases[lease].keys[key]
-        self.revision += bool(keys)
-        return len(keys)
 
     def _has_revision(self, key: str, revision: int | None) -> bool:
         if revision is None:
@@ -253,8 +277,8 @@ class Store(Machine[Command, int]):
         if stamp_ns:  # 0: the entry has no time
             self.elapsed_ns += max(0, stamp_ns - self.stamp_ns)
             self.stamp_ns = stamp_ns
-        while self.deadlines and self.deadlines[0][0] <= self.elapsed_ns:
-            self._revoke([self.deadlines[0][1]])
+        if due := bisect_right(self.deadlines, self.elapsed_ns, key=itemgetter(0)):
+            self._revoke([lease_id for _, lease_id in self.deadlines[:due]])
 
     def _grant(self, lease: _Lease) -> int:
         if not MIN_TTL_MS <= lease.ttl_ms <= MAX_TTL_MS:
@@ -267,13 +291,15 @@ class Store(Machine[Command, int]):
         return self.revision
 
     def _revoke(self, lease_ids: list[int]) -> int:
-        for lease_id in lease_ids:
-            self._delete(list(self.leases[lease_id].keys))
-            self._drop_deadline(lease_id)
-            if name := self.leases.pop(lease_id).lock:
-                self.queues[name].remove(lease_id)
-                if not self.queues[name]:
-                    del self.queues[name]
+        """End the leases together, so that each list is changed once.  Each lease with keys counts as a revision."""
+        leases = [self.leases[each] for each in lease_ids]
+        self.revision += sum(bool(lease.keys) for lease in leases)
+        self._forget([key for lease in leases for key in lease.keys])
+        _remove(self.deadlines, [(self.leases.pop(each).deadline_ns, each) for each in lease_ids])
+        for name in {lease.lock for lease in leases if lease.lock}:
+            self.queues[name] = [each for each in self.queues[name] if each in self.leases]
+            if not self.queues[name]:
+                del self.queues[name]
         return len(lease_ids)
 
     def _set_deadline(self, lease_id: int) -> None:
@@ -281,10 +307,51 @@ class Store(Machine[Command, int]):
         lease.deadline_ns = self.elapsed_ns + lease.ttl_ms * 1_000_000
         insort(self.deadlines, (lease.deadline_ns, lease_id))
 
-    def _drop_deadline(self, lease_id: int) -> None:
-        del self.deadlines[bisect_left(self.deadlines, (self.leases[lease_id].deadline_ns, lease_id))]
+
+def _remove(ordered: list[T], items: list[T]) -> None:
+    """Remove items from a sorted list.  Each ``del`` moves the rest of the list, so many items go in one pass."""
+    if len(items) <= _DELETES_PER_PASS:
+        for item in items:
+            del ordered[bisect_left(ordered, item)]
+    else:
+        removed = set(items)
+        span = slice(bisect_left(ordered, min(items)), bisect_right(ordered, max(items)))
+        ordered[span] = [item for item in ordered[span] if item not in removed]
 
 
 def _check_key(name: str, key: str) -> None:
     if not 1 <= len(key) <= MAX_KEY_LENGTH:
         raise RejectedError(f"{name}: {key[:40]!r} has {len(key)} characters, not from 1 to {MAX_KEY_LENGTH}")
+
+
+# --- marks of watched prefixes -------------------------------------------------------------
+# No result depends on them, and they differ from node to node, so they are not fields of the store.
+
+
+class _Marks(Struct, weakref=True):
+    """The marks of one store."""
+
+    #: Held so that no other dict gets its id.
+    values: dict[str, KeyValue]
+    by_prefix: WeakValueDictionary[str, _Mark] = field(default_factory=WeakValueDictionary)
+
+
+class _Mark(Struct, eq=False, weakref=True):
+    """Stands for a prefix until a key with that prefix is set.  It lives while a watch holds it."""
+
+    owner: _Marks
+
+
+#: By the id of a store's ``values``.  Restoring a snapshot replaces that dict, and so all marks.
+_MARKS: Final[WeakValueDictionary[int, _Marks]] = WeakValueDictionary()
+
+
+def _mark_of(values: dict[str, KeyValue], prefix: str) -> _Mark:
+    marks = _MARKS.get(id(values)) or _MARKS.setdefault(id(values), _Marks(values))
+    return marks.by_prefix.setdefault(prefix, _Mark(marks))
+
+
+def _drop_marks(values: dict[str, KeyValue], key: str) -> None:
+    if marks := _MARKS.get(id(values)):
+        for prefix in [*filter(key.startswith, marks.by_prefix)]:
+            marks.by_prefix.pop(prefix, None)

@@ -141,6 +141,21 @@ async def test_a_query_that_raises_ends_only_its_own_watches(single):
         assert await anext(other) == 1
 
 
+async def test_a_version_that_raises_ends_only_its_own_watches(single):
+    class Versioned(Tally):
+        def query_version(self, _method, word):
+            return 1 // (1 - self.times(word)) if word == "x" else self.times(word)
+
+    async with single.make("a", Versioned()) as node, node.client() as client, asyncio.timeout(TIMEOUT_S):
+        failing, other = client.watch(Tally.times, "x"), client.watch(Tally.times, "y")
+        assert (await anext(failing), await anext(other)) == (0, 0)
+        await client.apply("x")
+        with pytest.raises(RefusedError, match="ZeroDivisionError"):
+            await anext(failing)
+        await client.apply("y")
+        assert await anext(other) == 1
+
+
 async def test_an_answer_that_is_not_bytes_is_refused(single):
     machine = Journal()
     machine.query = bytes.decode

@@ -88,6 +88,14 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
         """Return a copy of the whole state.  This is a query; for a large state, write narrower queries."""
         return deepcopy(self)
 
+    def query_version(self, method: Callable[..., Any], *arguments: Any) -> object:  # noqa: ARG002 - for subclasses
+        """Return an immutable value that changes whenever the result of the query ``method`` does, or None.
+
+        A node reruns a watched query only if this value is None, or differs from the value at the query's last run.
+        Override it for queries that are costly.  ``arguments`` has a value for each of the query's parameters.
+        """
+        return None
+
     # --- StateMachine ----------------------------------------------------------------------
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
@@ -283,13 +291,25 @@ class MachineCodec(Generic[C, R]):
 
     def answer_query(self, machine: Machine[C, R], request: bytes) -> bytes:
         """Call the method that a request of :meth:`ask` names; raises ValueError for any other request."""
+        asked, arguments = self._read_query(request)
+        return ordered_json(asked.call(machine, *arguments))
+
+    def query_version(self, machine: Machine[C, R], request: bytes) -> object:
+        """See :meth:`Machine.query_version`.  None for a request that only the machine's own ``query`` may know."""
+        try:
+            asked, arguments = self._read_query(request)
+        except ValueError:
+            return None
+        return machine.query_version(asked.method, *arguments)
+
+    def _read_query(self, request: bytes) -> tuple[_Query, tuple[Any, ...]]:
         try:
             name, raw = msgspec.json.decode(request, type=tuple[str, msgspec.Raw])
             asked = self._queries[name]
             arguments = msgspec.structs.astuple(asked.arguments.decode(raw))
         except (KeyError, RecursionError, msgspec.MsgspecError) as error:
             raise ValueError(f"{self.name} has no such query: {error}") from error
-        return ordered_json(asked.call(machine, *arguments))
+        return asked, arguments
 
     # --- the client's side -----------------------------------------------------------------
 

@@ -34,6 +34,7 @@ class _Watched:
 
     def __init__(self) -> None:
         self.result: bytes | MatchEngineError = b""
+        self.version: object = None
         self.applied: Index = -1
         #: A set whose order is the same in each run of the simulator.
         self.signals: dict[Signal, None] = {}
@@ -46,7 +47,8 @@ class _Watched:
 class Watches:
     """The watches of one node.  :meth:`publish` and :meth:`confirm` have to run while it serves.
 
-    ``query(request)`` answers from the machine's present state, or raises MatchEngineError.
+    ``query(request)`` answers from the machine's present state, or raises MatchEngineError.  So does
+    ``version(request)``, with a value that stays equal only while the answer does, or None if it has no such value.
     """
 
     def __init__(
@@ -55,9 +57,11 @@ class Watches:
         query: Callable[[bytes], bytes],
         sleep: Callable[[float], Awaitable[object]],
         new_signal: Callable[[], Signal],
+        version: Callable[[bytes], object] = lambda _request: None,
     ) -> None:
         self._node = node
         self._query = query
+        self._version = version
         self._sleep = sleep
         self._new_signal = new_signal
         self._watched: dict[bytes, _Watched] = {}
@@ -125,6 +129,10 @@ class Watches:
             return
         watched.applied = self._node.applied
         try:
+            version = self._version(request)
+            if version is not None and version == watched.version:
+                return
+            watched.version = version
             result = self._query(request)
         except MatchEngineError as error:
             self._end(request, error)

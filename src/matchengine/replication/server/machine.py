@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias, cast
 import grpc
 
 from matchengine.errors import RefusedError
+from matchengine.replication.contracts.machine import Machine, codec_of
 from matchengine.replication.contracts.state_machine import Queryable
 from matchengine.replication.ingress.contracts import PendingOutcome
 from matchengine.replication.ingress.request_errors import InvalidArgumentError, UnsupportedError
@@ -96,7 +97,9 @@ class MachineService(MachineServicer):
         self._inner = sessions_of(node).inner
         self._is_queryable = isinstance(self._inner, Queryable)  # once, because it takes as long as a small query
         self._commands = _Commands(node, check)
-        self.watches = Watches(node.group, lambda query: self._response(query).answer, asyncio.sleep, asyncio.Event)
+        self.watches = Watches(
+            node.group, lambda query: self._response(query).answer, asyncio.sleep, asyncio.Event, self._version
+        )
 
     @unary
     async def Apply(self, request: machine_pb2.ApplyRequest) -> machine_pb2.ApplyResponse:
@@ -142,9 +145,20 @@ class MachineService(MachineServicer):
         except ValueError as error:
             raise InvalidArgumentError(f"query: {error}") from error
         except Exception as error:
-            name = type(self._inner).__name__
-            logger.exception("%(machine)s.query failed", {"machine": name})
-            raise RefusedError(f"query: {name} raised {type(error).__name__}: {error}") from error
+            raise self._failed("query", error) from error
+
+    def _version(self, request: bytes) -> object:
+        if not isinstance(self._inner, Machine):
+            return None
+        try:
+            return codec_of(type(self._inner)).query_version(self._inner, request)
+        except Exception as error:
+            raise self._failed("query_version", error) from error
+
+    def _failed(self, method: str, error: Exception) -> RefusedError:
+        name = type(self._inner).__name__
+        logger.error("%(machine)s.%(method)s failed", {"machine": name, "method": method}, exc_info=error)
+        return RefusedError(f"query: {name} raised {type(error).__name__}: {error}")
 
 
 def machine_group(check: CommandCheck = accept_any) -> AddServices:
