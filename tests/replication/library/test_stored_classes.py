@@ -262,7 +262,7 @@ class Identity:
     [
         (dict[str, str], {**dict.fromkeys(map(str, range(10_000)), "x" * 30), "n": 1}, r"\$\.field"),
         (dict[str, int], Counter("a"), r"Store\.field is .* \(Counter\) and would come back as .* \(dict\)"),
-        (dict, {7: True}, r"key 7 \(int\) of Store\.field"),
+        (dict, {7: True}, r"key of Store\.field is 7 \(int\)"),
         (Any, {"a": [(1, 2)]}, r"Store\.field\['a'\]\[0\] is \(1, 2\)"),
         (Any, Identity(1), r"Store\.field is "),
         (list, [1, object()], r"Store\.field\[1\] cannot be encoded"),

@@ -21,10 +21,13 @@ from typing import Any, Final, Generic, Self, TypeVar, cast, get_args, get_origi
 import msgspec
 
 from matchengine.errors import MachineError, RejectedError
+from matchengine.replication.contracts.levels import EXACT_MACHINES
 from matchengine.replication.contracts.migrations import Form, Reading, migrations_of, read
+from matchengine.replication.contracts.ordering import result_json, sorted_json, state_json
 from matchengine.replication.contracts.round_trip import ENCODE_ERRORS, first_change, unencodable_place
 from matchengine.replication.contracts.shapes import UnknownField, unstorable_field
 from matchengine.replication.contracts.state_machine import require_plain_function
+from matchengine.replication.contracts.whole_numbers import mark_whole_numbers, restore_whole_numbers
 from matchengine.replication.raft.types import Entry
 
 C = TypeVar("C")
@@ -43,12 +46,6 @@ _REJECTED: Final = b"-"
 _MALFORMED: Final = _REJECTED + b"malformed command"
 #: The entry that a machine is executing.
 _ENTRY: ContextVar[Entry] = ContextVar("matchengine-entry")
-
-
-def ordered_json(value: object) -> bytes:
-    """JSON that does not depend on the order of a set or dict, which differs between processes."""
-    # The encoder's own order takes no keys but strings.
-    return msgspec.json.encode(msgspec.to_builtins(value, str_keys=True, order="deterministic"))
 
 
 def query(method: F) -> F:
@@ -113,14 +110,15 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
                 return _MALFORMED
             if reading.unknown:
                 codec.on_misfit(entry, f"is executed without its unknown field {reading.unknown[0]}")
-            return _DONE + ordered_json(self.execute(reading.form.convert(reading.value)))
+            encode = result_json if entry.library_level >= EXACT_MACHINES else sorted_json
+            return _DONE + encode(self.execute(reading.form.convert(reading.value)))
         except RejectedError as error:  # by execute, or by the command's own __post_init__
             return _REJECTED + str(error).encode(errors="replace")
         finally:
             _ENTRY.reset(token)
 
     def snapshot(self) -> Iterator[bytes]:
-        """Return all fields as chunks of JSON; raises MachineError, naming the field, if one would not restore equal.
+        """Return all fields as chunks of JSON; raises MachineError, naming the field, if a restore would change one.
 
         If msgspec cannot encode your fields, override this method, :meth:`restore` and :meth:`state_hash`.
         """
@@ -143,14 +141,21 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
         restored = reading.form.convert(reading.value)
         for name in self.__struct_fields__:
             setattr(self, name, getattr(restored, name))
+        _derive_attributes(self)
 
     def state_hash(self) -> bytes:
         """Return the SHA-256 digest of the state; see :class:`matchengine.Hashable`."""
-        return sha256(ordered_json(self)).digest()
+        return sha256(state_json(self)).digest()
 
     def query(self, request: bytes) -> bytes:
         """Call the query that ``request`` names, and return its encoded result; see :class:`matchengine.Queryable`."""
         return codec_of(type(self)).answer_query(self, request)
+
+
+def _derive_attributes(machine: object) -> None:
+    """Lets a machine that has attributes beside its fields compute them from the restored fields."""
+    if hasattr(machine, "__dict__") and hasattr(machine, "__post_init__"):
+        machine.__post_init__()
 
 
 # --- the wire ------------------------------------------------------------------------------
@@ -256,6 +261,7 @@ class MachineCodec(Generic[C, R]):
             raise ValueError(f"snapshot of {self.name}: {error}") from error
         if renamed := next((each for each in reading.unknown if each.may_be_renamed), None):
             raise ValueError(f"snapshot of {self.name}: {renamed} was removed or renamed")
+        restore_whole_numbers(data, reading.value)
         return reading
 
     def require_storable(self) -> None:
@@ -273,16 +279,24 @@ class MachineCodec(Generic[C, R]):
             data = msgspec.json.encode(machine)  # not ordered: a dict must come back in the order that the others have
         except ENCODE_ERRORS as error:
             raise self._unstorable(f"{unencodable_place(machine, self.name)} cannot be encoded: {error}") from error
-        if self.states:
-            try:
-                restored = self.states[0].decoder.decode(data)
-            except (msgspec.MsgspecError, TypeError) as error:
-                raise self._unstorable(
-                    f"{error}: the value has another type, or is a float that is not finite"
-                ) from error
-            if change := first_change(machine, restored, self.name):
-                raise self._unstorable(f"{change}; declare the exact type")
+        if not self.states:
+            return data
+        restored = self._read_back(data)
+        if first_change(machine, restored, self.name):
+            # Few states need marks, so only those pay for them.
+            data = mark_whole_numbers(machine, data, restored)
+            if change := first_change(machine, self._read_back(data), self.name):
+                raise self._unstorable(change)
         return data
+
+    def _read_back(self, data: bytes) -> object:
+        try:
+            restored = self.states[0].decoder.decode(data)
+        except (msgspec.MsgspecError, TypeError) as error:
+            raise self._unstorable(f"{error}: the value has another type, or is a float that is not finite") from error
+        restore_whole_numbers(data, restored)
+        _derive_attributes(restored)
+        return restored
 
     def _unstorable(self, reason: str) -> MachineError:
         return MachineError(
@@ -292,7 +306,7 @@ class MachineCodec(Generic[C, R]):
     def answer_query(self, machine: Machine[C, R], request: bytes) -> bytes:
         """Call the method that a request of :meth:`ask` names; raises ValueError for any other request."""
         asked, arguments = self._read_query(request)
-        return ordered_json(asked.call(machine, *arguments))
+        return result_json(asked.call(machine, *arguments))
 
     def query_version(self, machine: Machine[C, R], request: bytes) -> object:
         """See :meth:`Machine.query_version`.  None for a request that only the machine's own ``query`` may know."""

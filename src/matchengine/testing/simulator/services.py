@@ -16,7 +16,7 @@ from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.replication.client.contracts import SliceBounds
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
 from matchengine.replication.contracts.levels import REQUEST_TABLES
-from matchengine.replication.contracts.machine import ordered_json
+from matchengine.replication.contracts.ordering import state_json
 from matchengine.replication.contracts.timers import timers_of
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.contracts import PendingOutcome
@@ -271,7 +271,7 @@ class SimulatedServices:
         await over.wait()
 
     def _watched_query(self, request: bytes) -> bytes:
-        return ordered_json(self.process.answer(int(request)))
+        return state_json(self.process.answer(int(request)))
 
     async def _poll(self, timers: Timers) -> None:
         while not self.process.context.are_timers_stopped:

@@ -14,7 +14,7 @@ from typing import Final
 
 import msgspec
 
-from matchengine.replication.contracts.machine import ordered_json
+from matchengine.replication.contracts.ordering import state_json
 from matchengine.replication.contracts.timers import timers_of
 from matchengine.testing.simulator.checkers import TIMER_COMMANDS
 from matchengine.testing.simulator.clients import SimulatedClient
@@ -199,7 +199,7 @@ class _Simulation:
         world = self._world
 
         def has_newest(watcher: SimulatedWatcher) -> bool:
-            return watcher.answer == ordered_json(world.workload.read(world.checkers.oracle.user, watcher.query))
+            return watcher.answer == state_json(world.workload.read(world.checkers.oracle.user, watcher.query))
 
         bound = world.timeline.now + RECOVERY_US
         for watcher in world.watchers:

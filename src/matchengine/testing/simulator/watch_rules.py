@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from matchengine.replication.contracts.machine import ordered_json
+from matchengine.replication.contracts.ordering import state_json
 from matchengine.replication.ingress.watches import Update
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.watchers import SimulatedWatcher
@@ -20,6 +20,6 @@ class OrderedWatches(Checker):
             self.broken(f"{told}, after it had a result as of {watcher.applied}")
         if update.applied < watcher.known:
             self.broken(f"{told}, when {watcher.known} was known")
-        answer, right = update.answer or watcher.answer, ordered_json(self.oracle.read(update.applied, watcher.query))
+        answer, right = update.answer or watcher.answer, state_json(self.oracle.read(update.applied, watcher.query))
         if answer != right:
             self.broken(f"{told} with {answer!r}, rightly {right!r}")

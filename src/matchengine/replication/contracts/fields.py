@@ -1,0 +1,26 @@
+"""The fields of the classes that msgspec encodes: structs, dataclasses and attrs classes."""
+
+from __future__ import annotations
+
+import dataclasses
+from functools import cache
+from typing import Any
+
+import msgspec
+
+
+@cache
+def field_names(kind: Any) -> tuple[str, ...]:
+    """The names of the fields in Python; empty for any other class."""
+    if issubclass(kind, msgspec.Struct):
+        return tuple(kind.__struct_fields__)
+    fields = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else getattr(kind, "__attrs_attrs__", ())
+    return tuple(field.name for field in fields)
+
+
+def set_field(owner: object, name: str, value: object) -> None:
+    """Sets a field, also of a frozen object."""
+    if isinstance(owner, msgspec.Struct):
+        msgspec.structs.force_setattr(owner, name, value)
+    else:
+        object.__setattr__(owner, name, value)
