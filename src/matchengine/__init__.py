@@ -63,6 +63,7 @@ if TYPE_CHECKING:
     from matchengine.replication.config import NodeConfig
     from matchengine.replication.host.raft_node import RaftNode
     from matchengine.replication.node import Node
+    from matchengine.replication.restoring import restore
     from matchengine.venue.client import fundings
     from matchengine.venue.client.exchange import BUY, DAY, FOK, GTC, IOC, SELL, ExchangeClient, ExchangeReader
 
@@ -126,6 +127,7 @@ __all__ = [
     "fundings",
     "migration",
     "query",
+    "restore",
     "timer",
 ]
 
@@ -143,6 +145,7 @@ _LAZY = {
     "Node": "matchengine.replication.node",
     "NodeConfig": "matchengine.replication.config",
     "RaftNode": "matchengine.replication.host.raft_node",
+    "restore": "matchengine.replication.restoring",
 }
 
 

@@ -10,17 +10,18 @@ from tests.integration.conftest import COMMAND, ENVIRONMENT
 from command_line import run_here
 from matchengine import BUY, SELL
 from matchengine.cli.main import main
-from matchengine.replication.backends.backup_restore import RestoredBackup
-from matchengine.replication.storage.backup_file import BackupHeader
+from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.storage.backup_file import BackupHeader, backup_chunks
 from matchengine.testing import Venue
-
-HEADER = BackupHeader(
-    index=7, term=2, state_hash="ab" * 32, time="2026-12-24T00:00:00", level="3.4", node="a", members=("a",)
-)
+from matchengine.venue.exchange_machine import ExchangeStateMachine
 
 
-def test_the_command_for_the_restored_node_can_be_pasted(monkeypatch, capsys):
-    monkeypatch.setattr("matchengine.cli.backup.restore_backup", lambda *_: RestoredBackup(HEADER, 0, "ab"))
+def test_the_command_for_the_restored_node_can_be_pasted(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    machine = SessionMachine(ExchangeStateMachine())
+    digest = machine.state_hash().hex()
+    header = BackupHeader(index=7, term=2, state_hash=digest, time="", level="0.0", node="a", members=("a",))
+    (tmp_path / "some.backup").write_bytes(b"".join(backup_chunks(header, machine.snapshot())))
     given = ["--id", "d", "--address", "127.0.0.1:1", "--data-dir", "my data/d"]
     assert main(["restore", "some.backup", *given]) == 0
     said = capsys.readouterr().out.partition("start it with: ")[2]

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import re
 import runpy
@@ -33,6 +34,21 @@ BLOCKS = re.compile(r"^```python\n# (\w+\.py)\n(.*?)^```\n(?:\n```text\n(.*?)^``
 PAGE = (ROOT / "docs" / "library.md").read_text()
 FILES = {name: (source, printed) for name, source, printed in BLOCKS.findall(PAGE)}
 ADDRESSES = sorted(set(re.findall(r"[\d.]+:\d+", "".join(source for source, _ in FILES.values()))))
+
+
+class Counter(matchengine.Machine[int, int]):
+    """As in counter.py, whose node ends too soon for a backup."""
+
+    total: int = 0
+
+    def execute(self, number):
+        self.total += number
+        return self.total
+
+
+def run_process(*words):
+    command = [PYTHON, "-m", "matchengine.cli.main", *words]
+    return subprocess.run(command, env={"PYTHONPATH": SOURCES}, capture_output=True, timeout=TIMEOUT_S, check=False)
 
 
 @pytest.fixture
@@ -102,7 +118,7 @@ def wait_for_nodes(*addresses):
 
 def test_every_block_is_a_file_that_is_run():
     assert PAGE.count("```python\n") == len(FILES)
-    assert set(FILES) == {"store.py", "node.py", "use.py", "script.py", *ALONE}
+    assert set(FILES) == {"store.py", "node.py", "use.py", "script.py", "recover.py", *ALONE}
 
 
 ALONE = ("counter.py", "follow.py", "lamp.py", "grow.py", "store_2.py", "migrate.py", "simulate.py")
@@ -129,7 +145,7 @@ def test_clients_of_the_three_nodes_print_what_the_page_says_and_a_node_is_repla
         assert output(name) == FILES[name][1]
     (fourth,) = free_addresses(1)
     (directory / "fourth.py").write_text(source.replace("MEMBERS[name]", repr(fourth)).replace("members=MEMBERS, ", ""))
-    (block,) = run_by(__file__, "docs/library.md")
+    block, _ = run_by(__file__, "docs/library.md")
     lines = block.changed({"10.0.0.1:7000": first, "10.0.0.2:7000": second, "10.0.0.4:7000": fourth}).text.splitlines()
     with start("fourth.py", "d") as node:
         try:
@@ -140,6 +156,23 @@ def test_clients_of_the_three_nodes_print_what_the_page_says_and_a_node_is_repla
         finally:
             node.kill()
     assert re.findall(r"^(\w) +127", done.out, re.MULTILINE) == ["b", "c", "d"]
+
+
+@pytest.mark.ci
+async def test_the_counter_comes_back_from_a_backup(output, directory, monkeypatch):
+    monkeypatch.chdir(directory)
+    (address,) = free_addresses(1)
+    _, block = run_by(__file__, "docs/library.md")
+    words = block.changed({"127.0.0.1:7001": address}).text.split()[1:]
+    config = matchengine.NodeConfig("a", address, directory / "counter-data", bootstrap=True)
+    async with matchengine.Node(config, Counter()) as node, node.client(timeout_s=TIMEOUT_S) as client:
+        await client.apply(6)
+        done = await asyncio.to_thread(run_process, *words)
+        assert done.returncode == 0, done.stderr
+        await client.apply(5)
+    recover = directory / "recover.py"
+    recover.write_text(recover.read_text().replace(".client()", f".client(timeout_s={TIMEOUT_S})"))
+    assert output("recover.py") == FILES["recover.py"][1]
 
 
 def test_nodes_accept_the_addresses_of_the_page(tmp_path, monkeypatch):

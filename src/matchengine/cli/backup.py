@@ -21,8 +21,8 @@ from rich.progress import Progress
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Tls
-from matchengine.errors import RefusedError, StorageError
-from matchengine.replication.backends.backup_restore import restore_backup
+from matchengine.errors import NewerVersionError, RefusedError, StorageError
+from matchengine.replication.backends.backup_restore import OpenBackup, checked_backup
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.backup import backup_sources, fetch_backup
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity
@@ -42,6 +42,8 @@ from matchengine.replication.storage.backup_file import (
 )
 from matchengine.replication.storage.files import OsFileSystem
 from matchengine.replication.storage.streamed_files import streamed_files
+from matchengine.store import Store
+from matchengine.store.restoring import fence_off_old_cluster
 from matchengine.util.printable import printable
 from matchengine.util.shielding import shield
 from matchengine.util.system import command_line
@@ -208,7 +210,7 @@ def restore(
     data_dir: Path,
     engine: BackendName = BackendName.MATCHENGINE,
 ) -> int:
-    """Create the first node of a new cluster from a backup.
+    """Create the first node of a new cluster from a backup of an exchange or of the key-value store.
 
     Example: `matchengine restore exchange.backup --id nodeD --address 127.0.0.1:50054 --data-dir data/nodeD`
 
@@ -217,6 +219,9 @@ def restore(
     Open orders, order ids and sequence numbers continue from the backup, and client sessions are closed. Past orders
     and trades are restored only if the backup was made with `--journal`. The new cluster has a new identity, so clients
     of the old cluster receive an error and must be restarted.
+
+    A store's locks are released, and its revisions and fencing tokens continue above those of the old cluster. Start
+    its node with your own program. For a backup of your own machine, call `matchengine.restore` in Python.
 
     Parameters
     ----------
@@ -235,7 +240,8 @@ def restore(
     # Nothing listens there yet.  The node will ask for a certificate, if its address needs one.
     config = NodeConfig(id, address, data_dir, engine=engine, insecure=True)
     exchange = ExchangeStateMachine()
-    machine, directory = SessionMachine(exchange), data_dir / DIRECTORY
+    store = Store()
+    directory = data_dir / DIRECTORY
     kept = JournalStatus()
 
     def add_journal(backup: BackupReader) -> None:
@@ -252,17 +258,52 @@ def restore(
         kept.CopyFrom(status_message(journal, header.index))
 
     try:
-        done = restore_backup(file, config, machine, add_journal)
+        with checked_backup(file) as opened:
+            machine = _load_either(opened, exchange, store)
+            if machine.inner is store:
+                fence_off_old_cluster(store)
+                done = opened.found_cluster(config, machine)
+            else:
+                done = opened.found_cluster(config, machine, add_journal)
     except OSError as error:
         raise StorageError(f"{data_dir}: {error}; correct that, and restore again") from error
+    if machine.inner is store:
+        note = "its locks are released, and its tokens continue above those of the old cluster"
+        start = "your program that runs Node(config, Store()), with this id, address, directory and engine"
+    else:
+        has_journal = done.header.state_bytes is not msgspec.UNSET
+        note = _journal_text(kept) if has_journal else f"its journal is {completeness(kept)}"
+        start = _node_command(config)
     print(printable(f"{data_dir}: {_state(done.header)} of {done.header.time}; sessions closed: {done.sessions}"))
-    print(f"its journal is {completeness(kept)}" if done.header.state_bytes is msgspec.UNSET else _journal_text(kept))
+    print(note)
     print(f"the new cluster has the identity {done.cluster_id}")
-    command = ["matchengine", "node", "--id", id, "--address", address, "--data-dir", str(data_dir)]
-    if engine != BackendName.MATCHENGINE:
-        command += ["--engine", engine]
-    print(printable(f"start it with: {command_line(command)}"))
+    print(printable(f"start it with: {start}"))
     return Exit.OK
+
+
+def _load_either(opened: OpenBackup, exchange: ExchangeStateMachine, store: Store) -> SessionMachine:
+    """The machine that reads the backup, with its state.  A backup does not name its machine."""
+    machine = SessionMachine(exchange)
+    try:
+        opened.load_into(machine)
+    except ValueError as error:
+        machine = SessionMachine(store)
+        try:
+            opened.load_into(machine)
+        except (ValueError, NewerVersionError):
+            raise ValueError(
+                f"file: neither the key-value store nor an exchange reads this backup ({error}). "
+                "For your own machine, call matchengine.restore(file, config, machine) in Python"
+            ) from error
+    return machine
+
+
+def _node_command(config: NodeConfig) -> str:
+    command = ["matchengine", "node", "--id", config.id, "--address", config.address]
+    command += ["--data-dir", str(config.data_dir)]
+    if config.engine != BackendName.MATCHENGINE:
+        command += ["--engine", config.engine]
+    return command_line(command)
 
 
 def _journal_text(kept: JournalStatus) -> str:

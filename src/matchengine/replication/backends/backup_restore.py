@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Callable
-from contextlib import closing, suppress
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 import msgspec
 
 from matchengine.errors import DataDirError
+from matchengine.replication.backends.backup_classes import require_fitting_backup, state_classes
 from matchengine.replication.backends.choose import open_files
 from matchengine.replication.backends.cluster_identity import new_identity
+from matchengine.replication.backends.stored_classes import require_fitting_classes
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.types import Configuration, HardState, Server, SnapshotMeta
 from matchengine.replication.replica.applier import write_snapshot
@@ -37,38 +39,76 @@ class RestoredBackup(msgspec.Struct, frozen=True):
     cluster_id: str
 
 
-def restore_backup(
-    path: Path,
-    config: NodeConfig,
-    machine: SessionMachine,
-    add_files: Callable[[BackupReader], object] = lambda _: None,
-) -> RestoredBackup:
-    """Write the state in the backup ``path`` into the directory of a new node, which is then the only voter.
+class OpenBackup:
+    """A backup whose state is in memory, so that several machines can try to read it even if it came through a pipe."""
 
-    ``machine`` must be new; afterwards it has the state.  Raises ValueError for a file or an id that cannot be used,
-    NewerVersionError for the state of a newer version, and DataDirError for a directory that a node has used.
-    ``add_files`` is called while the directory is locked, and before the state is in it.
+    def __init__(self, reader: BackupReader) -> None:
+        self._reader = reader
+        self._state = list(reader.state())
+
+    def load_into(self, machine: SessionMachine) -> None:
+        """Give a new machine the state.
+
+        Raises ValueError if the state is not of this machine, and NewerVersionError if it is of a newer version.
+        """
+        header = self._reader.header
+        if state_classes(machine.inner) is not msgspec.UNSET:
+            # The hash cannot be compared: it changes with a new field or a migration.
+            require_fitting_backup(header, self._state, machine.inner)
+            machine.restore(self._state)
+            return
+        machine.restore(self._state)
+        found = machine.state_hash().hex()
+        if found != header.state_hash:
+            raise ValueError(f"the state has the hash {found}, not {header.state_hash}; use another backup")
+
+    def found_cluster(
+        self,
+        config: NodeConfig,
+        machine: SessionMachine,
+        add_files: Callable[[BackupReader], object] = lambda _: None,
+    ) -> RestoredBackup:
+        """Write the loaded ``machine`` into the directory of a new node, which is then the only voter.
+
+        Raises ValueError for an id that cannot be used, and DataDirError for a directory that a node has used.
+        ``add_files`` is called while the directory is locked, and before the state is in it.
+        """
+        self._state.clear()  # the snapshot needs as much memory again
+        header = self._reader.header
+        if config.id in header.members:
+            # A node of the old cluster may still run.  Others would take the two for one, and their votes, too.
+            raise ValueError(
+                f"id: {config.id!r} was a member of the cluster in the backup; a new cluster needs new ids"
+            )
+        machine.renew_identity(header.index, new_identity())
+        ended = machine.end_sessions(header.index)
+        _write_directory(self._reader, config, machine, add_files)
+        return RestoredBackup(header, ended, machine.cluster_id)
+
+
+@contextmanager
+def checked_backup(path: Path) -> Iterator[OpenBackup]:
+    """Open a backup; raises ValueError for anything else.
 
     A file is checked before anything is written.  Standard input (``-``) can be checked only at its end, so a new
     directory is emptied again after a failure.
     """
     if path != STANDARD_STREAM and path.is_file():
         read_header(path)
-    with open_backup(path) as backup:
-        header = backup.header
-        if config.id in header.members:
-            # A node of the old cluster may still run.  Others would take the two for one, and their votes, too.
-            raise ValueError(
-                f"id: {config.id!r} was a member of the cluster in the backup; a new cluster needs new ids"
-            )
-        machine.restore(backup.state())
-        found = machine.state_hash().hex()
-        if found != header.state_hash:
-            raise ValueError(f"{path}: the state has the hash {found}, not {header.state_hash}; use another backup")
-        machine.renew_identity(header.index, new_identity())
-        ended = machine.end_sessions(header.index)
-        _write_directory(backup, config, machine, add_files)
-    return RestoredBackup(header, ended, machine.cluster_id)
+    with open_backup(path) as reader:
+        yield OpenBackup(reader)
+
+
+def restore_backup(
+    path: Path,
+    config: NodeConfig,
+    machine: SessionMachine,
+    add_files: Callable[[BackupReader], object] = lambda _: None,
+) -> RestoredBackup:
+    """Load the backup ``path`` into ``machine`` and found a cluster with it, as :class:`OpenBackup` describes."""
+    with checked_backup(path) as backup:
+        backup.load_into(machine)
+        return backup.found_cluster(config, machine, add_files)
 
 
 def _write_directory(
@@ -81,6 +121,7 @@ def _write_directory(
             raise DataDirError(f"{directory}: already holds a node's state; restore into an empty directory only")
         try:
             files.data_dir.keep_cluster_id(machine.cluster_id)
+            require_fitting_classes(files, machine)
             add_files(backup)
             backup.finish()
             members = Configuration((Server(config.id, config.address),))

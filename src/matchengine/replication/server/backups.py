@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
 from matchengine.errors import BusyError
+from matchengine.replication.backends.backup_classes import state_classes
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.request_errors import UnsupportedError
 from matchengine.replication.sessions import SessionMachine
@@ -59,6 +60,7 @@ class Backups:
             level=str(level),
             node=status.id,
             members=tuple(server.id for server in status.configuration.servers),
+            classes=state_classes(machine.inner),
         )
         return backup_chunks(header, state)
 

@@ -24,6 +24,7 @@ from typing import BinaryIO, Final, cast
 import msgspec
 
 from matchengine.errors import RefusedError, StorageError
+from matchengine.replication.contracts.shapes import Description
 from matchengine.replication.storage.files import (
     TEMPORARY_SUFFIX,
     FileSystem,
@@ -40,8 +41,8 @@ FORMAT_WITH_FILES: Final = "matchengine backup 2"
 #: In the place of a file: standard input or output.
 STANDARD_STREAM: Final = Path("-")
 DIGEST_BYTES: Final = hashlib.sha256().digest_size
-#: The most members that a cluster may reasonably have fit in a line of this length.
-_MAX_LINE_BYTES: Final = 64 * 1024
+#: The members of any reasonable cluster, and the classes of its machine, fit in a line of this length.
+_MAX_LINE_BYTES: Final = 4 * 1024 * 1024
 _READ_BYTES: Final = 1024 * 1024
 _FILE_NAME: Final = re.compile(r"\w[\w.-]*", re.ASCII)
 
@@ -50,7 +51,8 @@ class BackupHeader(msgspec.Struct, frozen=True, kw_only=True):
     """What the first line says: whose state the file has, and as of which entry of the log.
 
     ``state_hash`` (hexadecimal) is empty if the state machine has none, ``time`` is ISO 8601 in UTC, ``level`` the
-    cluster's feature level, and ``members`` the ids of its nodes.  Only format 2 has ``state_bytes``.
+    cluster's feature level, and ``members`` the ids of its nodes.  Only format 2 has ``state_bytes``.  ``classes``
+    describes the fields of a :class:`matchengine.Machine`; backups of 0.4.0 and earlier lack it.
     """
 
     format: str = FORMAT
@@ -62,6 +64,7 @@ class BackupHeader(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     members: tuple[str, ...]
     state_bytes: int | msgspec.UnsetType = msgspec.UNSET
+    classes: Description | msgspec.UnsetType = msgspec.UNSET
 
 
 def backup_chunks(header: BackupHeader, state: Iterable[bytes]) -> Iterator[bytes]:

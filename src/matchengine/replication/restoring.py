@@ -1,0 +1,38 @@
+"""Restores a backup of a user's state machine."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from os import PathLike
+from pathlib import Path
+from typing import TypeVar
+
+from matchengine.replication.backends.backup_restore import checked_backup
+from matchengine.replication.config import NodeConfig
+from matchengine.replication.contracts.state_machine import StateMachine, require_machine
+from matchengine.replication.sessions import SessionMachine
+from matchengine.util.user_files import expand_home
+
+M = TypeVar("M", bound=StateMachine)
+
+
+def restore(
+    backup: str | PathLike[str], config: NodeConfig, machine: M, *, prepare: Callable[[M], object] | None = None
+) -> None:
+    """Create the data directory of a new cluster's first node from a file that ``matchengine backup`` has written.
+
+    ``config`` needs an id that the old cluster did not have, and an empty directory.  ``machine`` must be new, and has
+    the restored state afterwards; start the node with another new one.  ``prepare(machine)`` may change that state
+    before it is written, for example to skip ids that were issued after the backup.  The call blocks.
+
+    Raises ValueError for a damaged file, an id of the old cluster, or classes that do not fit the backup,
+    NewerVersionError for a feature level that the machine lacks, and DataDirError for a directory that a node has used.
+    Nothing is written in these cases.
+    """
+    require_machine(machine)
+    sessions = SessionMachine(machine)
+    with checked_backup(Path(expand_home(backup))) as opened:
+        opened.load_into(sessions)
+        if prepare is not None:
+            prepare(machine)
+        opened.found_cluster(config, sessions)

@@ -1,0 +1,121 @@
+"""``matchengine.restore`` brings back a backup of any machine, unless the classes would lose or misread a value."""
+
+import hashlib
+from typing import Self
+
+import msgspec
+import pytest
+from backend_nodes import ALONE
+from library_nodes import TIMEOUT_S
+
+from command_line import run_here
+from matchengine import Machine, MachineError, Node, NodeConfig, migration, restore
+from matchengine.cluster.processes import free_addresses
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.backup import fetch_backup
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.storage.backup_file import DIGEST_BYTES
+from tiers import ci
+
+
+class Base(Machine[str, str]):
+    newest_level = 1
+
+    text: str = ""
+
+    def execute(self, command):
+        self.text += command
+        return self.text
+
+
+class Notes(Base):
+    title: str = "abcd"
+
+
+class WithNewField(Notes):
+    author: str = ""
+
+
+class WithOtherEncoding(Base):
+    """It would decode the stored title without an error, as base64."""
+
+    title: bytes = b""
+
+
+class Fields(msgspec.Struct):
+    text: str
+    title: str
+
+
+class Renamed(Base):
+    heading: str = ""
+
+
+class Migrated(Renamed):
+    @classmethod
+    @migration
+    def from_fields(cls, old: Fields) -> Self:
+        return cls(old.text, old.title)
+
+
+def config(tmp_path, name, **more):
+    (address,) = free_addresses(1)
+    return NodeConfig(name, address, tmp_path / name, timing=ALONE, **more)
+
+
+@pytest.fixture
+async def backup(tmp_path):
+    first = config(tmp_path, "a", bootstrap=True)
+    path = tmp_path / "notes.backup"
+    channels = Channels()
+    async with Node(first, Notes()) as node, node.client(timeout_s=TIMEOUT_S) as client:
+        await client.apply("kept")
+        with path.open("wb") as file:
+            await fetch_backup(Admin(channels), [first.address], file)
+        await channels.close()
+    return path
+
+
+def drop_description(path):
+    """Make the file one that 0.4.0 would have written."""
+    line, _, state = path.read_bytes()[:-DIGEST_BYTES].partition(b"\n")
+    header = msgspec.json.decode(line)
+    del header["classes"]
+    content = msgspec.json.encode(header) + b"\n" + state
+    path.write_bytes(content + hashlib.sha256(content).digest())
+
+
+@pytest.mark.parametrize("engine", ["matchengine", *ci(["hashicorp"])])
+async def test_the_new_node_has_the_state_and_knows_its_classes(tmp_path, backup, engine, request):
+    if engine == "hashicorp":
+        request.getfixturevalue("go_programs")
+    new = config(tmp_path, "b", engine=engine)
+    restore(str(backup), new, Notes(), prepare=lambda notes: setattr(notes, "text", notes.text + ", prepared"))
+    with pytest.raises(MachineError, match=r"WithOtherEncoding\.title"):
+        await Node(new, WithOtherEncoding()).start()
+    async with Node(new, Notes()) as node, node.client(timeout_s=TIMEOUT_S) as client:
+        assert await client.apply(", new") == "kept, prepared, new"
+
+
+@pytest.mark.parametrize("is_described", [True, False])
+async def test_only_classes_that_read_everything_restore_it(tmp_path, backup, is_described):
+    unfit = [Base, Renamed]
+    if is_described:
+        unfit.append(WithOtherEncoding)
+    else:
+        drop_description(backup)
+    for kind in unfit:
+        with pytest.raises(ValueError, match=rf"{kind.__name__}\.title"):
+            restore(backup, config(tmp_path, "b"), kind())
+        assert not (tmp_path / "b").exists()
+    for kind, fields in (WithNewField, ("kept", "abcd", "")), (Migrated, ("kept", "abcd")):
+        machine = kind()
+        restore(backup, config(tmp_path, kind.__name__), machine)
+        assert msgspec.structs.astuple(machine) == fields
+
+
+async def test_the_command_names_the_function(tmp_path, backup):
+    done = run_here("restore", backup, "--id", "b", "--address", "127.0.0.1:1", "--data-dir", tmp_path / "b")
+    assert done.code == 2
+    assert "matchengine.restore(" in done.err
+    assert not (tmp_path / "b").exists()
