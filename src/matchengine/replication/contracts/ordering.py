@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Iterator
+from copy import copy
 from itertools import chain, pairwise, repeat
 from typing import Any, Final
 
@@ -60,9 +61,9 @@ def _instances(value: object, wanted: tuple[type, ...]) -> Iterator[list[Any]]:
     columns: list[list[Any]] = [[value]]
     while columns:
         column = columns.pop()
-        kinds = set(map(type, column))
+        kinds: set[Any] = set(map(type, column))
         for kind in kinds:
-            group = column if len(kinds) == 1 else [each for each in column if type(each) is kind]
+            group: list[Any] = column if len(kinds) == 1 else [each for each in column if type(each) is kind]
             if issubclass(kind, wanted):
                 yield group
             if issubclass(kind, dict):
@@ -87,8 +88,8 @@ def _arranged(value: Any) -> object:
     names = field_names(value.__class__)
     if not names:
         return value
-    # Not ``copy``, which a frozen class may answer with the object itself.
-    arranged = msgspec.Struct.__copy__(value) if isinstance(value, msgspec.Struct) else object.__new__(type(value))
+    # The copy of a frozen dataclass may be the object itself.
+    arranged = copy(value) if isinstance(value, msgspec.Struct) else object.__new__(type(value))
     for name in names:
         part = getattr(value, name, msgspec.UNSET)
         # An empty part must stay the same object, for ``omit_defaults``.

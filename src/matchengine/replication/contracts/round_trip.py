@@ -46,7 +46,7 @@ _MISSING: Final = object()
 
 def unencodable_place(value: object, place: str, depth: int = 0) -> str:
     """The innermost place in ``value`` that msgspec cannot encode; ``value`` itself is at ``place``."""
-    for form, labels, parts in _parts(value, field_names(value.__class__)) if depth < _MAX_DEPTH else ():
+    for form, labels, parts in _parts(value) if depth < _MAX_DEPTH else ():
         for label, part in zip(labels, parts, strict=False):
             try:
                 msgspec.json.encode(part)
@@ -90,17 +90,17 @@ class _Comparison:
             self._seen[id(value)] = (restored, place)
             self._seen[id(restored)] = (value, place)
         names = _attributes(value, restored)
-        if isinstance(value, _CONTAINERS):
-            is_same = len(value) == len(restored)
-        else:
+        self._add(place, (_FIELD, names, _values(value, names)), _values(restored, names))
+        if not isinstance(value, _CONTAINERS):
             is_same = bool(names) or _is_record(kind) or value == restored
-        if not is_same:
+            return "" if is_same else _changed(value, restored, place, "store only what msgspec can encode")
+        if len(value) != len(restored):
             return _changed(value, restored, place, "declare the exact type")
         if isinstance(value, set | frozenset):
-            value, restored = _paired_members(value, restored)
-            self._add(place, (_MEMBER, repeat(None), value), restored)
+            members, counterparts = _paired_members(value, restored)
+            self._add(place, (_MEMBER, repeat(None), members), counterparts)
         else:
-            for parts, (_, _, others) in zip(_parts(value, names), _parts(restored, names), strict=True):
+            for parts, (_, _, others) in zip(_parts(value), _parts(restored), strict=True):
                 self._add(place, parts, others)
         return ""
 
@@ -113,8 +113,8 @@ class _Comparison:
                 self._open.append((value, other, (owner, form, label)))
 
 
-def _parts(value: object, names: tuple[str, ...]) -> Iterator[_Parts]:
-    """What is directly in ``value``; ``names`` are its attributes."""
+def _parts(value: Any) -> Iterator[_Parts]:
+    """The contents or the fields of ``value``."""
     if isinstance(value, dict):
         yield _ITEM, value, value.values()
         yield _KEY, repeat(None), value
@@ -122,8 +122,12 @@ def _parts(value: object, names: tuple[str, ...]) -> Iterator[_Parts]:
         yield _ITEM, count(), value
     elif isinstance(value, set | frozenset):
         yield _MEMBER, repeat(None), value
-    if names:
-        yield _FIELD, names, [getattr(value, name, _MISSING) for name in names]
+    elif names := field_names(value.__class__):
+        yield _FIELD, names, _values(value, names)
+
+
+def _values(owner: object, names: tuple[str, ...]) -> list[object]:
+    return [getattr(owner, name, _MISSING) for name in names]
 
 
 def _paired_members(members: Iterable[object], restored: Iterable[object]) -> tuple[list[object], list[object]]:
@@ -146,7 +150,7 @@ def _essence(value: object) -> object:
     return value
 
 
-def _attributes(value: object, restored: object) -> tuple[str, ...]:
+def _attributes(value: Any, restored: object) -> tuple[str, ...]:
     """The fields of two objects of one class, and whatever else either of them holds, except for functions."""
     declared = _declared_attributes(value.__class__)
     if not hasattr(value, "__dict__"):
