@@ -459,7 +459,8 @@ async def _execute_once(node: Any, command: bytes, extensions: bytes) -> Any:
     draw_id = _find("matchengine.replication.server.sessions:draw_session_id")
     session = (await ask(sessions.open_envelope("propose", draw_id()))).value
     try:
-        answer = await ask(sessions.command_envelope(session, 1, 0, command), extensions)
+        checked = node.machine.checked(sessions.SessionCommand(session, 1, 0, command))
+        answer = await ask(checked.envelope(), extensions)
     finally:
         with contextlib.suppress(library.MatchEngineError):  # then it expires
             await ask(sessions.close_envelope(session))

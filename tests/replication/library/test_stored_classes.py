@@ -13,13 +13,15 @@ import pytest
 from backend_nodes import ALONE
 from tests.replication.conftest import on_each_backend
 
-from matchengine import Entry, Machine, MachineError, Node, NodeConfig, RefusedError, migration
+from matchengine import Entry, Levels, Machine, MachineError, Node, NodeConfig, RefusedError, migration
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import DataDirError
 from matchengine.replication.backends.backup_restore import restore_backup
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.backup import fetch_backup
 from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.contracts.defaults import changed_defaults
+from matchengine.replication.contracts.machine import codec_of
 from matchengine.replication.contracts.shapes import describe, differences
 from matchengine.replication.sessions import SessionMachine
 
@@ -28,7 +30,7 @@ def put(*fields, **options):
     return msgspec.defstruct("Put", fields, **options)
 
 
-def machine(command, *fields):
+def machine(command, *fields, **options):
     """A machine that keeps the keys of its commands."""
 
     class Keys(Machine[command, None]):
@@ -37,13 +39,15 @@ def machine(command, *fields):
         def execute(self, command):
             self.keys.append(command.key)
 
-    return msgspec.defstruct("Store", fields, bases=(Keys,))
+    return msgspec.defstruct("Store", fields, bases=(Keys,), **options)
 
 
 class Tree(msgspec.Struct):
     children: list["Tree"]
 
 
+UNCHECKED = Levels(5, 0)
+Status, Inserted = enum.Enum("Status", "OPEN PAID"), enum.Enum("Status", "OPEN CANCELLED PAID")
 KEY, TTL = ("key", str), ("ttl", int, 0)
 Put, PutWithTtl, Other = put(KEY), put(KEY, TTL), msgspec.defstruct("Other", [], tag=True)
 
@@ -56,6 +60,9 @@ Put, PutWithTtl, Other = put(KEY), put(KEY, TTL), msgspec.defstruct("Other", [],
         (list[int], list[float | None], ""),
         (Literal["a"], enum.Enum("Letter", {"A": "a", "B": "b"}), ""),
         (Tree, Tree, ""),
+        (Status, enum.Enum("Status", "OPEN SETTLED CANCELLED"), ""),
+        (dict[Status, int], dict[Inserted, int], "PAID of it was 2 and is now 3"),
+        (enum.Flag("Right", "READ WRITE"), enum.Flag("Right", "READ LIST WRITE"), "WRITE of it was 2 and is now 4"),
         (Put, put(("name", str, msgspec.field(name="key"))), ""),
         (Put, put(KEY, ("ttl", int)), "Put.ttl is now required"),
         (dict[str, PutWithTtl], dict[str, Put], "Put.ttl was removed or renamed"),
@@ -81,8 +88,8 @@ def run(tmp_path, engine, request):
     if engine != "matchengine":
         request.getfixturevalue("go_programs")
 
-    async def life(kind, *commands, snapshot=False):
-        config = NodeConfig("a", address, tmp_path, bootstrap=True, timing=ALONE, engine=engine)
+    async def life(kind, *commands, snapshot=False, **settings):
+        config = NodeConfig("a", address, tmp_path, bootstrap=True, timing=ALONE, engine=engine, **settings)
         async with Node(config, kind()) as node, node.client(timeout_s=120) as client:
             for command in commands:
                 await client.apply(command)
@@ -111,11 +118,12 @@ async def test_a_rollback_is_refused_once_the_log_has_the_new_field(run):
         await run(machine(Put))
 
 
-async def test_a_rollback_needs_no_declaration_while_the_new_fields_have_their_defaults(run):
-    newer = machine(PutWithTtl, ("limit", int, 100), ("notes", list[str], []))
+async def test_a_rollback_is_possible_while_the_new_fields_are_not_stored(run):
+    sparing = put(KEY, TTL, omit_defaults=True)
+    newer = machine(sparing, ("limit", int, 100), ("notes", list[str], []), omit_defaults=True)
     await run(machine(Put), Put("a"))
-    await run(newer, PutWithTtl("b"), snapshot=True)
-    await run(newer, PutWithTtl("c"))
+    await run(newer, sparing("b"), snapshot=True)
+    await run(newer, sparing("c"))
     assert (await run(machine(Put))).keys == ["a", "b", "c"]
 
 
@@ -136,9 +144,9 @@ async def test_a_text_is_not_read_as_bytes(run):
 
 
 async def test_without_a_record_wrong_classes_warn_and_do_not_lock_the_right_ones_out(run, tmp_path, caplog):
-    await run(machine(Put), Put("a"))
+    await run(machine(Put), Put("a"), feature_level=UNCHECKED)
     (tmp_path / "classes.json").unlink()
-    await run(machine(put(KEY, ("ttl", int))))
+    await run(machine(put(KEY, ("ttl", int))), feature_level=UNCHECKED)
     assert "missing required field `ttl`" in caplog.text
     assert (await run(machine(Put))).keys == ["a"]
 
@@ -178,14 +186,74 @@ class Migrating(Names):
         return cls("".join(old.keys))
 
 
-async def test_migrations_read_snapshot_and_log_and_can_go_after_the_next_snapshot(run):
+@on_each_backend
+async def test_migrations_read_snapshot_and_log_and_cannot_go_while_the_log_needs_them(run):
     await run(machine(Put), Put("a"), snapshot=True)
     await run(machine(Put), Put("b"))
-    assert (await run(Migrating, Name("c"))).names == "abc"
-    with pytest.raises(MachineError, match="was removed or renamed"):
+    assert (await run(Migrating, Name("c"), snapshot=True)).names == "abc"
+    with pytest.raises(MachineError, match=r"Name\.key was removed or renamed"):
         await run(Names)
-    await run(Migrating, snapshot=True)
-    assert (await run(Names)).names == "abc"
+
+
+def test_a_migration_that_can_never_run_is_refused():
+    class Counting(machine(Put, ("total", int, 0))):
+        @classmethod
+        @migration
+        def count(cls, old: OldState) -> Self:
+            return cls(old.keys, len(old.keys))
+
+    class Shadowed(Migrating):
+        @classmethod
+        @migration
+        def from_early_put(cls, old: PutWithTtl) -> Name:
+            return Name(old.key)
+
+    with pytest.raises(TypeError, match=r"Counting\.count"):
+        codec_of(Counting)
+    with pytest.raises(TypeError, match=r"Shadowed\.from_put .*Shadowed\.from_early_put"):
+        codec_of(Shadowed)
+
+
+async def test_an_enum_member_keeps_its_value(run):
+    command = put(KEY, ("status", Status))
+    await run(machine(command), command("a", Status.PAID))
+    with pytest.raises(MachineError, match=r"PAID of Put\.status"):
+        await run(machine(put(KEY, ("status", Inserted))))
+
+
+async def test_a_start_value_stays(run):
+    await run(machine(Put, ("funds", int, 1000)), Put("a"))
+    with pytest.raises(MachineError, match=r"Store\.funds .*1000.*5000"):
+        await run(machine(Put, ("funds", int, 5000)))
+
+
+def made_by(factory):
+    return msgspec.field(default_factory=factory)
+
+
+Sparing = put(KEY, TTL, omit_defaults=True)
+
+
+@pytest.mark.parametrize(
+    ("history", "new", "is_changed"),
+    [
+        ([(dict[str, int], made_by(lambda: {"a": 1}))], (dict[str, int], made_by(lambda: {"a": 2})), True),
+        ([(list[int], [])], (list[int], made_by(lambda: [1])), True),
+        ([(list[int], made_by(lambda: [1, 2]))], (list[int], made_by(lambda: [2, 1])), True),
+        ([(frozenset[int], frozenset([0, 8]))], (frozenset[int], frozenset([8, 0])), False),
+        ([(int, 0)], (Decimal, Decimal(0)), False),
+        ([(int, 0)], (float, 0.0), False),
+        ([(Put, made_by(lambda: Put("a")))], (PutWithTtl, made_by(lambda: PutWithTtl("a"))), False),
+        ([(Put, made_by(lambda: Put("a")))], (PutWithTtl, made_by(lambda: PutWithTtl("a", 1))), True),
+        ([(Sparing, made_by(lambda: Sparing("a", 1)))], (Sparing, made_by(lambda: Sparing("a"))), True),
+        ([(int, 1), (int, 2)], (int, 1), False),  # release 0.4.0 has let both versions run
+        ([(PutWithTtl, None)], (put(KEY, ("ttl", int, 5)), None), False),
+        ([(Put, None), (PutWithTtl, None)], (put(KEY, ("ttl", int, 5)), None), True),
+    ],
+)
+def test_which_defaults_stored_data_depends_on(history, new, is_changed):
+    *before, now = (codec_of(machine(Put, ("field", *each))).state_descriptions[0] for each in (*history, new))
+    assert bool(changed_defaults(before, now, is_state=True)) is is_changed
 
 
 async def test_data_from_a_node_with_other_classes_is_never_dropped_silently(run, caplog):
@@ -203,9 +271,10 @@ def alone(name, directory, **settings):
     return NodeConfig(name, address, directory / name, timing=ALONE, **settings)
 
 
-async def test_an_older_version_takes_the_snapshot_of_a_newer_one_and_starts_again(tmp_path, caplog):
+async def test_below_level_6_an_older_version_takes_the_snapshot_of_a_newer_one_and_starts_again(tmp_path, caplog):
     """The default is not an empty value, and the older version cannot know it."""
-    first, second = alone("a", tmp_path, bootstrap=True, trailing_entries=0), alone("b", tmp_path)
+    first = alone("a", tmp_path, bootstrap=True, trailing_entries=0, feature_level=UNCHECKED)
+    second = alone("b", tmp_path)
     async with Node(first, machine(PutWithTtl, ("limit", int, 100))()) as leader:
         async with leader.client(timeout_s=120) as client:
             await client.apply(PutWithTtl("a"))
@@ -225,6 +294,7 @@ async def test_an_older_version_takes_the_snapshot_of_a_newer_one_and_starts_aga
     [
         (machine(put(KEY, ("ttl", int))), r"Put\.ttl is now required"),
         (machine(Put, ("note", bytes, b"")), r"Store\.note was str and is now bytes"),
+        (machine(Put, ("note", str, "x")), r"Store\.note had the start value"),
         (Migrating, ""),
     ],
 )
@@ -250,6 +320,9 @@ async def test_a_restored_backup_opens_with_a_migration_and_not_without(tmp_path
         await Node(second, Names()).start()
     async with Node(second, Migrating()) as node, node.client(timeout_s=120) as client:
         assert (await client.query(Migrating.copy)).names == "a"
+        await node.snapshot()
+    async with Node(second, Names()) as node, node.client(timeout_s=120) as client:  # nothing needs the migrations
+        assert (await client.query(Names.copy)).names == "a"
 
 
 @dataclasses.dataclass(eq=False)

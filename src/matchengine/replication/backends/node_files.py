@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Protocol
 
 from matchengine.replication.contracts.storage import SnapshotStore
-from matchengine.replication.raft.types import HardState, Restored, SnapshotMeta
+from matchengine.replication.raft.types import Entry, HardState, Restored, SnapshotMeta
 from matchengine.replication.storage.data_dir import DataDir
 from matchengine.replication.storage.peers_file import PeersFile
 
@@ -27,6 +28,10 @@ class NodeFiles(Protocol):
 
     def restore(self) -> Restored:
         """The newest intact snapshot, and at least the entries behind it."""
+        ...
+
+    def whole_log(self) -> Iterable[Entry]:
+        """All entries of the log, including those that the snapshot covers; after :meth:`restore`."""
         ...
 
     def finish_recovery(self, snapshot: SnapshotMeta) -> None:

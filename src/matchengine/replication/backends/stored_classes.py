@@ -1,7 +1,8 @@
 """Refuses to start a :class:`matchengine.Machine` whose classes do not fit what the node has stored.
 
-``classes.json`` describes the commands and the state of every version that has run on the directory.  The log alone
-would not do: it also has bytes that never were a command, and it lacks the entries that other nodes will still send.
+``classes.json`` describes the commands and the state of every version that has run on the directory.  Reading the data
+would not do: it does not show that a value has another meaning, and below library level 6 the log also has bytes that
+never were a command.
 
 Rule of this file: a version is recorded before it stores anything, and only after the stored data has been read with
 it, so a program that is refused leaves no trace.
@@ -20,18 +21,19 @@ import msgspec
 
 from matchengine.errors import DataDirError, MachineError, NewerVersionError, StorageError
 from matchengine.replication.backends.node_files import NodeFiles
-from matchengine.replication.contracts.levels import MAX_LEVEL
-from matchengine.replication.contracts.machine import MIGRATE, Machine, MachineCodec, codec_of
-from matchengine.replication.contracts.migrations import Reading
+from matchengine.replication.contracts.defaults import changed_defaults
+from matchengine.replication.contracts.levels import EXACT_MACHINES, MAX_LEVEL
+from matchengine.replication.contracts.machine import MIGRATE, REFUSAL, MachineCodec
 from matchengine.replication.contracts.shapes import Description, UnknownField, misfits
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.types import Entry, EntryType
 from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.sessions.grouped import commands_in
 from matchengine.replication.storage.files import OsFileSystem, read_file, replace_file
 
 logger = logging.getLogger(__name__)
 
-#: Any client can send commands that do not fit, so only so many different reasons are logged.
+#: A log from below library level 6 may hold any bytes, so only so many different reasons are logged.
 _MAX_WARNINGS: Final = 32
 _FORMAT: Final = 1
 _MAX_BYTES: Final = 64 * 1024 * 1024
@@ -55,43 +57,70 @@ class _Format(msgspec.Struct):
 def codec_in(replicated: StateMachine) -> MachineCodec[Any, Any] | None:
     """The codec of the :class:`matchengine.Machine` inside a node's wrappers; None for any other state machine."""
     sessions = getattr(replicated, "measured", replicated)
-    inner = sessions.inner if isinstance(sessions, SessionMachine) else None
-    return codec_of(type(inner)) if isinstance(inner, Machine) else None
+    return sessions.codec if isinstance(sessions, SessionMachine) else None
 
 
 def require_fitting_classes(files: NodeFiles, replicated: StateMachine) -> None:
     """Raise MachineError if the machine's classes do not fit the directory, and record them otherwise; blocks."""
     if (codec := codec_in(replicated)) is None:
         return
-    codec.on_misfit, codec.on_newer_snapshot = partial(_warn_of_command, set()), _warn_of_snapshot
+    codec.on_misfit = partial(_warn_of_command, set())
+    codec.on_newer_snapshot = _warn_of_snapshot
     path = files.data_dir.path / "classes.json"
-    commands, states = ([form.description for form in forms] for forms in (codec.commands, codec.states))
-    version, versions = _Version(commands[0], states[0] if states else None), _load(path)
-    # A migration may have gone since the last start, so the same classes are compared as well.
-    of_commands = [each for old in versions for each in misfits(old.command, commands, "the command")]
-    of_state = [each for old in versions if old.state for each in misfits(old.state, states, "the state")]
-    if version in versions and not of_commands and not of_state:
+    recorded = _load(path)
+    change = _Change(codec, recorded)
+    if recorded and not change.has_differences:
+        if change.present not in recorded:
+            _save(path, [*recorded, change.present])
         return
-    stored = _StoredData(codec, versions)
-    stored.read(files)
-    # Other nodes may still send earlier commands, so a log that fits excuses only a return to known classes.
-    is_known = any(old.command == version.command for old in versions)
-    is_excused = stored.is_empty or (
-        is_known and not stored.command_fault and not any(each.is_hidden for each in of_commands)
-    )
-    faults = [] if is_excused else [each.text for each in of_commands]
-    faults += [each.text for each in of_state if stored.state_fault or (stored.has_snapshot and each.is_hidden)]
-    if faults or stored.state_fault:
-        found = "; ".join(dict.fromkeys(faults)) or stored.state_fault
+    stored = _StoredData(codec, files)
+    if faults := change.faults_with(stored):
+        found = "; ".join(dict.fromkeys(faults))
         raise MachineError(f"{path.parent}: the classes of {codec.name} do not fit the stored data: {found}. {MIGRATE}")
-    # Without a record, these may be the wrong classes, and recording them would lock the right ones out.
-    if versions or not stored.command_fault:
-        kept = [
-            _Version(old.command, None if of_state else old.state)
-            for old in versions
-            if old != version and not misfits(old.command, commands, "")
+    if stored.is_empty:
+        _save(path, [change.present])
+    elif recorded or not stored.command_fault:  # else the classes may be wrong, and would lock the right ones out
+        _save(path, [*change.readable_versions(), change.present])
+
+
+class _Change:
+    """How the present classes, with their migrations, differ from the recorded versions."""
+
+    def __init__(self, codec: MachineCodec[Any, Any], recorded: Sequence[_Version]) -> None:
+        self._recorded = recorded
+        self._commands = [form.description for form in codec.commands]
+        states = codec.state_descriptions
+        self.present = _Version(self._commands[0], states[0] if states else None)
+        old_commands = [old.command for old in recorded]
+        old_states = [old.state for old in recorded if old.state]
+        self._of_commands = [each for old in old_commands for each in misfits(old, self._commands, "the command")]
+        self._of_commands += changed_defaults(old_commands, self.present.command, is_state=False)
+        self._of_state = [each for old in old_states for each in misfits(old, states, "the state")]
+        if self.present.state:
+            self._of_state += changed_defaults(old_states, self.present.state, is_state=True)
+        self.has_differences = bool(self._of_commands or self._of_state)
+
+    def faults_with(self, stored: _StoredData) -> list[str]:
+        """What forbids the start: a difference that reading cannot see, and one that reading has run into."""
+        if stored.is_empty:
+            return []
+        faults = [each.text for each in (*self._of_commands, *self._of_state) if each.is_hidden]
+        if stored.state_fault:
+            faults += [each.text for each in self._of_state] or [stored.state_fault]
+        # Below library level 6 the node would skip an earlier command that the leader has yet to send.
+        is_new = all(old.command != self.present.command for old in self._recorded)
+        may_skip_commands = is_new and not stored.is_checked
+        if stored.command_fault or may_skip_commands:
+            faults += [each.text for each in self._of_commands]
+        return faults
+
+    def readable_versions(self) -> list[_Version]:
+        """The other recorded versions, as far as the present classes read their data."""
+        return [
+            _Version(old.command, None if self._of_state else old.state)
+            for old in self._recorded
+            if old != self.present and not misfits(old.command, self._commands, "")
         ]
-        _save(path, [*kept, version])
 
 
 def _warn_of_command(logged: set[str], entry: Entry, fault: str) -> None:
@@ -116,58 +145,62 @@ def _warn_of_snapshot(fields: Sequence[UnknownField]) -> None:
 
 
 class _StoredData:
-    """A state machine that only decodes the snapshot and the commands after it, and notes what does not fit."""
+    """Decodes the snapshot and the log of a directory, and notes the first thing in each that does not fit.
+
+    Commands that the snapshot covers count too, because this node may have to send them to a new member.
+    """
 
     newest_level = MAX_LEVEL
 
-    def __init__(self, codec: MachineCodec[Any, Any], versions: Sequence[_Version]) -> None:
+    def __init__(self, codec: MachineCodec[Any, Any], files: NodeFiles) -> None:
         self._codec = codec
-        self._defaults: dict[str | int, set[str]] = {}
-        for description in (each for version in versions for each in (version.command, version.state) if each):
-            for key, field in (item for each in description.classes for item in each.fields_by_key().items()):
-                self._defaults.setdefault(key, set()).add(field.default)
-        self.is_empty, self.has_snapshot = True, False
-        self.command_fault = self.state_fault = ""
+        self.is_empty = True
+        self.state_fault = ""
+        self.command_fault = ""
+        sessions = SessionMachine(self)
+        if files.state_if_empty() is None:
+            self._read(files, sessions)
+        #: Whether the level is in force at which a node stops at a command that it cannot read.
+        self.is_checked = sessions.levels.library >= EXACT_MACHINES
 
-    def read(self, files: NodeFiles) -> None:
-        if files.state_if_empty() is not None:
+    def _read(self, files: NodeFiles, sessions: SessionMachine) -> None:
+        snapshot = files.restore().snapshot
+        if snapshot is not None:
+            sessions.restore(files.snapshots.open(snapshot))
+        for entry in files.whole_log():
+            if entry.type is not EntryType.COMMAND:
+                continue
+            for command in commands_in(entry.data):
+                self._read_command(command.payload)
+            if snapshot is None or entry.index > snapshot.index:
+                with suppress(NewerVersionError):  # the entry may be uncommitted; if not, the node stops there
+                    sessions.apply([entry])
+
+    def _read_command(self, data: bytes) -> None:
+        if data == REFUSAL or self.command_fault:
             return
-        restored, sessions, start = files.restore(), SessionMachine(self), 0
-        if restored.snapshot is not None:
-            start = restored.snapshot.index
-            sessions.restore(files.snapshots.open(restored.snapshot))
-        with suppress(NewerVersionError):  # the entry may be uncommitted; if not, the node stops there
-            sessions.apply([each for each in restored.entries if each.index > start and each.type is EntryType.COMMAND])
+        self.is_empty = False
+        try:
+            self._codec.whole_command(data)
+        except ValueError as error:
+            self.command_fault = str(error)
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
-        self.is_empty = False
-        for entry in entries:
-            try:
-                fault = self._loss_in(self._codec.read_command(entry.data))
-            except ValueError as error:
-                fault = str(error)
-            except Exception:  # noqa: BLE001 - raised by __post_init__ after the fields were read; replay handles it
-                fault = ""
-            self.command_fault = self.command_fault or fault
         return [b""] * len(entries)
 
     def snapshot(self) -> Iterator[bytes]:
         raise NotImplementedError
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        self.is_empty, self.has_snapshot = False, True
-        if self._codec.states:
-            try:
-                self.state_fault = self._loss_in(self._codec.read_state(b"".join(chunks)))
-            except ValueError as error:
-                self.state_fault = str(error)
-
-    def _loss_in(self, reading: Reading) -> str:
-        """A field that the classes lack, unless its value is the default of all recorded fields of its name."""
-        for field in reading.unknown:
-            if self._defaults.get(field.key) != {msgspec.json.encode(field.value).decode()}:
-                return f"this program would lose {field}"
-        return ""
+        self.is_empty = False
+        if not self._codec.states:
+            return
+        try:
+            unknown = self._codec.read_state(b"".join(chunks)).unknown
+        except ValueError as error:
+            self.state_fault = str(error)
+        else:
+            self.state_fault = f"this program would lose {unknown[0]}" if unknown else ""
 
 
 def decode_versions(data: bytes) -> list[_Version]:

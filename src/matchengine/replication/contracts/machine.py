@@ -5,6 +5,11 @@ Commands, results, queries and snapshots travel as JSON, so clients in other lan
 Rule of this file: all nodes give the same answer to the same bytes, whatever they are.  So input that msgspec decodes
 or not depending on how much of the stack is left is rejected before (:func:`is_bounded`), and the text of a reject does
 not depend on a version of msgspec.
+
+Rule for commands: the leader logs :data:`REFUSAL` in the place of a command that its classes cannot read completely.
+It does so at every level, because an entry that raises the level may be in its log already.  So from library level 6
+on, whatever a node cannot read was written for other classes, and the node stops.  Below that level, a log may hold any
+bytes, and the node can only warn.
 """
 
 from __future__ import annotations
@@ -14,21 +19,23 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextvars import ContextVar
 from copy import deepcopy
-from functools import cache
+from functools import cache, cached_property
 from hashlib import sha256
 from typing import Any, Final, Generic, Self, TypeVar, cast, get_args, get_origin, get_type_hints
 
 import msgspec
 
 from matchengine.errors import MachineError, RejectedError
+from matchengine.replication.contracts.defaults import with_start_values
 from matchengine.replication.contracts.levels import EXACT_MACHINES
-from matchengine.replication.contracts.migrations import Form, Reading, migrations_of, read
+from matchengine.replication.contracts.migrations import Form, Reading, migrations_of, read, require_reachable
 from matchengine.replication.contracts.ordering import result_json, sorted_json, state_json
 from matchengine.replication.contracts.round_trip import ENCODE_ERRORS, first_change, unencodable_place
-from matchengine.replication.contracts.shapes import UnknownField, unstorable_field
+from matchengine.replication.contracts.shapes import Description, UnknownField, class_named_by, unstorable_field
 from matchengine.replication.contracts.state_machine import require_plain_function
 from matchengine.replication.contracts.whole_numbers import mark_whole_numbers, restore_whole_numbers
 from matchengine.replication.raft.types import Entry
+from matchengine.util.answers import Answer
 
 C = TypeVar("C")
 R = TypeVar("R")
@@ -38,12 +45,18 @@ _CHUNK_BYTES: Final = 1024 * 1024
 #: The remedy for classes that do not fit what is stored.
 MIGRATE: Final = (
     "Start the program that wrote the data, or make this one read it: give a new field a default, keep a stored name "
-    "with msgspec.field(name=...) or tag=..., or convert the earlier class with a @migration to a field or tag of a "
-    "new name. Nothing is lost"
+    "with msgspec.field(name=...) or tag=..., keep start values and the values of enum members, or convert the earlier "
+    "class with a @migration to a field or tag of a new name. Nothing is lost"
 )
 _DONE: Final = b"+"
 _REJECTED: Final = b"-"
-_MALFORMED: Final = _REJECTED + b"malformed command"
+_MALFORMED_TEXT: Final = "malformed command"
+_MALFORMED: Final = _REJECTED + _MALFORMED_TEXT.encode()
+#: Takes the sequence number of a refused command, so that the session has no gap, and a repetition of a committed
+#: command gets its first answer.  It is not JSON, so every version answers it as malformed.
+REFUSAL: Final = b""
+#: Whether the snapshot that is being restored is of a level at which no field may be dropped.
+IS_CHECKED_SNAPSHOT: ContextVar[bool] = ContextVar("matchengine-checked-snapshot", default=False)
 #: The entry that a machine is executing.
 _ENTRY: ContextVar[Entry] = ContextVar("matchengine-entry")
 
@@ -102,17 +115,10 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
     def _answer(self, entry: Entry) -> bytes:
         token = _ENTRY.set(entry)
         try:
-            codec = codec_of(type(self))
-            try:
-                reading = codec.read_command(entry.data)
-            except ValueError as error:
-                codec.on_misfit(entry, f"is rejected as malformed: {error}")
-                return _MALFORMED
-            if reading.unknown:
-                codec.on_misfit(entry, f"is executed without its unknown field {reading.unknown[0]}")
+            command = codec_of(type(self)).command_in(entry)
             encode = result_json if entry.library_level >= EXACT_MACHINES else sorted_json
-            return _DONE + encode(self.execute(reading.form.convert(reading.value)))
-        except RejectedError as error:  # by execute, or by the command's own __post_init__
+            return _DONE + encode(self.execute(command))
+        except RejectedError as error:
             return _REJECTED + str(error).encode(errors="replace")
         finally:
             _ENTRY.reset(token)
@@ -128,8 +134,8 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
     def restore(self, chunks: Iterable[bytes]) -> None:
         """Load all fields from a snapshot.  Fields that an older snapshot lacks get their defaults.
 
-        Fields that a newer version added are ignored, as if this version had executed the commands, and the node logs
-        them.  Raises ValueError if the snapshot does not fit in any other way.
+        Raises ValueError if the snapshot does not fit the classes.  Only below library level 6, and outside a node, are
+        fields that a newer version added ignored.
         """
         codec, data = codec_of(type(self)), b"".join(chunks)
         try:
@@ -238,8 +244,11 @@ class MachineCodec(Generic[C, R]):
         #: The present form first.  A machine that has its own ``restore`` has no form of its state.
         self.commands = [Form(command), *earlier_commands]
         self.states = [Form(machine), *earlier_states] if machine.restore is Machine.restore else []
+        require_reachable(self.name, self.commands)
+        require_reachable(self.name, self.states)
+        self._machine = machine
         self._writes_fields = machine.snapshot is Machine.snapshot
-        #: Called with each executed entry that does not fit the classes, and what happens to it; a node logs that.
+        #: Called with each unchecked entry that does not fit the classes, and what happens to it; a node logs that.
         self.on_misfit: Callable[[Entry, str], None] = lambda _entry, _fault: None
         #: Called with the fields of a restored snapshot that the classes lack; a node logs them.
         self.on_newer_snapshot: Callable[[Sequence[UnknownField]], None] = lambda _fields: None
@@ -247,11 +256,72 @@ class MachineCodec(Generic[C, R]):
         methods = inspect.getmembers(machine, lambda member: getattr(member, "is_query", False))
         self._queries = {name: _Query(machine, name, method) for name, method in methods}
 
+    @cached_property
+    def state_descriptions(self) -> list[Description]:
+        """The descriptions of :attr:`states`, with all start values; made late, because only a node needs those."""
+        if not self.states:
+            return []
+        present, *earlier = (form.description for form in self.states)
+        return [with_start_values(present, self._machine), *earlier]
+
     def read_command(self, data: bytes) -> Reading:
         """Raises ValueError for bytes that are not a command."""
         if not is_bounded(data):
             raise ValueError("nested too deeply, or with a number that is too long")
         return read(self.commands, data)
+
+    def whole_command(self, data: bytes) -> C:
+        """The command in ``data``; raises ValueError, with class and field, unless the classes read all of it."""
+        try:
+            reading = self.read_command(data)
+            if not reading.unknown:
+                return cast("C", reading.form.convert(reading.value))
+        except Exception as error:  # __post_init__ and migrations may raise anything
+            raise ValueError(f"{class_named_by(self.commands[0].description, data)}: {error}") from error
+        raise ValueError(f"unknown field {reading.unknown[0]}")
+
+    def refusal_of(self, data: bytes) -> str | None:
+        """What the client is told if ``data`` must not enter the log; None if it may."""
+        try:
+            self.whole_command(data)
+            msgspec.json.decode(data)  # unknown fields can be found only in what this decodes
+        except (ValueError, msgspec.MsgspecError) as error:
+            cause = error.__cause__
+            return str(cause) if isinstance(cause, RejectedError) else f"{_MALFORMED_TEXT}: {error}"
+        return None
+
+    def explained(self, answer: Answer, data: bytes) -> Answer:
+        """The answer to the command ``data`` for its client: with the reason, if it was refused.
+
+        The reason depends on the node's classes and on its msgspec, so it is not part of the replicated answer.
+        """
+        if answer != _MALFORMED or (reason := self.refusal_of(data)) is None:
+            return answer
+        return _REJECTED + reason.encode(errors="replace")
+
+    def command_in(self, entry: Entry) -> C:
+        """The command of a committed entry; RejectedError if it has none, and MachineError if the node must stop."""
+        if entry.data == REFUSAL:
+            raise RejectedError(_MALFORMED_TEXT)
+        if not entry.is_checked:
+            return self._unchecked_command_in(entry)
+        try:
+            return self.whole_command(entry.data)
+        except ValueError as error:
+            raise MachineError(
+                f"the classes of {self.name} cannot read the committed command in entry {entry.index}: {error}. "
+                f"{MIGRATE}"
+            ) from error
+
+    def _unchecked_command_in(self, entry: Entry) -> C:
+        try:
+            reading = self.read_command(entry.data)
+        except ValueError as error:
+            self.on_misfit(entry, f"is rejected as malformed: {error}")
+            raise RejectedError(_MALFORMED_TEXT) from error
+        if reading.unknown:
+            self.on_misfit(entry, f"is executed without its unknown field {reading.unknown[0]}")
+        return cast("C", reading.form.convert(reading.value))
 
     def read_state(self, data: bytes) -> Reading:
         """Raises ValueError for bytes that are not a snapshot of the machine, or of a version with more fields."""
@@ -261,6 +331,8 @@ class MachineCodec(Generic[C, R]):
             raise ValueError(f"snapshot of {self.name}: {error}") from error
         if renamed := next((each for each in reading.unknown if each.may_be_renamed), None):
             raise ValueError(f"snapshot of {self.name}: {renamed} was removed or renamed")
+        if reading.unknown and IS_CHECKED_SNAPSHOT.get():
+            raise ValueError(f"snapshot of {self.name}: this program lacks the field {reading.unknown[0]}")
         restore_whole_numbers(data, reading.value)
         return reading
 
@@ -357,6 +429,11 @@ class MachineCodec(Generic[C, R]):
 def codec_of(machine: type[Machine[C, R]]) -> MachineCodec[C, R]:
     """The codec of a class, made once; raises TypeError where the class lacks something."""
     return cast("MachineCodec[C, R]", _codec_of(machine))
+
+
+def codec_if_typed(machine: object) -> MachineCodec[Any, Any] | None:
+    """The codec of a :class:`Machine`; None for any other state machine."""
+    return codec_of(type(machine)) if isinstance(machine, Machine) else None
 
 
 @cache

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Sequence
+from itertools import combinations
 from typing import Any, NamedTuple, Self, TypeVar, get_type_hints
 
 import msgspec
 
 from matchengine.replication.contracts.round_trip import ENCODE_ERRORS
-from matchengine.replication.contracts.shapes import UnknownField, describe, unknown_fields
+from matchengine.replication.contracts.shapes import UnknownField, describe, differences, has_post_init, unknown_fields
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -18,7 +19,8 @@ def migration(method: F) -> F:
     """Mark a :class:`Machine` class method that converts a command or the state of an earlier version.
 
     Annotate its only parameter with the earlier class.  It returns ``Self`` for a state, and otherwise a command.  It
-    is called for data that the current classes cannot read completely, and must be deterministic.
+    is called for data that the current classes cannot read completely, and must be deterministic.  If there can be
+    no such data, the machine's nodes and clients raise TypeError.
     """
     getattr(method, "__func__", method).__dict__["is_migration"] = True
     return method
@@ -30,6 +32,8 @@ class Form:
     def __init__(self, kind: Any, convert: Callable[[Any], Any] = lambda value: value) -> None:
         self.decoder: msgspec.json.Decoder[Any] = msgspec.json.Decoder(kind)
         self.description = describe(kind)
+        #: Whether code of the user may refuse a value that the description allows.
+        self.has_own_checks = has_post_init(kind)
         self.convert = convert
 
     def unknown_fields(self, data: bytes, value: object) -> Sequence[UnknownField]:
@@ -75,6 +79,19 @@ def read(forms: Sequence[Form], data: bytes) -> Reading:
     if partial is None:
         raise ValueError(reason)
     return partial
+
+
+def require_reachable(machine: str, forms: Sequence[Form]) -> None:
+    """Raise TypeError for a migration that :func:`read` would never choose."""
+    for (place, first), (_, later) in combinations(enumerate(forms), 2):
+        if first.has_own_checks or differences(later.description, first.description, ""):
+            continue
+        reader = f"the class of {machine}.{first.convert.__name__} reads" if place else "the present classes read"
+        raise TypeError(
+            f"machine: the migration {machine}.{later.convert.__name__} can never run, because {reader} all its "
+            "data. Delete it, or give the changed field a new name; a field that it computes must be required, or "
+            "come with a renamed one"
+        )
 
 
 def migrations_of(machine: type) -> tuple[list[Form], list[Form]]:

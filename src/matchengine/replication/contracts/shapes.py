@@ -7,7 +7,7 @@ messages: two types with the same JSON have no differences.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import repeat
+from itertools import chain, repeat
 from typing import Any, Final, NamedTuple, TypeAlias, get_origin
 
 import msgspec
@@ -35,6 +35,8 @@ class Shape(msgspec.Struct, frozen=True, omit_defaults=True):
     limits: dict[str, int | float | str | bool] = {}
     #: The place of a class in :attr:`Description.classes`, which lets a class contain itself.
     number: int = 0
+    #: The value of each member of an enum or a flag.  Only values are stored, but names are what a program means.
+    members: dict[str, Any] = {}
 
     def __post_init__(self) -> None:
         if not all(self.parts) or (self.kind == "dict" and len(self.parts) != 2):
@@ -50,7 +52,8 @@ class Field(msgspec.Struct, frozen=True, omit_defaults=True):
     name: str
     type: Shapes
     is_required: bool = False
-    #: The JSON of its default; empty if there is none, or if a function of the user makes it.
+    #: The JSON of its default; empty if there is none.  What a function of the user makes is there only for the fields
+    #: of a machine itself.
     default: str = ""
     #: Whether the class writes it only if it has another value than its default.
     may_be_omitted: bool = False
@@ -67,6 +70,15 @@ class Class(msgspec.Struct, omit_defaults=True):
     def fields_by_key(self) -> dict[str | int, Field]:
         """The fields by their names, or by their places if the class is stored as an array."""
         return {place if self.is_array else field.name: field for place, field in enumerate(self.fields)}
+
+    def values_by_key(self, value: Any) -> dict[str | int, Any] | None:
+        """The values in an object's plain JSON, by the keys of :meth:`fields_by_key`; None if it has another class."""
+        if isinstance(value, list) is not self.is_array:
+            return None
+        stored = dict(enumerate(value, -1 if self.tag else 0)) if self.is_array else dict(value)
+        if self.tag and stored.pop(-1 if self.is_array else self.tag[0], self.tag[1]) != self.tag[1]:
+            return None
+        return stored
 
 
 class Description(msgspec.Struct, frozen=True):
@@ -94,8 +106,11 @@ def _shapes(kind: info.Type, classes: list[Class], numbers: dict[object, int]) -
         return _shapes(kind.type, classes, numbers)
     if isinstance(kind, info.UnionType):
         return tuple(shape for each in kind.types for shape in _shapes(each, classes, numbers))
-    if isinstance(kind, info.EnumType | info.LiteralType):
-        return _choices([each.value for each in kind.cls] if isinstance(kind, info.EnumType) else list(kind.values))
+    if isinstance(kind, info.EnumType):
+        members = {name: each.value for name, each in kind.cls.__members__.items()}
+        return _choices([each.value for each in kind.cls], members)
+    if isinstance(kind, info.LiteralType):
+        return _choices(list(kind.values), {})
     if isinstance(kind, info.CustomType):
         # msgspec accepts plain JSON that is an instance of the class, as all JSON is of ``object``.
         return (Shape("any" if _takes_plain_json(kind.cls) else "custom"),)
@@ -116,11 +131,11 @@ def _shapes(kind: info.Type, classes: list[Class], numbers: dict[object, int]) -
     return (Shape(_SAME.get(name, name), inner, limits=limits),)
 
 
-def _choices(values: list[Any]) -> Shapes:
+def _choices(values: list[Any], members: dict[str, Any]) -> Shapes:
     kinds: dict[str, list[Any]] = {}
     for value in values:
         kinds.setdefault(type(value).__name__.removesuffix("Type").lower(), []).append(value)
-    return tuple(Shape(kind, values=tuple(each)) for kind, each in kinds.items())
+    return tuple(Shape(kind, values=tuple(each), members=members) for kind, each in kinds.items())
 
 
 def _takes_plain_json(custom: type) -> bool:
@@ -143,6 +158,27 @@ def _field(field: info.Field, shapes: Shapes, omits_defaults: bool) -> Field:
 
 
 # --- one type ------------------------------------------------------------------------------
+
+
+def has_post_init(kind: Any) -> bool:
+    """Whether a class that occurs in the type has a ``__post_init__``."""
+    classes: dict[object, int] = {}
+    _shapes(info.type_info(kind), [], classes)
+    return any(hasattr(each, "__post_init__") for each in classes)
+
+
+def class_named_by(description: Description, data: bytes) -> str:
+    """The member of a union with whose tag the JSON ``data`` begins, or else all members, by name."""
+    classes = [description.classes[shape.number] for shape in description.type if shape.kind == "class"]
+    for each in classes:
+        if each.tag and data.startswith(_start_of(each.tag, is_array=each.is_array)):
+            return each.name
+    return " | ".join(_name(shape, description.classes) for shape in description.type)
+
+
+def _start_of(tag: tuple[str, str | int], *, is_array: bool) -> bytes:
+    field, value = tag
+    return msgspec.json.encode([value] if is_array else {field: value})[:-1]
 
 
 def unstorable_field(description: Description) -> str:
@@ -191,16 +227,14 @@ def unknown_fields(description: Description, shapes: Shapes, value: Any) -> Iter
             contents = zip(repeat(shape.parts[0]), value)
         elif shape.kind == "tuple" and is_array:
             contents = zip(shape.parts, value, strict=False)
-        elif shape.kind == "class" and (owner := description.classes[shape.number]).is_array is is_array:
-            yield from _unknown_in(description, owner, value)
+        elif shape.kind == "class":
+            yield from _unknown_in(description, description.classes[shape.number], value)
         for part, inner in contents:
             yield from unknown_fields(description, part, inner)
 
 
 def _unknown_in(description: Description, owner: Class, value: Any) -> Iterator[UnknownField]:
-    stored = dict(enumerate(value, -1 if owner.tag else 0)) if owner.is_array else dict(value)
-    if owner.tag and stored.pop(-1 if owner.is_array else owner.tag[0], owner.tag[1]) != owner.tag[1]:
-        return
+    stored = owner.values_by_key(value) or {}
     fields = owner.fields_by_key()
     lacks_one = any(key not in stored and not field.may_be_omitted for key, field in fields.items())
     for key, inner in stored.items():
@@ -234,15 +268,28 @@ def misfits(old: Description, readers: Sequence[Description], place: str) -> lis
     for shape in old.type if readers else ():
         member = Description((shape,), old.classes)
         present, *earlier = (differences(member, reader, place) for reader in readers)
-        # A migration is never called for data that the present classes accept.
-        found += present if all(earlier) else [each for each in present if each.is_hidden]
+        if not all(earlier):
+            # A migration is never called for data that the present classes accept.
+            found += [each for each in present if each.is_hidden]
+        elif present:
+            misreading = [of_one for of_one in earlier if all(each.is_hidden for each in of_one)]
+            found += chain(present, *misreading)
     return found
+
+
+def paired_fields(old: Description, new: Description) -> dict[str, tuple[Field | None, Field]]:
+    """By its place, each field of ``new`` that reads data of ``old``, after the field that wrote it, if any did."""
+    comparison = _Comparison(old, new)
+    list(comparison.of_unions(old.type, new.type, ""))
+    return comparison.pairs
 
 
 class _Comparison:
     def __init__(self, old: Description, new: Description) -> None:
         self._old, self._new = old.classes, new.classes
         self._compared: set[tuple[int, int]] = set()
+        #: See :func:`paired_fields`.
+        self.pairs: dict[str, tuple[Field | None, Field]] = {}
 
     def of_unions(self, old: Shapes, new: Shapes, place: str) -> Iterator[Difference]:
         if any(each.kind == "any" for each in new):
@@ -260,6 +307,9 @@ class _Comparison:
                 yield from self._of_shapes(shape, match, place)
 
     def _of_shapes(self, old: Shape, new: Shape, place: str) -> Iterator[Difference]:
+        for name, value in old.members.items():
+            if (now_value := new.members.get(name, value)) != value:
+                yield Difference(f"the member {name} of {place} was {value!r} and is now {now_value!r}", is_hidden=True)
         if new.values and not old.values:
             yield Difference(f"{place} now allows only {list(new.values)}")
         elif new.values and (gone := [each for each in old.values if each not in new.values]):
@@ -306,8 +356,10 @@ class _Comparison:
                 yield Difference(f"{place} is now required")
             elif was and was.may_be_omitted and was.default not in ("", field.default) and field.default:
                 yield Difference(f"{place} had the default {was.default}, which is not stored", is_hidden=True)
-            if was:
-                yield from self.of_unions(was.type, field.type, place)
+            of_type = list(self.of_unions(was.type, field.type, place)) if was else []
+            if not of_type:
+                self.pairs[place] = (was, field)
+            yield from of_type
 
 
 def _name(shape: Shape, classes: list[Class]) -> str:

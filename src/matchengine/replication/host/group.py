@@ -54,7 +54,9 @@ class Group:
         self.backend = make_backend(config, machine, self, tls)
         self.feature_levels = FeatureLevels(self, lambda: self.backend.has_founded, config.feature_level)
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
-        self.commands = GroupedCommands(self._propose, lambda: self.feature_levels.library_level, soon)
+        self.commands = GroupedCommands(
+            self._propose, lambda: self.feature_levels.library_level, soon, checked=self._checked
+        )
         self._proposals = GroupedProposals(self._propose, soon)
         self._reader = LeaderReader(config.timing.election_timeout_ms / 1000, tls)
         self._on_stop = on_stop
@@ -184,6 +186,9 @@ class Group:
         """Transfer leadership to ``target``, or by default to the most up-to-date voter."""
         self._send_waiting()
         await self._index(lambda done: self.backend.replica.transfer_leadership(target, done))
+
+    def _checked(self, command: SessionCommand) -> SessionCommand:
+        return self.machine.checked(command) if isinstance(self.machine, SessionMachine) else command
 
     def _send_waiting(self) -> None:
         self.commands.send_waiting()

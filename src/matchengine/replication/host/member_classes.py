@@ -1,7 +1,7 @@
 """Compares the classes of a :class:`matchengine.Machine` on the leader with those of a node that is to join.
 
-A new node has no record of its own (:mod:`backends.stored_classes`), and cannot tell a command of other classes from
-bytes that never were one.  It would replay acknowledged commands as malformed.
+A new node has no record of its own (:mod:`backends.stored_classes`).  Reading would not show it that a value has
+another meaning, and below library level 6 not even that it misses commands.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from typing import Annotated
 import msgspec
 
 from matchengine.replication.backends.stored_classes import codec_in
+from matchengine.replication.contracts.defaults import changed_defaults
 from matchengine.replication.contracts.shapes import Description, misfits
 from matchengine.replication.contracts.state_machine import StateMachine
 
@@ -25,13 +26,15 @@ class _Classes(msgspec.Struct):
         found = misfits(writer.commands[0], self.commands, "the command")
         if writer.states:  # the node sees any other difference itself, if it ever gets a snapshot
             found += [each for each in misfits(writer.states[0], self.states, "the state") if each.is_hidden]
+        if writer.states and self.states:
+            found += changed_defaults(writer.states[:1], self.states[0], is_state=True)
         return list(dict.fromkeys(each.text for each in found))
 
 
 def _classes_of(machine: StateMachine) -> _Classes | None:
     if (codec := codec_in(machine)) is None:
         return None
-    return _Classes(*([form.description for form in forms] for forms in (codec.commands, codec.states)))
+    return _Classes([form.description for form in codec.commands], codec.state_descriptions)
 
 
 def announced_classes(machine: StateMachine) -> bytes:

@@ -53,7 +53,10 @@ GROUP_LIMITS: Final = GroupLimits()
 
 
 class GroupedCommands:
-    """All session commands of a node pass through one of these; ``level()`` is the library level in force."""
+    """All session commands of a node pass through one of these; ``level()`` is the library level in force.
+
+    ``checked`` gives what may enter the log for a command; see :meth:`sessions.SessionMachine.checked`.
+    """
 
     def __init__(
         self,
@@ -61,7 +64,9 @@ class GroupedCommands:
         level: Callable[[], int],
         soon: Soon,
         limits: GroupLimits = GROUP_LIMITS,
+        checked: Callable[[SessionCommand], SessionCommand] = lambda command: command,
     ) -> None:
+        self._checked = checked
         self.deadlines = OpenDeadlines()
         self._propose = propose
         self._level = level
@@ -82,6 +87,7 @@ class GroupedCommands:
 
     def propose(self, command: SessionCommand, done: Done) -> None:
         """Replicate one command; ``done`` gets the outcome, whose result is the answer to this command alone."""
+        command = self._checked(command)
         if (deadline_ns := earliest_deadline(command)) is not None:
             done = self.deadlines.watch(deadline_ns, done)
         level = self._level()

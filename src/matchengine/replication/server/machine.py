@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING, Final, TypeAlias, cast
 
 import grpc
+from msgspec.structs import replace
 
 from matchengine.errors import RefusedError
 from matchengine.replication.contracts.machine import Machine, codec_of
@@ -23,7 +24,7 @@ from matchengine.replication.server.errors import streaming, unary
 from matchengine.replication.server.sessions import sessions_of, wire_status
 from matchengine.replication.server.stream_handler import answer_stream
 from matchengine.replication.server.timers import run_timers
-from matchengine.replication.sessions import MAX_COMMAND_BYTES, decode_answer
+from matchengine.replication.sessions import MAX_COMMAND_BYTES, SessionAnswer, decode_answer
 from matchengine.util.answers import size_of, whole
 from matchengine.v1 import machine_pb2
 from matchengine.v1.machine_pb2_grpc import MachineServicer, add_MachineServicer_to_server
@@ -39,7 +40,8 @@ SERVICE: Final = "matchengine.v1.Machine"
 _RESPONSE_BYTES: Final = 64
 
 #: Raises InvalidArgumentError for a command that must not get into the log.  A machine that stops at
-#: commands of a newer layout needs one, or any client could stop the whole cluster.
+#: commands of a newer layout needs one, or any client could stop the whole cluster.  A ``Machine`` needs
+#: none: see ``SessionMachine.checked``.
 CommandCheck: TypeAlias = Callable[[bytes], None]
 
 
@@ -53,6 +55,7 @@ class _Commands:
     def __init__(self, node: RaftNode, check: CommandCheck) -> None:
         self._requests = SessionRequests(node, sessions_of(node))
         self._check = check
+        self._codec = sessions_of(node).codec
 
     async def propose(self, request: machine_pb2.ApplyRequest) -> PendingOutcome:
         check_numbering(request.session_id, request.sequence, request.acknowledged)
@@ -61,10 +64,16 @@ class _Commands:
         self._check(command)
         return await self._requests.propose(request, command)
 
+    def _reply(self, request: machine_pb2.ApplyRequest, outcome: Outcome) -> SessionAnswer:
+        reply = decode_answer(outcome.result)
+        if self._codec is None:
+            return reply
+        return replace(reply, payload=self._codec.explained(reply.payload, request.command))
+
     async def slices(
         self, request: machine_pb2.ApplyRequest, outcome: Outcome
     ) -> AsyncIterator[machine_pb2.ApplyResponse]:
-        reply = decode_answer(outcome.result)
+        reply = self._reply(request, outcome)
         status = wire_status(reply.status)
         for data, position, more in slices(request, reply):
             yield machine_pb2.ApplyResponse(
@@ -78,7 +87,7 @@ class _Commands:
             )
 
     async def whole(self, request: machine_pb2.ApplyRequest, outcome: Outcome, limit: int) -> machine_pb2.ApplyResponse:
-        reply = decode_answer(outcome.result)
+        reply = self._reply(request, outcome)
         require_fits(request.sequence, size_of(reply.payload) + _RESPONSE_BYTES, limit)
         return machine_pb2.ApplyResponse(
             sequence=request.sequence,

@@ -30,6 +30,7 @@ from matchengine.replication.sessions.envelopes import (
     EnvelopeKind,
     SessionCommand,
     SessionStatus,
+    decode_compressed,
 )
 from matchengine.util.answers import Answer, behind, chunks_of, divided, from_chunks, size_of
 
@@ -47,6 +48,20 @@ def commands_envelope(commands: Sequence[SessionCommand]) -> bytes:
     rows = [COMMAND_ROW.pack(c.session_id, c.sequence, c.acknowledged, len(c.payload)) for c in commands]
     head = ENVELOPE.pack(VERSION, EnvelopeKind.COMMANDS, 0, 0, len(commands), 0)
     return b"".join((head, *rows, *(c.payload for c in commands)))
+
+
+def commands_in(data: bytes) -> list[SessionCommand]:
+    """The commands in an entry of any kind, whether or not they were executed."""
+    if len(data) < ENVELOPE.size:
+        return []
+    version, kind, _, session_id, sequence, acknowledged = ENVELOPE.unpack_from(data)
+    if version != VERSION:
+        return []
+    if kind == EnvelopeKind.COMMAND:
+        return [SessionCommand(session_id, sequence, acknowledged, data[ENVELOPE.size :])]
+    if kind == EnvelopeKind.COMPRESSED_COMMAND and (command := decode_compressed(data)):
+        return [command]
+    return (decode_commands(data) or []) if kind == EnvelopeKind.COMMANDS else []
 
 
 def decode_commands(data: bytes) -> list[SessionCommand] | None:

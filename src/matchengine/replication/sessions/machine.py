@@ -16,6 +16,7 @@ from matchengine.replication.contracts.levels import (
     CLUSTER_IDENTITY,
     COMPRESSED_COMMANDS,
     DEADLINES,
+    EXACT_MACHINES,
     GROUPED_COMMANDS,
     KEYED_COMMANDS,
     MAX_LEVEL,
@@ -26,6 +27,7 @@ from matchengine.replication.contracts.levels import (
     Levels,
     newest_levels,
 )
+from matchengine.replication.contracts.machine import IS_CHECKED_SNAPSHOT, REFUSAL, codec_if_typed
 from matchengine.replication.contracts.state_machine import (
     Divisible,
     Execution,
@@ -88,9 +90,14 @@ class SessionMachine:
     The inner machine sees entries whose ``data`` is the bare command.  Its snapshot is part of the session machine's.
     """
 
-    def __init__(self, inner: StateMachine, limits: SessionLimits | None = None) -> None:
-        """Wrap ``inner``; only tests set ``limits``, as those of each level are replicated behaviour."""
+    def __init__(self, inner: StateMachine, limits: SessionLimits | None = None, *, wrapped: object = None) -> None:
+        """Wrap ``inner``; only tests set ``limits``, as those of each level are replicated behaviour.
+
+        ``wrapped`` is the machine to which ``inner`` passes all commands unchanged, if it only observes them.
+        """
         self.inner: Final = inner
+        #: Reads the commands of a :class:`matchengine.Machine`; None for any other state machine.
+        self.codec: Final = codec_if_typed(inner if wrapped is None else wrapped)
         self.keeper: Final = keeper_of(inner)
         self._begin_inner = _beginning_of(inner)
         self._owning = inner if isinstance(inner, Owning) else None
@@ -159,6 +166,12 @@ class SessionMachine:
             return SessionStatus.SESSION_FULL  # without reading every answer, for clients that repeat it at once
         full = self._table.is_full_with(*session.held_beyond(acknowledged))
         return SessionStatus.SESSION_FULL if full else SessionStatus.OK
+
+    def checked(self, command: SessionCommand) -> SessionCommand:
+        """What the leader logs for ``command``: itself, or a refusal if the machine cannot read it completely."""
+        if self.codec is None or self.codec.refusal_of(command.payload) is None:
+            return command
+        return msgspec.structs.replace(command, payload=REFUSAL)
 
     def room(self, client_name: str) -> SessionStatus:
         """OK if one more session of this name can be opened, otherwise the status of the refusal."""
@@ -232,8 +245,12 @@ class SessionMachine:
         self._require_executable(reader.levels, "snapshot")
         table, levels = self._new_table(reader.levels.library), reader.levels
         first_answers = FirstAnswers(table.limits, self._divisible)
-        with reader.read_into(table, first_answers) as inner:
-            self.inner.restore(inner)
+        token = IS_CHECKED_SNAPSHOT.set(levels.library >= EXACT_MACHINES)
+        try:
+            with reader.read_into(table, first_answers) as inner:
+                self.inner.restore(inner)
+        finally:
+            IS_CHECKED_SNAPSHOT.reset(token)
         self._table = table
         self._first_answers = first_answers
         self.levels = levels
@@ -418,6 +435,7 @@ class SessionMachine:
             self.levels.machine,
             session.name,
             self.levels.library,
+            self.codec is not None and self.levels.library >= EXACT_MACHINES,
         )
         return self._begin_inner(command)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from statistics import median
 
@@ -70,6 +70,11 @@ class Storage:
             if current != state:  # the core does not write this term again, but may append entries of it
                 self.stable.save(current)
             return Restored(current, snapshot, entries)
+
+    def whole_log(self) -> Iterable[Entry]:
+        """All entries of the log, including those that the snapshot covers; after :meth:`restore`."""
+        with self._fuse.guard("restoring"):
+            return tuple(self.log.read(self.log.first_index, self.log.last_index))
 
     def state_if_empty(self) -> HardState | None:
         """Term and vote of a node that has neither entries nor a snapshot; None for any other."""

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 import lz4.block
 import msgspec
 
+from matchengine.replication.contracts.machine import REFUSAL
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.types import Entry, Index
 from matchengine.replication.sessions import SessionMachine
@@ -45,6 +46,11 @@ class Oracle:
     def user(self) -> StateMachine:
         """The workload's machine, which has executed everything once."""
         return self._machine.inner
+
+    def logged(self, command: bytes) -> bytes:
+        """What the log has for a client's command: itself, or a refusal if the machine cannot read it."""
+        codec = self._machine.codec
+        return command if codec is None or codec.refusal_of(command) is None else REFUSAL
 
     @property
     def level(self) -> int:

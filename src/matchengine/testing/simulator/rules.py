@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from matchengine.errors import StorageError
+from matchengine.replication.contracts.machine import REFUSAL
 from matchengine.replication.ingress import timers
 from matchengine.replication.raft.configuration import decode_configuration
 from matchengine.replication.raft.progress import Mode
@@ -231,7 +232,7 @@ class AcknowledgedKept(Checker):
         executed = self.oracle.command(index, answer.place)
         if (
             executed is None
-            or executed[0] != ticket.command
+            or executed[0] != self.oracle.logged(ticket.command)
             or not seen.first_committed <= index <= seen.last_committed
         ):
             self.broken(f"{client.id} was told that its command {ticket.number} stands at {index}; it does not")
@@ -251,8 +252,8 @@ class ExactlyOnce(Checker):
         self._newest: dict[SimulatedProcess, tuple[Index, set[bytes]]] = {}
 
     def executed(self, process: SimulatedProcess, entry: Entry, _answer: bytes) -> None:
-        """See :class:`Checker`; the commands of timers may be equal, and may come twice."""
-        if entry.client == timers.CLIENT_NAME:
+        """See :class:`Checker`; the commands of timers may be equal and may come twice, and all refusals are equal."""
+        if entry.client == timers.CLIENT_NAME or entry.data == REFUSAL:
             return
         first = self._executed.setdefault(entry.data, entry.index)
         index, commands = self._newest.get(process, (0, set()))

@@ -115,6 +115,7 @@ class _ObservedCommands(GroupedCommands):
             done(outcome)
 
         self.in_flight += 1
+        command = process.sessions.checked(command)  # here, so that the observer expects what is logged
         process.observer.asked(process, command)
         super().propose(command, on_outcome)
         if self._group_commit.in_flight and self.has_waiting:

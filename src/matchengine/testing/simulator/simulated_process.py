@@ -227,7 +227,7 @@ class SimulatedProcess:
             self.keeper.open(f"/{host.id}", host.id, str)
         witness_type = ExchangeWitness if isinstance(self.user, RecordedExchange) else ExecutionWitness
         witness = witness_type(self.user, self._executed, self._steps, self.keeper)
-        self.sessions = SessionMachine(witness, context.session_limits)
+        self.sessions = SessionMachine(witness, context.session_limits, wrapped=self.user)
         self.machine: StateMachine = Witness(self.observer, self, self.sessions)
         self.disk = DiskQueue(self, context.timeline, host.disk)
         self.replica = Replica(

@@ -64,6 +64,10 @@ class RaftFiles:
             )
         return Restored(HardState(state.term, state.voted_for), snapshot, entries)
 
+    def whole_log(self) -> Iterator[Entry]:
+        """See ``NodeFiles``."""
+        return self.read(1)
+
     def read(self, first: Index, last: Index | None = None) -> Iterator[Entry]:
         """The entries that the log has from ``first`` to ``last``, or to its end."""
         reader = frames.BridgeFrameReader()
