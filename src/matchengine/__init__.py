@@ -56,8 +56,10 @@ from matchengine.replication.contracts.timers import timer
 from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
 from matchengine.replication.raft.types import Entry, Role
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
+from matchengine.util import grpc_forks
 
 if TYPE_CHECKING:
+    from matchengine.replication.client.blocking import BlockingClient
     from matchengine.replication.client.channel_pool import ClusterIdentity
     from matchengine.replication.client.client import Client, MachineClient
     from matchengine.replication.config import NodeConfig
@@ -76,6 +78,7 @@ __all__ = [
     "HASHICORP",
     "IOC",
     "SELL",
+    "BlockingClient",
     "BusyError",
     "Client",
     "ClusterError",
@@ -132,11 +135,13 @@ __all__ = [
 ]
 
 compat.MovedModules.install()
+grpc_forks.switch_off_fork_handlers()
 
 _LAZY = {
     "BUY": "matchengine.venue.client.exchange",
     **dict.fromkeys(("DAY", "FOK", "GTC", "IOC"), "matchengine.venue.client.exchange"),
     "SELL": "matchengine.venue.client.exchange",
+    "BlockingClient": "matchengine.replication.client.blocking",
     "Client": "matchengine.replication.client.client",
     "ClusterIdentity": "matchengine.replication.client.channel_pool",
     "ExchangeClient": "matchengine.venue.client.exchange",

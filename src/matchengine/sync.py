@@ -11,24 +11,18 @@ respond.
 from __future__ import annotations
 
 import asyncio
-import os
-import threading
-from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Generator, Iterator, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from concurrent.futures import CancelledError, Future
-from contextlib import AbstractAsyncContextManager, AbstractContextManager, ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from copy import copy
-from functools import wraps
-from types import TracebackType
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
 
-from matchengine import store
-from matchengine.errors import RefusedError
 from matchengine.replication.client import client as machine
+from matchengine.replication.client.blocking import BlockingClient
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
 from matchengine.replication.contracts.machine import Machine
-from matchengine.util.grpc_poller import ignore_poller_errors
-from matchengine.util.real_time import keep_real_time
+from matchengine.store.blocking import Lease, StoreClient
 from matchengine.v1 import exchange_pb2
 from matchengine.venue.client import exchange, feeds
 from matchengine.venue.client.feed_batches import ReportBatch
@@ -41,165 +35,13 @@ A = TypeVar("A")
 R = TypeVar("R")
 T = TypeVar("T")
 P = ParamSpec("P")
-X = TypeVar("X", bound=AbstractAsyncContextManager[Any])
 S = TypeVar("S", bound=SessionClient[Any, Any])
 
-
-class _Blocking(Generic[X]):
-    """An asynchronous client, and the thread that it lives on while it is open."""
-
-    def __init__(self, client: X) -> None:
-        self._client = client
-        self._loop: asyncio.AbstractEventLoop | None = None
-        self._thread: threading.Thread | None = None
-        #: Held while work is given to the loop, which runs no work any more once it has begun to end.
-        self._giving = threading.Lock()
-        #: The client whose thread does the work: another one for a reader that shares its connections.
-        self._owner: _Blocking[Any] = self
-        #: The process in which it was opened.  A forked child has the client, but not its thread.
-        self._process = 0
-
-    def open(self) -> None:
-        """Connect to the cluster.  A client opens only once: raises RefusedError after a close or a failed open."""
-        if self._loop is not None or self._owner is not self:
-            return
-        if self._thread is not None:
-            raise RefusedError("the client was open before, and a client opens only once; make a new one")
-        self._process = os.getpid()
-        self._loop = loop = asyncio.new_event_loop()
-        ignore_poller_errors(loop)
-        keep_real_time(loop)
-        self._thread = threading.Thread(target=loop.run_forever, name="matchengine-sync", daemon=True)
-        self._thread.start()
-        try:
-            self._run(self._client.__aenter__())
-        except BaseException:
-            self._end_loop()
-            raise
-
-    def close(self) -> None:
-        """Close the session and the connections, and stop the thread.  Does nothing in a forked child process."""
-        if self._loop is not None and not self._is_inherited():
-            try:
-                self._run(_leave(self._client))
-            finally:
-                self._end_loop()
-
-    def __enter__(self) -> Self:
-        self.open()
-        return self
-
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        self.close()
-
-    def _is_inherited(self) -> bool:
-        return self._owner._process not in (0, os.getpid())
-
-    def _run(self, work: Coroutine[Any, Any, T]) -> T:
-        """The result of ``work``, which runs on the client's thread; Ctrl-C cancels it."""
-        if threading.current_thread() is self._owner._thread:
-            work.close()
-            raise RefusedError("cannot block on the client's own thread, for example in a callback of submit()")
-        future = self._give(work)
-        try:
-            return future.result()
-        finally:
-            future.cancel()
-
-    def _give(self, work: Coroutine[Any, Any, T]) -> Future[T]:
-        """Begin ``work`` on the client's thread."""
-        if self._is_inherited():
-            work.close()
-            raise RefusedError("the client was opened before this process was forked; open clients only after the fork")
-        with self._giving:
-            if (loop := self._owner._loop) is None:
-                work.close()
-                raise RefusedError("the client is not open; use it with `with`, or call its open() first")
-            return asyncio.run_coroutine_threadsafe(work, loop)
-
-    def _iterate(self, elements: AsyncGenerator[T]) -> Generator[T, None, None]:
-        """The elements, each of which is waited for when it is asked for."""
-        step: asyncio.Task[Any] | None = None
-
-        async def advance() -> list[T]:
-            nonlocal step
-            step = asyncio.current_task()
-            return await _next(elements)
-
-        async def end() -> None:
-            if step is not None and not step.done():  # after Ctrl-C; what still runs cannot be closed
-                if not step.cancelling():  # a second time would end its cleaning up
-                    step.cancel()
-                await asyncio.wait([step])
-            await elements.aclose()
-
-        try:
-            while found := self._run(advance()):
-                yield found[0]
-        finally:
-            if (
-                self._owner._loop is not None and not self._is_inherited()
-            ):  # otherwise the end of the client has ended them
-                self._run(end())
-
-    def _end_loop(self) -> None:
-        with self._giving:
-            loop, thread, self._loop = self._loop, self._thread, None
-        assert loop is not None
-        assert thread is not None
-        asyncio.run_coroutine_threadsafe(_cancel_others(), loop).result()
-        loop.call_soon_threadsafe(loop.stop)
-        thread.join()
-        loop.close()
+_blocking = BlockingClient.calling
+_iterating = BlockingClient.iterating
 
 
-async def _leave(client: AbstractAsyncContextManager[Any]) -> None:
-    await client.__aexit__(None, None, None)
-
-
-async def _next(elements: AsyncGenerator[T]) -> list[T]:
-    """The next element in a list, which is empty at the end: no future can carry the end of an iteration."""
-    try:
-        return [await anext(elements)]
-    except StopAsyncIteration:
-        return []
-
-
-async def _cancel_others() -> None:
-    """End what is left on the loop, so that closing it leaves nothing half done."""
-    others = asyncio.all_tasks() - {asyncio.current_task()}
-    for task in others:
-        task.cancel()
-    await asyncio.gather(*others, return_exceptions=True)
-    await asyncio.get_running_loop().shutdown_asyncgens()
-
-
-def _blocking(method: Callable[Concatenate[X, P], Coroutine[Any, Any, R]]) -> Callable[Concatenate[_Blocking[X], P], R]:
-    """The method of an asynchronous client as one that returns its result."""
-
-    @wraps(method)
-    def call(self: _Blocking[X], /, *args: P.args, **kwargs: P.kwargs) -> R:
-        return self._run(method(self._client, *args, **kwargs))
-
-    return call
-
-
-def _iterating(
-    method: Callable[Concatenate[X, P], AsyncIterable[R]],
-) -> Callable[Concatenate[_Blocking[X], P], Iterator[R]]:
-    """The method of an asynchronous client as one that returns an ordinary iterator."""
-
-    @wraps(method)
-    def call(self: _Blocking[X], /, *args: P.args, **kwargs: P.kwargs) -> Iterator[R]:
-        elements = aiter(method(self._client, *args, **kwargs))
-        return self._iterate(cast("AsyncGenerator[R]", elements))
-
-    return call
-
-
-class _BlockingSession(_Blocking[S], Generic[S, C, A]):
+class _BlockingSession(BlockingClient[S], Generic[S, C, A]):
     """What clients with a session share."""
 
     def apply(self, command: C) -> A:
@@ -207,12 +49,12 @@ class _BlockingSession(_Blocking[S], Generic[S, C, A]):
 
         Raises UnknownOutcomeError if no part of the response arrives in time; the command may still take effect once.
         """
-        answer: A = self._run(self._client.apply(command))
+        answer: A = self.run(self._client.apply(command))
         return answer
 
     def submit(self, command: C) -> Future[A]:
         """Wait for room in the window, queue one command, and return a future for its response."""
-        queued: asyncio.Future[A] = self._run(self._client.submit(command))
+        queued: asyncio.Future[A] = self.run(self._client.submit(command))
 
         async def answer() -> A:
             return await queued
@@ -242,7 +84,7 @@ class Client(_BlockingSession[machine.Client, bytes, bytes]):
     watch = _iterating(machine.Client.watch)
 
 
-class MachineClient(_Blocking[machine.MachineClient[C, R]], Generic[C, R]):
+class MachineClient(BlockingClient[machine.MachineClient[C, R]], Generic[C, R]):
     """The blocking version of :class:`matchengine.MachineClient`."""
 
     def __init__(
@@ -258,89 +100,29 @@ class MachineClient(_Blocking[machine.MachineClient[C, R]], Generic[C, R]):
         client = machine.MachineClient(machine_class, addresses, name=name, timeout_s=timeout_s, window=window, tls=tls)
         super().__init__(client)
 
+    @property
+    def timeout_s(self) -> float:
+        """See :attr:`matchengine.MachineClient.timeout_s`."""
+        return self._client.timeout_s
+
+    def renew_session(self) -> None:
+        """See :meth:`matchengine.MachineClient.renew_session`."""
+        self.run(self._client.renew_session())
+
     def apply(self, command: C) -> R:
         """See :meth:`matchengine.MachineClient.apply`."""
-        return self._run(self._client.apply(command))
+        return self.run(self._client.apply(command))
 
     def query(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:
         """See :meth:`matchengine.MachineClient.query`."""
-        return self._run(self._client.query(method, *args, **kwargs))
+        return self.run(self._client.query(method, *args, **kwargs))
 
     def watch(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
         """See :meth:`matchengine.MachineClient.watch`."""
         return self._iterate(self._client.watch(method, *args, **kwargs))
 
 
-class Lease:
-    """The blocking version of :class:`matchengine.store.Lease`.  The client's thread keeps the lease alive."""
-
-    def __init__(self, client: _Blocking[Any], lease: store.Lease) -> None:
-        self._client = client
-        self._lease = lease
-        self.id = self.token = lease.id
-
-    def __index__(self) -> int:
-        return self.id
-
-    @property
-    def is_lost(self) -> bool:
-        """See :attr:`matchengine.store.Lease.is_lost`."""
-        return self._lease.is_lost
-
-    def wait_lost(self, timeout_s: float | None = None) -> bool:
-        """See :meth:`matchengine.store.Lease.wait_lost`."""
-        return self.is_lost or self._client._run(self._lease.wait_lost(timeout_s))
-
-    def resign(self) -> None:
-        """See :meth:`matchengine.store.Lease.resign`."""
-        self._client._run(self._lease.resign())
-
-
-def _holding(
-    method: Callable[Concatenate[X, P], AbstractAsyncContextManager[store.Lease]],
-) -> Callable[Concatenate[_Blocking[X], P], AbstractContextManager[Lease]]:
-    """The method of an asynchronous client as one for an ordinary ``with``."""
-
-    @wraps(method)
-    @contextmanager
-    def call(self: _Blocking[X], /, *args: P.args, **kwargs: P.kwargs) -> Iterator[Lease]:
-        # As an iteration, it also ends a lease that is granted at the moment of a Ctrl-C.
-        async def hold() -> AsyncGenerator[store.Lease]:
-            async with method(self._client, *args, **kwargs) as lease:
-                yield lease
-
-        with closing(self._iterate(hold())) as leases:
-            yield Lease(self, next(leases))
-
-    return call
-
-
-class StoreClient(_Blocking[store.StoreClient]):
-    """The blocking version of :class:`matchengine.store.StoreClient`."""
-
-    def __init__(
-        self, addresses: str | Sequence[str], *, name: str = "", timeout_s: float = TIMEOUT_S, tls: TlsPath = ""
-    ) -> None:
-        super().__init__(store.StoreClient(addresses, name=name, timeout_s=timeout_s, tls=tls))
-
-    get = _blocking(store.StoreClient.get)
-    get_prefix = _blocking(store.StoreClient.get_prefix)
-    put = _blocking(store.StoreClient.put)
-    compare_and_set = _blocking(store.StoreClient.compare_and_set)
-    delete = _blocking(store.StoreClient.delete)
-    delete_prefix = _blocking(store.StoreClient.delete_prefix)
-    watch = _iterating(store.StoreClient.watch)
-    watch_prefix = _iterating(store.StoreClient.watch_prefix)
-    grant = _blocking(store.StoreClient.grant)
-    revoke = _blocking(store.StoreClient.revoke)
-    lease = _holding(store.StoreClient.lease)
-    lock = _holding(store.StoreClient.lock)
-    campaign = _holding(store.StoreClient.campaign)
-    holder = _blocking(store.StoreClient.holder)
-    observe = _iterating(store.StoreClient.observe)
-
-
-class ExchangeReader(_Blocking[exchange.ExchangeReader]):
+class ExchangeReader(BlockingClient[exchange.ExchangeReader]):
     """The blocking version of :class:`matchengine.ExchangeReader`."""
 
     def __init__(
@@ -449,7 +231,7 @@ class SharedReports:
     def run(self) -> None:
         """Receive reports until the reader is closed."""
         with suppress(CancelledError):
-            self._reader._run(self._shared.run())
+            self._reader.run(self._shared.run())
 
     def batches(self, account: int, after: int, trader: str = "") -> Iterator[ReportBatch]:
         """Yield an account's reports after the sequence ``after``, like :meth:`ExchangeReader.report_batches`."""
@@ -526,7 +308,7 @@ class ExchangeClient(_BlockingSession[exchange.ExchangeClient, exchange.Batch, e
     def cancel_on_disconnect(self, seconds: float) -> Iterator[None]:
         """See :meth:`matchengine.ExchangeClient.cancel_on_disconnect`."""
         guard = self._client.cancel_on_disconnect(seconds)
-        self._run(guard.__aenter__())
+        self.run(guard.__aenter__())
         with ExitStack() as stack:
-            stack.push(lambda *error: self._run(guard.__aexit__(*error)))
+            stack.push(lambda *error: self._has_thread() and self.run(guard.__aexit__(*error)))
             yield

@@ -144,12 +144,21 @@ async def test_a_caller_that_is_cancelled_at_any_step_leaves_the_queue(store, ma
         assert machine.queues == {"job": [held.token]}
 
 
-async def test_a_waiter_whose_lease_ends_joins_the_queue_again(store, machine):
+async def test_a_waiter_whose_lease_ends_joins_the_queue_again_when_its_turn_has_passed(store, machine):
     async with store.lock("job", ttl_s=TIMEOUT_S) as held:
-        waiter = await wait_in_queue(store, machine)
+        waiter = await wait_in_queue(store, machine, ttl_s=100 * TIMEOUT_S)
+        last = await wait_in_queue(store, machine)
         assert await store.revoke(held.token + 1)
-        await until(lambda: machine.queues["job"] == [held.token, held.token + 2])
-    assert await waiter == held.token + 2
+    async with asyncio.timeout(TIMEOUT_S):
+        assert await asyncio.gather(waiter, last) == [held.token + 3, held.token + 2]
+
+
+async def test_a_waiter_whose_lease_ends_joins_the_queue_again_at_its_next_renewal(store, machine):
+    async with store.lock("job", ttl_s=TIMEOUT_S) as held:
+        waiter = await wait_in_queue(store, machine, ttl_s=1.5)
+        await store.revoke(held.token + 1)
+        await until(lambda: machine.queues["job"][-1] > held.token + 1)
+    assert await waiter > held.token + 1
 
 
 async def test_closing_a_client_ends_what_it_holds_and_what_it_waits_for(store, machine):

@@ -6,6 +6,7 @@ It uses only the public names of :mod:`matchengine`, so it is also an example of
 from matchengine.store.client import Lease, StoreClient
 from matchengine.store.machine import (
     Acquire,
+    Command,
     Delete,
     DeletePrefix,
     Expire,
@@ -21,6 +22,7 @@ from matchengine.store.machine import (
 
 __all__ = [
     "Acquire",
+    "Command",
     "Delete",
     "DeletePrefix",
     "Expire",

@@ -2,6 +2,9 @@
 
 Rules of this file.  The client counts a lease's time from before it sends a command, and the cluster from when it has
 received it, so the client gives a lease up first.  A lease that was lost stays lost.
+
+Commands reach the session through three lanes: writes, the commands of callers that wait for a lease, and the renewals
+of held leases.  Each lane keeps its order and admits few commands at a time, so a full lane hardly delays the others.
 """
 
 # ruff: noqa: SLF001 - a client and its leases work together
@@ -10,18 +13,19 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from operator import index
 from os import PathLike
 from time import monotonic
-from typing import Final, Self, SupportsIndex
+from typing import Any, Final, Self, SupportsIndex
 from uuid import uuid4
 
-from matchengine import MachineClient, MatchEngineError, StoppedError, UnknownOutcomeError
+from matchengine import MachineClient, MatchEngineError, SessionExpiredError, StoppedError, UnknownOutcomeError
 from matchengine.store.machine import (
     MAX_TTL_MS,
     MIN_TTL_MS,
     Acquire,
+    Command,
     Delete,
     DeletePrefix,
     Grant,
@@ -33,8 +37,12 @@ from matchengine.store.machine import (
     Revoke,
     Store,
 )
+from matchengine.store.waiters import Waiters
 
 TTL_S: Final = 10.0
+TIMEOUT_S: Final = 10.0
+#: How many calls a lane admits at a time: enough to fill the default window of a session.
+_LANE_WIDTH: Final = 64
 #: How long a caller that was cancelled or has lost its lease waits for the cleanup.  The cluster may be unreachable.
 _SHORT_WAIT_S: Final = 1.0
 
@@ -48,6 +56,7 @@ class Lease:
         self._command = command
         self._ttl_s = command.ttl_ms / 1000
         self._deadline_s = monotonic() + self._ttl_s
+        self._is_held = False
         self._lost = asyncio.Event()
         self._renewing: asyncio.Task[None] | None = None
 
@@ -79,18 +88,21 @@ class Lease:
             self._renewing.cancel()
         if self in self._store._leases:
             self._store._leases.remove(self)
-            # A session keeps the order of its commands, so Release also ends an Acquire that is still in flight.
             began = self._command
             end = Release(began.name, began.owner) if isinstance(began, Acquire) else Revoke(self.id)
-            await asyncio.wait([self._store._end(end)], timeout=wait_s)
+            # The end follows the holder's writes, or an Acquire that is still in flight.
+            lane = self._store._write_lane if self._is_held else self._store._waiting_lane
+            await asyncio.wait([self._store._end(end, lane)], timeout=wait_s)
 
-    async def _begin(self) -> None:
+    async def _begin(self) -> asyncio.Task[None]:
+        """Get the lease, and return the task that renews it until it is lost."""
         if self._store._is_closing:
             raise StoppedError("the client was closed")
         self._store._leases.add(self)
-        self.id = await self._store._client.apply(self._command)
+        self.id = await self._store._send(self._command, self._store._waiting_lane)
         self._renewing = asyncio.create_task(self._renew())
         self._renewing.add_done_callback(lambda _: self._lost.set())
+        return self._renewing
 
     async def _renew(self) -> None:
         with suppress(MatchEngineError, TimeoutError):
@@ -98,8 +110,10 @@ class Lease:
                 async with asyncio.timeout(self._deadline_s - monotonic()):
                     await asyncio.sleep(self._deadline_s - self._ttl_s * 2 / 3 - monotonic())
                     sent_s = monotonic()
-                    with suppress(UnknownOutcomeError):  # a long lease outlasts the timeout of one command
-                        if not await self._store._client.apply(KeepAlive(self.id)) or self.is_lost:
+                    lane = self._store._renewal_lane if self._is_held else self._store._waiting_lane
+                    # A long lease outlasts the timeout of one command, and even a session.
+                    with suppress(UnknownOutcomeError, SessionExpiredError):
+                        if not await self._store._send(KeepAlive(self.id), lane) or self.is_lost:
                             return
                         self._deadline_s = sent_s + self._ttl_s
 
@@ -107,15 +121,33 @@ class Lease:
 class StoreClient:
     """A client for nodes that run a :class:`Store`; see :class:`matchengine.Client` for arguments and errors.
 
+    Instead of ``addresses`` and the other arguments, it takes a :class:`matchengine.MachineClient` of the store or of a
+    subclass, such as ``node.client()``, which it opens and closes.  After SessionExpiredError it opens a new session.
+
     Keys and values are strings; other types raise TypeError.  Reads are linearizable, and each write takes effect once.
     A write raises RejectedError if its key is empty or longer than 1,024 characters, its ``lease`` has ended, or its
     ``fence`` is not the token of a lock's current holder.
     """
 
     def __init__(
-        self, addresses: str | Sequence[str], *, name: str = "", timeout_s: float = 10.0, tls: str | PathLike[str] = ""
+        self,
+        addresses: str | Sequence[str] | MachineClient[Any, Any],
+        *,
+        name: str = "",
+        timeout_s: float = TIMEOUT_S,
+        tls: str | PathLike[str] = "",
     ) -> None:
-        self._client = MachineClient(Store, addresses, name=name, timeout_s=timeout_s, tls=tls)
+        self._client: MachineClient[Any, Any]
+        if not isinstance(addresses, MachineClient):
+            self._client = MachineClient(Store, addresses, name=name, timeout_s=timeout_s, tls=tls)
+        elif name or tls or timeout_s != TIMEOUT_S:
+            raise TypeError(f"name, timeout_s, tls: {name!r}, {timeout_s}, {tls!r} must be given to the MachineClient")
+        else:
+            self._client = addresses
+        self._write_lane = asyncio.Semaphore(_LANE_WIDTH)
+        self._waiting_lane = asyncio.Semaphore(_LANE_WIDTH)
+        self._renewal_lane = asyncio.Semaphore(_LANE_WIDTH)
+        self._waiters: dict[str, Waiters] = {}
         self._leases: set[Lease] = set()
         self._endings: set[asyncio.Task[None]] = set()
         self._is_closing = False
@@ -142,6 +174,24 @@ class StoreClient:
     async def __aexit__(self, *_error: object) -> None:
         await self.close()
 
+    async def apply(self, command: object) -> Any:
+        """Send any command of the machine, such as one that a subclass adds, and return its result."""
+        return await self._send(command, self._write_lane)
+
+    async def _write(self, command: Command) -> int:
+        result: int = await self.apply(command)
+        return result
+
+    async def _send(self, command: object, lane: asyncio.Semaphore) -> Any:
+        timeout_s = self._client.timeout_s
+        try:
+            # The wait in a full lane counts towards the command's timeout.
+            async with asyncio.timeout(timeout_s if lane.locked() else None), lane:
+                await self._client.renew_session()
+                return await self._client.apply(command)
+        except TimeoutError:
+            raise UnknownOutcomeError(f"no answer within {timeout_s:g} s; the command may still take effect") from None
+
     # --- keys ------------------------------------------------------------------------------
 
     async def get(self, key: str) -> KeyValue | None:
@@ -165,7 +215,7 @@ class StoreClient:
     ) -> int:
         """Set a key and return its revision, or 0 if ``if_revision`` does not match.  It expires with ``lease``."""
         _check_text(key=key, value=value)
-        return await self._client.apply(Put(key, value, index(lease or 0), if_revision, _token(fence)))
+        return await self._write(Put(key, value, index(lease or 0), if_revision, _token(fence)))
 
     async def compare_and_set(
         self,
@@ -180,17 +230,17 @@ class StoreClient:
         _check_text(key=key, value=value, expected="" if expected is None else expected)
         if_revision = 0 if expected is None else None
         command = Put(key, value, index(lease or 0), if_revision, _token(fence), if_value=expected)
-        return bool(await self._client.apply(command))
+        return bool(await self._write(command))
 
     async def delete(self, key: str, *, if_revision: int | None = None, fence: SupportsIndex | None = None) -> bool:
         """Delete a key.  Returns False if it does not exist or ``if_revision`` does not match."""
         _check_text(key=key)
-        return bool(await self._client.apply(Delete(key, if_revision, _token(fence))))
+        return bool(await self._write(Delete(key, if_revision, _token(fence))))
 
     async def delete_prefix(self, prefix: str, *, fence: SupportsIndex | None = None) -> int:
         """Delete all keys that start with ``prefix``, which must not be empty, and return how many were deleted."""
         _check_text(prefix=prefix)
-        return await self._client.apply(DeletePrefix(prefix, _token(fence)))
+        return await self._write(DeletePrefix(prefix, _token(fence)))
 
     def watch(self, key: str) -> AsyncGenerator[KeyValue | None]:
         """Yield the result of :meth:`get` now and after each change.  Rapid changes may be merged into the last."""
@@ -209,11 +259,11 @@ class StoreClient:
 
         Here and in the other methods, ``ttl_s`` must be between 0.1 seconds and 365 days, or ValueError is raised.
         """
-        return await self._client.apply(Grant(_ttl_ms(ttl_s)))
+        return await self._write(Grant(_ttl_ms(ttl_s)))
 
     async def revoke(self, lease: SupportsIndex) -> bool:
         """End any client's lease, deleting its keys and releasing its lock.  Returns False if it had already ended."""
-        return bool(await self._client.apply(Revoke(index(lease))))
+        return bool(await self._write(Revoke(index(lease))))
 
     @asynccontextmanager
     async def lease(self, ttl_s: float = TTL_S) -> AsyncIterator[Lease]:
@@ -221,16 +271,20 @@ class StoreClient:
         lease = Lease(self, Grant(_ttl_ms(ttl_s)))
         try:
             await lease._begin()
+            lease._is_held = True
             yield lease
         finally:
             await lease.resign()
 
-    def _end(self, command: Revoke | Release) -> asyncio.Task[None]:
+    def _end(self, command: Revoke | Release, lane: asyncio.Semaphore) -> asyncio.Task[None]:
         """Send the command in a task of its own, so that no cancellation of the caller can stop it."""
 
         async def send() -> None:
             with suppress(MatchEngineError):  # the lease expires instead
-                await self._client.apply(command)
+                try:
+                    await self._send(command, lane)
+                except SessionExpiredError:
+                    await self._send(command, lane)  # in a new session; ending a lease twice does no harm
 
         ending = asyncio.create_task(send())
         self._endings.add(ending)
@@ -256,10 +310,9 @@ class StoreClient:
         _check_text(name=name, value=value)
         if timeout_s is not None and not timeout_s >= 0:
             raise ValueError(f"timeout_s: {timeout_s} is not at least 0; None waits without a limit")
-        command = Acquire(name, _ttl_ms(ttl_s), value, uuid4().hex)
         try:
             async with asyncio.timeout(timeout_s or None):
-                lease = await self._acquire(command, may_wait=timeout_s != 0)
+                lease = await self._acquire(name, value, _ttl_ms(ttl_s), may_wait=timeout_s != 0)
         except TimeoutError:
             raise TimeoutError(f"lock: {name!r} was not acquired within {timeout_s:g} s") from None
         try:
@@ -277,24 +330,38 @@ class StoreClient:
         _check_text(name=name)
         return self._client.watch(Store.holder, name)
 
-    async def _acquire(self, command: Acquire, *, may_wait: bool) -> Lease:
+    async def _acquire(self, name: str, value: str, ttl_ms: int, *, may_wait: bool) -> Lease:
         """A lease that holds the lock.  A caller whose lease is lost while it waits joins the queue again."""
         while True:
-            lease = Lease(self, command)
+            # Each attempt has its own owner, so that a late Release cannot end the next attempt.
+            lease = Lease(self, Acquire(name, ttl_ms, value, uuid4().hex))
             try:
-                await lease._begin()
-                async with aclosing(self._client.watch(Store.standing, lease.id)) as standings:
-                    standing = await anext(standings)
-                    while standing == "waits" and may_wait:
-                        standing = await anext(standings)
+                renewing = await lease._begin()
+                while (standing := await self._standing(lease)) == "waits" and may_wait:
+                    await self._wait_for_turn(name, lease.id, renewing)
             except BaseException:
                 await lease.resign()
                 raise
             if standing == "holds" and not lease.is_lost:
+                lease._is_held = True
                 return lease
             await lease.resign()
             if not may_wait:
                 raise TimeoutError
+
+    async def _standing(self, lease: Lease) -> str:
+        async with self._waiting_lane:
+            return "ended" if lease.is_lost else await self._client.query(Store.standing, lease.id)
+
+    async def _wait_for_turn(self, name: str, token: int, renewing: asyncio.Task[None]) -> None:
+        if name not in self._waiters:
+            self._waiters[name] = Waiters(self.observe(name))
+        waiters = self._waiters[name]
+        try:
+            await waiters.wait(token, renewing)
+        finally:
+            if not waiters:
+                self._waiters.pop(name).close()
 
 
 def _is_cancelled() -> bool:

@@ -17,6 +17,7 @@ from matchengine import (
     DAY,
     FOK,
     IOC,
+    BlockingClient,
     Client,
     ExchangeClient,
     ExchangeReader,
@@ -109,8 +110,8 @@ async def test_an_expire_time_contradicts_another_time_in_force(time_in_force):
 
 def methods(kind):
     own = {name for name, _ in inspect.getmembers(kind, callable) if not name.startswith("_")}
-    # The other methods call it.
-    return own - {"check"}
+    # The other methods call these.
+    return own - {"check", "run", "calling", "iterating"}
 
 
 def arguments(function):
@@ -188,10 +189,10 @@ class Numbers:
             yield number
 
 
-class BlockingNumbers(sync._Blocking):
+class BlockingNumbers(BlockingClient):
     """The same without ``async``."""
 
-    count = sync._iterating(Numbers.count)
+    count = BlockingClient.iterating(Numbers.count)
 
 
 def test_an_iterator_may_outlive_its_client():
@@ -210,7 +211,7 @@ def test_a_client_that_another_thread_closes_says_so(monkeypatch):
         client.close()
         return this
 
-    monkeypatch.setattr(sync.threading, "current_thread", close_meanwhile)
+    monkeypatch.setattr(threading, "current_thread", close_meanwhile)
     with pytest.raises(RefusedError, match="not open"):
         next(client.count())
 

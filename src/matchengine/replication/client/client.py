@@ -182,6 +182,11 @@ class MachineClient(Generic[C, R]):
         self._codec = codec_of(machine)
         self._client = Client(addresses, name=name, timeout_s=timeout_s, window=window, tls=tls)
 
+    @property
+    def timeout_s(self) -> float:
+        """How long a call waits."""
+        return self._client.timeout_s
+
     async def open(self) -> None:
         """Find the leader and open a session; raises the same errors as :meth:`Client.open`."""
         await self._client.open()
@@ -198,6 +203,13 @@ class MachineClient(Generic[C, R]):
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         await self._client.close()
+
+    async def renew_session(self) -> None:
+        """Continue with a new session if the present one has ended with SessionExpiredError; otherwise do nothing.
+
+        It returns at once, and the next command waits for the session.  Commands that have failed are not sent again.
+        """
+        self._client.session.renew()
 
     async def apply(self, command: C) -> R:
         """Execute one command exactly once, and return its result.

@@ -20,13 +20,15 @@ from matchengine.errors import (
     MatchEngineError,
     NoLeaderError,
     RefusedError,
+    SessionExpiredError,
+    SessionRefusedError,
     StoppedError,
     UnknownOutcomeError,
     WrongClusterError,
 )
 from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
-from matchengine.replication.client.command_queue import LoneCommand, MovedError
+from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, MovedError
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, SliceBounds
 from matchengine.replication.client.failover import SessionDriver
 from matchengine.replication.client.forking import require_no_inherited_connections
@@ -225,6 +227,16 @@ class ClientSession(Generic[C, A]):
             self._stop()
             raise
 
+    def renew(self) -> None:
+        """Begin to open a new session if this one has expired.  Later commands wait for it as for a new leader."""
+        was_renewal_refused = isinstance(self._failure, SessionRefusedError) and self.streams and not self.session_id
+        if isinstance(self._failure, SessionExpiredError) or was_renewal_refused:
+            self.require_open()
+            self._failure = None
+            self._has_leader.clear()
+            self.driver.commands = CommandQueue()
+            self.driver.begin()
+
     def forgo(self, reason: MatchEngineError) -> None:
         """Count as open without a session at the cluster; each command raises ``reason``."""
         self._loop = self._loop or asyncio.get_running_loop()
@@ -303,7 +315,7 @@ class ClientSession(Generic[C, A]):
 
     async def close(self) -> None:
         """End the session at the cluster, within the timeout; commands in flight fail with StoppedError."""
-        if self.session_id:
+        if self.streams:  # it was open, even if it has no id during a renewal
             self.driver.end(StoppedError("the client was closed"))
             await self._calls.close()
         await self._calls.close_sessions(self.leader)

@@ -143,6 +143,11 @@ _KEPT_BYTES: Final = 64 * 1024 * 1024
 _LARGEST_KEPT_BYTES: Final = 32 * 1024 * 1024
 
 
+def call_before_fork(action: Callable[[], None]) -> None:
+    """Call ``action`` whenever this process is about to fork."""
+    os.register_at_fork(before=action)
+
+
 def on_signals(numbers: Iterable[signal.Signals], callback: Callable[[], object]) -> None:
     """Have the running event loop call ``callback`` for each of these signals.  Only the main thread may ask."""
     for number in numbers:

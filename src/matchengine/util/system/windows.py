@@ -184,6 +184,10 @@ TERMINATE_SIGNALS: Final[tuple[signal.Signals, ...]] = (signal.SIGTERM, signal.S
 RELOAD_SIGNALS: Final[tuple[signal.Signals, ...]] = ()
 
 
+def call_before_fork(action: Callable[[], None]) -> None:
+    """Windows has no fork."""
+
+
 def on_signals(numbers: Iterable[signal.Signals], callback: Callable[[], object]) -> None:
     """The event loops of Windows handle no signals, so Python's own handler passes them on."""
     loop = asyncio.get_running_loop()

@@ -1,0 +1,194 @@
+"""Runs an asynchronous client on a thread of its own, so that a program without an event loop can call it.
+
+Rules of this file.  Nothing waits for a thread that cannot run: a forked child does not have the client's thread, and
+Python stops it when the program ends.
+"""
+
+# ruff: noqa: SLF001 - a client may use the thread of another one
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sys
+import threading
+from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Generator
+from concurrent.futures import Future
+from contextlib import AbstractAsyncContextManager
+from functools import wraps
+from types import TracebackType
+from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
+
+from matchengine.errors import RefusedError
+from matchengine.util.grpc_poller import ignore_poller_errors
+from matchengine.util.real_time import keep_real_time
+
+T = TypeVar("T")
+P = ParamSpec("P")
+X = TypeVar("X", bound=AbstractAsyncContextManager[Any])
+Y = TypeVar("Y", bound=AbstractAsyncContextManager[Any])
+
+
+class BlockingClient(Generic[X]):
+    """The base class of blocking clients: an asynchronous ``client``, and the thread that it lives on while it is open.
+
+    For a blocking version of your own client, derive a class and make its methods with :meth:`calling` and
+    :meth:`iterating`.  The ``client`` must work with ``async with``, and must not be open yet.
+    """
+
+    def __init__(self, client: X) -> None:
+        self._client = client
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._thread: threading.Thread | None = None
+        #: Held while work is given to the loop, which runs no work any more once it has begun to end.
+        self._giving = threading.Lock()
+        #: The client whose thread does the work: another one for a reader that shares its connections.
+        self._owner: BlockingClient[Any] = self
+        #: The process in which it was opened.  A forked child has the client, but not its thread.
+        self._process = 0
+
+    @staticmethod
+    def calling(
+        method: Callable[Concatenate[Y, P], Coroutine[Any, Any, T]],
+    ) -> Callable[Concatenate[BlockingClient[Y], P], T]:
+        """Turn a coroutine method of the asynchronous client into a method that returns its result."""
+
+        @wraps(method)
+        def call(self: BlockingClient[Y], /, *args: P.args, **kwargs: P.kwargs) -> T:
+            return self.run(method(self._client, *args, **kwargs))
+
+        return call
+
+    @staticmethod
+    def iterating(
+        method: Callable[Concatenate[Y, P], AsyncIterable[T]],
+    ) -> Callable[Concatenate[BlockingClient[Y], P], Generator[T, None, None]]:
+        """Turn a method that returns an asynchronous generator into a method that returns an ordinary generator."""
+
+        @wraps(method)
+        def call(self: BlockingClient[Y], /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
+            elements = aiter(method(self._client, *args, **kwargs))
+            return self._iterate(cast("AsyncGenerator[T]", elements))
+
+        return call
+
+    def open(self) -> None:
+        """Connect to the cluster.  A client opens only once: raises RefusedError after a close or a failed open."""
+        if self._loop is not None or self._owner is not self:
+            return
+        if self._thread is not None:
+            raise RefusedError("the client was open before, and a client opens only once; make a new one")
+        self._process = os.getpid()
+        self._loop = loop = asyncio.new_event_loop()
+        ignore_poller_errors(loop)
+        keep_real_time(loop)
+        self._thread = threading.Thread(target=loop.run_forever, name="matchengine-sync", daemon=True)
+        self._thread.start()
+        try:
+            self.run(self._client.__aenter__())
+        except BaseException:
+            self._end_loop()
+            raise
+
+    def close(self) -> None:
+        """Close the session and the connections, and stop the thread.  Does nothing in a forked child process."""
+        if self._loop is not None and self._has_thread():
+            try:
+                self.run(_leave(self._client))
+            finally:
+                self._end_loop()
+
+    def __enter__(self) -> Self:
+        self.open()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.close()
+
+    def _is_inherited(self) -> bool:
+        return self._owner._process not in (0, os.getpid())
+
+    def _has_thread(self) -> bool:
+        """Whether the client's thread can still clean up."""
+        return self._owner._loop is not None and not self._is_inherited() and not sys.is_finalizing()
+
+    def run(self, work: Coroutine[Any, Any, T]) -> T:
+        """Run a coroutine on the client's thread and return its result.  Ctrl-C cancels it."""
+        if threading.current_thread() is self._owner._thread:
+            work.close()
+            raise RefusedError("cannot block on the client's own thread, for example in a callback of submit()")
+        future = self._give(work)
+        try:
+            return future.result()
+        finally:
+            future.cancel()
+
+    def _give(self, work: Coroutine[Any, Any, T]) -> Future[T]:
+        """Begin ``work`` on the client's thread."""
+        if self._is_inherited():
+            work.close()
+            raise RefusedError("the client was opened before this process was forked; open clients only after the fork")
+        if sys.is_finalizing():
+            work.close()
+            raise RefusedError("the program is ending, and Python has stopped the client's thread")
+        with self._giving:
+            if (loop := self._owner._loop) is None:
+                work.close()
+                raise RefusedError("the client is not open; use it with `with`, or call its open() first")
+            return asyncio.run_coroutine_threadsafe(work, loop)
+
+    def _iterate(self, elements: AsyncGenerator[T]) -> Generator[T, None, None]:
+        """The elements, each of which is waited for when it is asked for."""
+        step: asyncio.Task[Any] | None = None
+
+        async def advance() -> list[T]:
+            nonlocal step
+            step = asyncio.current_task()
+            return await _next(elements)
+
+        async def end() -> None:
+            if step is not None and not step.done():  # after Ctrl-C; what still runs cannot be closed
+                if not step.cancelling():  # a second time would end its cleaning up
+                    step.cancel()
+                await asyncio.wait([step])
+            await elements.aclose()
+
+        try:
+            while found := self.run(advance()):
+                yield found[0]
+        finally:
+            if self._has_thread():
+                self.run(end())
+
+    def _end_loop(self) -> None:
+        with self._giving:
+            loop, thread, self._loop = self._loop, self._thread, None
+        assert loop is not None
+        assert thread is not None
+        asyncio.run_coroutine_threadsafe(_cancel_others(), loop).result()
+        loop.call_soon_threadsafe(loop.stop)
+        thread.join()
+        loop.close()
+
+
+async def _leave(client: AbstractAsyncContextManager[Any]) -> None:
+    await client.__aexit__(None, None, None)
+
+
+async def _next(elements: AsyncGenerator[T]) -> list[T]:
+    """The next element in a list, which is empty at the end: no future can carry the end of an iteration."""
+    try:
+        return [await anext(elements)]
+    except StopAsyncIteration:
+        return []
+
+
+async def _cancel_others() -> None:
+    """End what is left on the loop, so that closing it leaves nothing half done."""
+    others = asyncio.all_tasks() - {asyncio.current_task()}
+    for task in others:
+        task.cancel()
+    await asyncio.gather(*others, return_exceptions=True)
+    await asyncio.get_running_loop().shutdown_asyncgens()
