@@ -7,9 +7,9 @@ raises GapError.  Any other warns if older rows are no longer kept, and raises G
 from __future__ import annotations
 
 import warnings
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypedDict, Unpack, cast
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypedDict, Unpack
 
 import pyarrow as pa
 
@@ -21,7 +21,6 @@ from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NoJournalErr
 
 if TYPE_CHECKING:
     from matchengine.sync import ExchangeReader
-    from matchengine.venue.client.feed_batches import TradeBatch
 
 #: The rows of a page, and what is lacking before them.
 _Part: TypeAlias = tuple[pa.Table, GapError | None]
@@ -153,7 +152,7 @@ def _executions_of_older_nodes(reader: ExchangeReader, *, all_reports: bool) -> 
 def _trades_of_feed(reader: ExchangeReader, symbol: str, after: int) -> Iterator[_Part]:
     now = reader.depth(symbol, 1).sequence
     yield trade_table([]), None
-    with closing(cast("Generator[TradeBatch]", reader.trade_batches(symbol, after=after))) as batches:
+    with closing(reader.trade_batches(symbol, after=after)) as batches:
         while after < now:
             batch = next(batches)
             what = f"trades of {symbol} up to sequence {batch.sequence}"
