@@ -12,6 +12,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from matchengine.replication.contracts.ordering import result_json
 from matchengine.replication.contracts.shapes import Class, Description, Difference, Field, Shapes, paired_fields
 
 #: A description travels in one message, so it holds no larger start value.
@@ -33,8 +34,8 @@ def with_start_values(description: Description, machine: type[msgspec.Struct]) -
 def _json_of(factory: Callable[[], object]) -> str:
     """Empty if the value cannot be stored, is large, or differs between calls."""
     try:
-        plain = [msgspec.to_builtins(factory(), str_keys=True, order="deterministic") for _ in range(2)]
-        data, again = map(msgspec.json.encode, plain)
+        data = result_json(factory())
+        again = result_json(factory())
     except (TypeError, ValueError, RecursionError):
         return ""
     return data.decode() if data == again and len(data) <= _MAX_BYTES else ""
