@@ -154,6 +154,30 @@ async def test_refusals_name_the_field_and_leave_the_session_in_order(tmp_path, 
             assert (await node.propose(b"{}")).result == b"-malformed command"
 
 
+@on_each_backend
+async def test_an_old_follower_stops_at_a_new_field_and_resumes_when_upgraded(tmp_path, engine, request):
+    if engine != "matchengine":
+        request.getfixturevalue("go_programs")
+    (address,) = free_addresses(1)
+    joining = NodeConfig("b", address, tmp_path / "b", timing=ALONE, engine=engine)
+    leader = Node(founder(tmp_path / "a", engine=engine), OwnedKeys())
+    async with leader, leader.client(timeout_s=TIMEOUT_S) as client, asyncio.timeout(TIMEOUT_S):
+        old = Node(joining, Keys())
+        await old.start()
+        try:
+            await leader.add_nonvoter("b", address)
+            await client.apply(OwnedPut("a", "alice"))
+            with pytest.raises(MachineError, match=r"Put\.owner"):
+                await old.wait_stopped()
+        finally:
+            await old.stop()
+        assert not old.machine.keys
+        async with Node(joining, OwnedKeys()) as upgraded:
+            while not upgraded.machine.keys:
+                assert not (await upgraded.status()).is_shut_down
+                await asyncio.sleep(0.01)
+
+
 class Careless:
     """Every second command of each client has an unknown field."""
 
