@@ -1,5 +1,6 @@
 """``matchengine.restore`` brings back a backup of any machine, unless the classes would lose or misread a value."""
 
+import enum
 import hashlib
 from typing import Self
 
@@ -17,14 +18,19 @@ from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.storage.backup_file import DIGEST_BYTES
 from tiers import ci
 
+Status = enum.Enum("Status", "DRAFT SENT")
+LongerStatus = enum.Enum("Status", "DRAFT CHECKED SENT")
+
 
 class Base(Machine[str, str]):
     newest_level = 1
 
     text: str = ""
+    status: Status | None = None
 
     def execute(self, command):
         self.text += command
+        self.status = Status.SENT
         return self.text
 
 
@@ -42,8 +48,15 @@ class WithOtherEncoding(Base):
     title: bytes = b""
 
 
+class WithInsertedMember(Notes):
+    """It would read SENT as CHECKED."""
+
+    status: LongerStatus | None = None
+
+
 class Fields(msgspec.Struct):
     text: str
+    status: Status | None
     title: str
 
 
@@ -55,7 +68,7 @@ class Migrated(Renamed):
     @classmethod
     @migration
     def from_fields(cls, old: Fields) -> Self:
-        return cls(old.text, old.title)
+        return cls(old.text, old.status, old.title)
 
 
 def config(tmp_path, name, **more):
@@ -99,19 +112,19 @@ async def test_the_new_node_has_the_state_and_knows_its_classes(tmp_path, backup
 
 @pytest.mark.parametrize("is_described", [True, False])
 async def test_only_classes_that_read_everything_restore_it(tmp_path, backup, is_described):
-    unfit = [Base, Renamed]
+    unfit = {Base: "title", Renamed: "title"}
     if is_described:
-        unfit.append(WithOtherEncoding)
+        unfit |= {WithOtherEncoding: "title", WithInsertedMember: "status"}
     else:
         drop_description(backup)
-    for kind in unfit:
-        with pytest.raises(ValueError, match=rf"{kind.__name__}\.title"):
+    for kind, field in unfit.items():
+        with pytest.raises(ValueError, match=rf"{kind.__name__}\.{field}"):
             restore(backup, config(tmp_path, "b"), kind())
         assert not (tmp_path / "b").exists()
-    for kind, fields in (WithNewField, ("kept", "abcd", "")), (Migrated, ("kept", "abcd")):
+    for kind, added in (WithNewField, [""]), (Migrated, []):
         machine = kind()
         restore(backup, config(tmp_path, kind.__name__), machine)
-        assert msgspec.structs.astuple(machine) == fields
+        assert msgspec.structs.astuple(machine) == ("kept", Status.SENT, "abcd", *added)
 
 
 async def test_the_command_names_the_function(tmp_path, backup):

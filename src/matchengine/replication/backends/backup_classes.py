@@ -3,28 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
 
 import msgspec
 
 from matchengine.replication.contracts.levels import MAX_LEVEL
-from matchengine.replication.contracts.machine import MIGRATE, Machine, codec_of
+from matchengine.replication.contracts.machine import MIGRATE, MachineCodec
 from matchengine.replication.contracts.shapes import Description, misfits
-from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.storage.backup_file import BackupHeader
 
 
-def state_classes(machine: StateMachine) -> Description | msgspec.UnsetType:
+def state_classes(machine: SessionMachine) -> Description | msgspec.UnsetType:
     """The description of the machine's fields; unset for a machine that reads its snapshots itself."""
-    forms = codec_of(type(machine)).states if isinstance(machine, Machine) else []
+    forms = [] if machine.codec is None else machine.codec.states
     return forms[0].description if forms else msgspec.UNSET
 
 
-def require_fitting_backup(header: BackupHeader, state: Iterable[bytes], machine: StateMachine) -> None:
-    """Raise ValueError, naming the field, if a machine with :func:`state_classes` would lose or misread a value."""
-    assert isinstance(machine, Machine)
-    codec = codec_of(type(machine))
+def require_fitting_backup(header: BackupHeader, state: Iterable[bytes], codec: MachineCodec[Any, Any]) -> None:
+    """Raise ValueError, naming the field, if the classes of ``codec`` would lose or misread a value."""
     fields = _Fields()
     SessionMachine(fields).restore(state)
     try:

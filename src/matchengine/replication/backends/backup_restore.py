@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 
 from matchengine.errors import DataDirError
-from matchengine.replication.backends.backup_classes import require_fitting_backup, state_classes
+from matchengine.replication.backends.backup_classes import require_fitting_backup
 from matchengine.replication.backends.choose import open_files
 from matchengine.replication.backends.cluster_identity import new_identity
 from matchengine.replication.backends.stored_classes import require_fitting_classes
@@ -52,9 +52,9 @@ class OpenBackup:
         Raises ValueError if the state is not of this machine, and NewerVersionError if it is of a newer version.
         """
         header = self._reader.header
-        if state_classes(machine.inner) is not msgspec.UNSET:
+        if machine.codec is not None and machine.codec.states:
             # The hash cannot be compared: it changes with a new field or a migration.
-            require_fitting_backup(header, self._state, machine.inner)
+            require_fitting_backup(header, self._state, machine.codec)
             machine.restore(self._state)
             return
         machine.restore(self._state)

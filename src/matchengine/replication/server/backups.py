@@ -60,7 +60,7 @@ class Backups:
             level=str(level),
             node=status.id,
             members=tuple(server.id for server in status.configuration.servers),
-            classes=state_classes(machine.inner),
+            classes=state_classes(machine),
         )
         return backup_chunks(header, state)
 
