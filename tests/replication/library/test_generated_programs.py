@@ -1,0 +1,51 @@
+"""A replica equals a plain object that executed the acknowledged commands, or it stops and names the cause."""
+
+import asyncio
+import secrets
+from collections import Counter
+
+import pytest
+from generated_lives import THEMES, Life
+
+#: Most of a life is waiting for nodes to start and stop.
+AT_ONCE = 6
+SERVED = ("results", "equal states", "equal hashes", "snapshots", "restarts", "safe upgrades", "members from the log")
+REFUSED = ("refused commands", "refused programs", "refused members", "refused snapshots")
+#: These depend on more than the theme, so fresh seeds may miss them.
+BY_CHANCE = ("members from a snapshot", "stopped replicas")
+
+
+async def counts_of(seeds, directory):
+    turns = asyncio.Semaphore(AT_ONCE)
+
+    async def live(seed):
+        async with turns:
+            return await Life(seed, directory / str(seed)).run()
+
+    outcomes = await asyncio.gather(*map(live, seeds), return_exceptions=True)
+    if failures := [each for each in outcomes if isinstance(each, BaseException)]:
+        raise BaseExceptionGroup(f"{len(failures)} of {len(outcomes)} seeds fail", failures)
+    return sum(outcomes, Counter())
+
+
+@pytest.mark.parametrize(
+    "seeds",
+    [
+        pytest.param([28, 30, 37, 40, 44], id="few"),
+        pytest.param(range(len(THEMES)), id="each theme", marks=pytest.mark.ci),
+    ],
+)
+async def test_a_replica_is_right_or_names_the_cause(seeds, tmp_path, record_property):
+    counts = await counts_of(seeds, tmp_path)
+    record_property("counted", ", ".join(f"{count} {outcome}" for outcome, count in sorted(counts.items())))
+    for outcome in (*SERVED, *REFUSED, *BY_CHANCE):
+        assert counts[outcome], outcome
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("_part", range(10))
+async def test_the_same_holds_on_fresh_seeds(_part, tmp_path):
+    first = secrets.randbits(40)
+    counts = await counts_of(range(first, first + len(THEMES)), tmp_path)
+    for outcome in (*SERVED, *REFUSED):
+        assert counts[outcome], outcome
