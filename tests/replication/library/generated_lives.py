@@ -252,7 +252,7 @@ class Life:
             await member.start(classes)
             await self._leader.node.add_nonvoter(member.config.id, member.config.address)
             await self._compare(member)
-        except (MachineError, RefusedError, TypeError) as error:
+        except (MachineError, RefusedError, TypeError, ValueError) as error:  # the last is from Machine.restore
             self._excuse("refused members", error, causes)
             await member.stop()
         else:
