@@ -6,12 +6,14 @@ from collections import defaultdict
 from datetime import UTC, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
 from functools import cached_property
-from typing import Any, NamedTuple, TypedDict
+from typing import Any, Generic, NamedTuple, TypedDict, TypeVar
 
 import msgspec
 import pytest
 
 from matchengine import Machine, MachineError
+
+T = TypeVar("T")
 
 
 class Idle(Machine[int, None]):
@@ -72,6 +74,14 @@ class Token(msgspec.Struct, frozen=True, eq=False):
     number: int
 
 
+class Pending(msgspec.Struct, tag=True):
+    pass
+
+
+class Page(msgspec.Struct, Generic[T]):
+    first: T
+
+
 class Point(NamedTuple):
     x: float
     y: float
@@ -125,6 +135,8 @@ MARCH = datetime(2027, 3, 27, 9, tzinfo=UTC)
         (list[datetime], [MARCH, MARCH.replace(tzinfo=None), MARCH.astimezone(timezone(timedelta(hours=1)))]),
         (list[Price], [Price("shared")] * 2),
         (list[tuple[Rate, Size]], [(Rate(1.0), Size.SMALL)] * 2),
+        (list[Pending], [Pending()] * 2),
+        (tuple[Page[float], Page[Job]], (Page(1), Page(Job()))),
         (Basket, basket(total=3)),
     ],
 )

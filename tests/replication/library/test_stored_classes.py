@@ -360,3 +360,12 @@ def test_a_state_that_comes_back_is_stored(tmp_path, kind, value):
 def test_a_type_that_cannot_be_stored_gets_no_node(tmp_path, kind):
     with pytest.raises(TypeError, match=r"Store\.field cannot be stored"):
         Node(NodeConfig("a", "127.0.0.1:7001", tmp_path), machine(Put, ("field", kind, None))())
+
+
+def test_the_order_of_a_set_in_an_omitted_default_is_no_difference():
+    def described(*members):
+        return describe(put(("ids", frozenset[int], frozenset(members)), omit_defaults=True))
+
+    assert described(0, 8) != described(8, 0)  # they collide, so the order differs as with another hash seed
+    assert not differences(described(0, 8), described(8, 0), "")
+    assert differences(described(0, 8), described(8, 1), "")

@@ -156,6 +156,25 @@ async def test_a_version_that_raises_ends_only_its_own_watches(single):
         assert await anext(other) == 1
 
 
+class WithVersionField(Tally):
+    query_version: int = 1
+
+
+class WithVersionQuery(Tally):
+    @query
+    def query_version(self) -> int:
+        return 1
+
+
+@pytest.mark.parametrize("kind", [WithVersionField, WithVersionQuery])
+async def test_a_field_or_a_query_may_have_the_name_query_version(single, kind):
+    async with single.make("a", kind()) as node, node.client() as client, asyncio.timeout(TIMEOUT_S):
+        values = client.watch(Tally.times, "x")
+        assert await anext(values) == 0
+        await client.apply("x")
+        assert await anext(values) == 1
+
+
 async def test_an_answer_that_is_not_bytes_is_refused(single):
     machine = Journal()
     machine.query = bytes.decode

@@ -7,13 +7,13 @@ the default of a field that earlier data lacks.  If one changes, the state depen
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from matchengine.replication.contracts.ordering import result_json
-from matchengine.replication.contracts.shapes import Class, Description, Difference, Field, Shapes, paired_fields
+from matchengine.replication.contracts.shapes import Description, Difference, Field, is_same_default, paired_fields
 
 #: A description travels in one message, so it holds no larger start value.
 _MAX_BYTES: Final = 16 * 1024
@@ -56,53 +56,8 @@ def changed_defaults(history: Sequence[Description], new: Description, *, is_sta
         defaults = [was.default for was in earlier[place] if was and was.default]
         if not (is_relied_on and defaults and field.default):
             continue
-        if not any(_is_same_default(new.classes, field, default) for default in defaults):
+        if not any(is_same_default(new.classes, field, default) for default in defaults):
             what = "start value" if is_start_value else "default"
             text = f"{place} had the {what} {defaults[-1][:_SHOWN]}, and now has {field.default[:_SHOWN]}"
             found.append(Difference(text, is_hidden=True))
     return found
-
-
-def _is_same_default(classes: list[Class], field: Field, default: str) -> bool:
-    try:
-        return _is_same(classes, field.type, msgspec.json.decode(default), msgspec.json.decode(field.default))
-    except (ValueError, RecursionError, msgspec.MsgspecError):  # a damaged description
-        return False
-
-
-def _is_same(classes: list[Class], shapes: Shapes, old: Any, new: Any) -> bool:
-    """Whether two plain JSON values are equal apart from the order of sets, new fields and wider types."""
-    if old == new:
-        return True
-    are_lists = isinstance(old, list) and isinstance(new, list)
-    are_dicts = isinstance(old, dict) and isinstance(new, dict)
-    for shape in shapes:
-        if shape.kind == "decimal" and str(old) == new:
-            return True
-        if shape.kind == "class" and (are_lists or are_dicts) and _is_same_object(classes, shape.number, old, new):
-            return True
-        if shape.kind == "dict" and are_dicts and old.keys() == new.keys():
-            return all(_is_same(classes, shape.parts[1], old[key], new[key]) for key in old)
-        if shape.kind in ("list", "set", "tuple") and shape.parts and are_lists and len(old) == len(new):
-            items = tuple(each for part in shape.parts for each in part)
-            if shape.kind == "set":
-                return all(any(_is_same(classes, items, one, other) for other in new) for one in old)
-            return all(_is_same(classes, items, one, other) for one, other in zip(old, new, strict=True))
-    return False
-
-
-def _is_same_object(classes: list[Class], number: int, old: Any, new: Any) -> bool:
-    owner = classes[number]
-    before, now = owner.values_by_key(old), owner.values_by_key(new)
-    if before is None or now is None:
-        return False
-    for key, field in owner.fields_by_key().items():
-        if key in before and key in now:
-            is_same = _is_same(classes, field.type, before[key], now[key])
-        elif key in before or key in now:
-            is_same = _is_same_default(classes, field, msgspec.json.encode((before | now)[key]).decode())
-        else:
-            is_same = True
-        if not is_same:
-            return False
-    return True

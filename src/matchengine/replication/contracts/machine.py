@@ -255,6 +255,8 @@ class MachineCodec(Generic[C, R]):
         self._result: _Result[R] = _Result(f"{self.name}.execute", result)
         methods = inspect.getmembers(machine, lambda member: getattr(member, "is_query", False))
         self._queries = {name: _Query(machine, name, method) for name, method in methods}
+        #: False if the machine uses the name ``query_version`` for a field or a query.
+        self._has_versions = inspect.isfunction(machine.query_version) and "query_version" not in self._queries
 
     @cached_property
     def state_descriptions(self) -> list[Description]:
@@ -382,6 +384,8 @@ class MachineCodec(Generic[C, R]):
 
     def query_version(self, machine: Machine[C, R], request: bytes) -> object:
         """See :meth:`Machine.query_version`.  None for a request that only the machine's own ``query`` may know."""
+        if not self._has_versions:
+            return None
         try:
             asked, arguments = self._read_query(request)
         except ValueError:

@@ -176,6 +176,8 @@ def _has_identity(kind: Any) -> bool:
     """Whether sharing an instance differs from copying it: it can change, or it equals only itself."""
     if issubclass(kind, msgspec.Struct):
         options = kind.__struct_config__
+        if not kind.__struct_fields__ and not options.dict:  # only a tag, so nothing in it can change
+            return not options.eq
     elif hasattr(kind, "__dataclass_params__"):
         options = kind.__dataclass_params__
     else:

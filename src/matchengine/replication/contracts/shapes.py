@@ -120,7 +120,8 @@ def _shapes(kind: info.Type, classes: list[Class], numbers: dict[object, int]) -
             classes.append(described := Class(kind.cls.__name__, is_array=isinstance(kind, info.NamedTupleType)))
             omits = False
             if isinstance(kind, info.StructType):
-                described.is_array, omits = kind.array_like, kind.cls.__struct_config__.omit_defaults
+                described.is_array = kind.array_like
+                omits = _plain_class(kind.cls).__struct_config__.omit_defaults
                 described.tag = None if kind.tag is None else (kind.tag_field or "", kind.tag)
             described.fields = tuple(_field(each, _shapes(each.type, classes, numbers), omits) for each in kind.fields)
         return (Shape("class", number=numbers[kind.cls]),)
@@ -129,6 +130,11 @@ def _shapes(kind: info.Type, classes: list[Class], numbers: dict[object, int]) -
     inner = tuple(_shapes(part, classes, numbers) for part in getattr(kind, "item_types", parts))
     limits = {limit: value for limit in _LIMITS if (value := getattr(kind, limit, None)) is not None}
     return (Shape(_SAME.get(name, name), inner, limits=limits),)
+
+
+def _plain_class(kind: Any) -> Any:
+    """``Page`` for ``Page[int]``, which hides the special attributes of its class."""
+    return get_origin(kind) or kind
 
 
 def _choices(values: list[Any], members: dict[str, Any]) -> Shapes:
@@ -141,7 +147,7 @@ def _choices(values: list[Any], members: dict[str, Any]) -> Shapes:
 def _takes_plain_json(custom: type) -> bool:
     plain: tuple[object, ...] = (None, 0, 0.0, "", [], {})
     try:
-        return any(isinstance(value, get_origin(custom) or custom) for value in plain)
+        return any(isinstance(value, _plain_class(custom)) for value in plain)
     except TypeError:  # a protocol that cannot be checked
         return False
 
@@ -164,7 +170,7 @@ def has_post_init(kind: Any) -> bool:
     """Whether a class that occurs in the type has a ``__post_init__``."""
     classes: dict[object, int] = {}
     _shapes(info.type_info(kind), [], classes)
-    return any(hasattr(each, "__post_init__") for each in classes)
+    return any(hasattr(_plain_class(each), "__post_init__") for each in classes)
 
 
 def class_named_by(description: Description, data: bytes) -> str:
@@ -354,12 +360,16 @@ class _Comparison:
             place, was = f"{new.name}.{name}", before.get(name)
             if field.is_required and not (was and was.is_required):
                 yield Difference(f"{place} is now required")
-            elif was and was.may_be_omitted and was.default not in ("", field.default) and field.default:
+            elif was and was.may_be_omitted and self._has_other_default(was, field):
                 yield Difference(f"{place} had the default {was.default}, which is not stored", is_hidden=True)
             of_type = list(self.of_unions(was.type, field.type, place)) if was else []
             if not of_type:
                 self.pairs[place] = (was, field)
             yield from of_type
+
+    def _has_other_default(self, was: Field, field: Field) -> bool:
+        are_known = bool(was.default and field.default)
+        return are_known and was.default != field.default and not is_same_default(self._new, field, was.default)
 
 
 def _name(shape: Shape, classes: list[Class]) -> str:
@@ -375,3 +385,49 @@ def _is_within(name: str, old: Any, new: Any) -> bool:
     ):
         return bool(old == new)
     return bool(old >= new if name in _LOWER_LIMITS else old <= new)
+
+
+def is_same_default(classes: list[Class], field: Field, default: str) -> bool:
+    """Whether the JSON ``default`` of an earlier version means the default of ``field``, a field in ``classes``."""
+    try:
+        return _is_same(classes, field.type, msgspec.json.decode(default), msgspec.json.decode(field.default))
+    except (ValueError, RecursionError, msgspec.MsgspecError):  # a damaged description
+        return False
+
+
+def _is_same(classes: list[Class], shapes: Shapes, old: Any, new: Any) -> bool:
+    """Whether two plain JSON values are equal apart from the order of sets, new fields and wider types."""
+    if old == new:
+        return True
+    are_lists = isinstance(old, list) and isinstance(new, list)
+    are_dicts = isinstance(old, dict) and isinstance(new, dict)
+    for shape in shapes:
+        if shape.kind == "decimal" and str(old) == new:
+            return True
+        if shape.kind == "class" and (are_lists or are_dicts) and _is_same_object(classes, shape.number, old, new):
+            return True
+        if shape.kind == "dict" and are_dicts and old.keys() == new.keys():
+            return all(_is_same(classes, shape.parts[1], old[key], new[key]) for key in old)
+        if shape.kind in ("list", "set", "tuple") and shape.parts and are_lists and len(old) == len(new):
+            items = tuple(each for part in shape.parts for each in part)
+            if shape.kind == "set":
+                return all(any(_is_same(classes, items, one, other) for other in new) for one in old)
+            return all(_is_same(classes, items, one, other) for one, other in zip(old, new, strict=True))
+    return False
+
+
+def _is_same_object(classes: list[Class], number: int, old: Any, new: Any) -> bool:
+    owner = classes[number]
+    before, now = owner.values_by_key(old), owner.values_by_key(new)
+    if before is None or now is None:
+        return False
+    for key, field in owner.fields_by_key().items():
+        if key in before and key in now:
+            is_same = _is_same(classes, field.type, before[key], now[key])
+        elif key in before or key in now:
+            is_same = is_same_default(classes, field, msgspec.json.encode((before | now)[key]).decode())
+        else:
+            is_same = True
+        if not is_same:
+            return False
+    return True
