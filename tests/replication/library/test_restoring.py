@@ -78,10 +78,14 @@ def config(tmp_path, name, **more):
 
 @pytest.fixture
 async def backup(tmp_path):
+    return await backup_of(Notes(), tmp_path)
+
+
+async def backup_of(machine, tmp_path):
     first = config(tmp_path, "a", bootstrap=True)
     path = tmp_path / "notes.backup"
     channels = Channels()
-    async with Node(first, Notes()) as node, node.client(timeout_s=TIMEOUT_S) as client:
+    async with Node(first, machine) as node, node.client(timeout_s=TIMEOUT_S) as client:
         await client.apply("kept")
         with path.open("wb") as file:
             await fetch_backup(Admin(channels), [first.address], file)
@@ -125,6 +129,16 @@ async def test_only_classes_that_read_everything_restore_it(tmp_path, backup, is
         machine = kind()
         restore(backup, config(tmp_path, kind.__name__), machine)
         assert msgspec.structs.astuple(machine) == ("kept", Status.SENT, "abcd", *added)
+
+
+async def test_huge_classes_leave_a_header_that_every_release_reads(tmp_path):
+    code = enum.Enum("Code", [f"CODE_NUMBER_{number}" for number in range(5000)])
+    kind = msgspec.defstruct("Coded", [("code", code | None, None)], bases=(Notes,))
+    path = await backup_of(kind(), tmp_path)
+    assert path.read_bytes().index(b"\n") < 64 * 1024
+    machine = kind()
+    restore(path, config(tmp_path, "b"), machine)
+    assert machine.text == "kept"
 
 
 async def test_the_command_names_the_function(tmp_path, backup):

@@ -12,13 +12,18 @@ from matchengine.replication.contracts.machine import MIGRATE, MachineCodec
 from matchengine.replication.contracts.shapes import Description, misfits
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionMachine
-from matchengine.replication.storage.backup_file import BackupHeader
+from matchengine.replication.storage.backup_file import MAX_CLASSES_BYTES, BackupHeader
 
 
 def state_classes(machine: SessionMachine) -> Description | msgspec.UnsetType:
-    """The description of the machine's fields; unset for a machine that reads its snapshots itself."""
-    forms = [] if machine.codec is None else machine.codec.states
-    return forms[0].description if forms else msgspec.UNSET
+    """The description of the machine's fields; unset for a machine that reads its snapshots itself.
+
+    It is also unset if it is too large for the header, because no release could read such a backup.
+    """
+    if machine.codec is None or not machine.codec.states:
+        return msgspec.UNSET
+    description = machine.codec.states[0].description
+    return description if len(msgspec.json.encode(description)) <= MAX_CLASSES_BYTES else msgspec.UNSET
 
 
 def require_fitting_backup(header: BackupHeader, state: Iterable[bytes], codec: MachineCodec[Any, Any]) -> None:

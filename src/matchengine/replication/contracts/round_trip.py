@@ -95,7 +95,7 @@ class _Comparison:
             is_same = bool(names) or _is_record(kind) or value == restored
             return "" if is_same else _changed(value, restored, place, "store only what msgspec can encode")
         if len(value) != len(restored):
-            return _changed(value, restored, place, "declare the exact type")
+            return _changed(value, restored, place, "declare the exact type, and keep all data in fields")
         if isinstance(value, set | frozenset):
             members, counterparts = _paired_members(value, restored)
             self._add(place, (_MEMBER, repeat(None), members), counterparts)

@@ -42,7 +42,8 @@ FORMAT_WITH_FILES: Final = "matchengine backup 2"
 STANDARD_STREAM: Final = Path("-")
 DIGEST_BYTES: Final = hashlib.sha256().digest_size
 #: The members of any reasonable cluster, and the classes of its machine, fit in a line of this length.
-_MAX_LINE_BYTES: Final = 4 * 1024 * 1024
+_MAX_LINE_BYTES: Final = 64 * 1024
+MAX_CLASSES_BYTES: Final = 48 * 1024
 _READ_BYTES: Final = 1024 * 1024
 _FILE_NAME: Final = re.compile(r"\w[\w.-]*", re.ASCII)
 
