@@ -8,6 +8,7 @@ from typing import Any, Generic, Self, TypeVar, cast, overload
 
 from matchengine import compat
 from matchengine.replication.client.client import Client, MachineClient
+from matchengine.replication.client.forking import before_connecting
 from matchengine.replication.client.session import TIMEOUT_S
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus
@@ -71,6 +72,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         Raises StorageError if the directory is unusable, OSError if the address is unusable, MachineError if the
         machine's classes do not fit the stored data, and StoppedError if the node was started before.
         """
+        before_connecting()
         await self._raft.start()
 
     async def stop(self) -> None:
@@ -87,6 +89,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         Unlike :meth:`start`, it tunes the process: threads, garbage collector, malloc, open files and gRPC's log.
         Raises the same errors as :meth:`start` and :meth:`wait_stopped`.
         """
+        before_connecting()
         await run_node(self._raft)
 
     async def __aenter__(self) -> Self:

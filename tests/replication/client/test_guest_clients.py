@@ -9,6 +9,7 @@ import sys
 import pytest
 from library_nodes import TIMEOUT_S, Cluster
 
+from matchengine.cluster.processes import free_addresses
 from matchengine.store import Store
 from matchengine.testing import Venue
 
@@ -39,6 +40,25 @@ with StoreClient(sys.argv[1], timeout_s=120):
     for hook in filter(None, hooks * 2):
         if hook.__module__.startswith("matchengine"):
             hook()
+"""
+
+NODE_FIRST = """
+import asyncio, os, sys
+from matchengine import Node, NodeConfig, RefusedError
+from matchengine.store import Store
+
+async def run(name):
+    async with Node(NodeConfig(name, sys.argv[1], os.path.join(sys.argv[2], name)), Store()):
+        pass
+
+asyncio.run(run("parent"))
+if os.fork() == 0:
+    try:
+        asyncio.run(run("child"))
+    except RefusedError:
+        os._exit(7)
+    os._exit(0)
+print(os.waitstatus_to_exitcode(os.wait()[1]))
 """
 
 OPEN_STORE = """
@@ -102,6 +122,11 @@ def test_a_program_keeps_its_own_setting():
 async def test_a_program_that_imports_grpc_first_is_warned_once_when_it_forks(address):
     done = await asyncio.to_thread(run, GRPC_FIRST, address)
     assert (done.returncode, done.stderr.count(f"{VARIABLE}=0")) == (0, 1), done.stderr
+
+
+def test_the_child_of_a_process_with_a_node_is_refused_instead_of_hanging(tmp_path):
+    done = run(NODE_FIRST, *free_addresses(1), str(tmp_path))
+    assert done.stdout.split() == ["7"], done.stderr
 
 
 @pytest.mark.parametrize(("end", "code"), [("", 0), ("signal.default_int_handler(2, None)", -signal.SIGINT)])

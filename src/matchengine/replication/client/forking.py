@@ -1,4 +1,4 @@
-"""Guards a process that forks after a client has connected; gRPC would crash or hang in the child."""
+"""Guards a process that forks after it has used a client or a node; gRPC would crash or hang in the child."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ from matchengine.util.system import call_before_fork
 
 logger = logging.getLogger(__name__)
 
-#: The processes in which a client has connected.  Closing it does not help: gRPC's threads may outlive it.
+#: The processes in which a client has connected or a node has started.  Closing either does not help, because
+#: gRPC's threads may outlive it.
 _connected = set[int]()
 
 
@@ -27,16 +28,17 @@ def before_connecting() -> None:
 @cache  # once is enough
 def _warn_of_fork_handlers() -> None:
     logger.warning(
-        "this process forks after it has used a client, and the child may crash, because grpc was imported before "
-        'matchengine; import matchengine first, set %(variable)s=0, or start processes with the method "spawn"',
+        "this process forks after it has used a client or a node, and the child may crash, because grpc was imported "
+        "before matchengine; import matchengine first, set %(variable)s=0, "
+        'or start processes with the method "spawn"',
         {"variable": grpc_forks.VARIABLE},
     )
 
 
 def require_no_inherited_connections() -> None:
-    """Raise RefusedError if this process was forked from one that had used a client."""
+    """Raise RefusedError if this process was forked from one that had used a client or a node."""
     if parents := _connected - {os.getpid()}:
         raise RefusedError(
-            f"this process was forked from process {min(parents)} after that had used a client, and gRPC does not "
-            'survive this; use clients only after the fork, or start processes with the method "spawn"'
+            f"this process was forked from process {min(parents)} after that had used a client or a node, and gRPC "
+            'does not survive this; use them only after the fork, or start processes with the method "spawn"'
         )
