@@ -1,6 +1,7 @@
 """The leader logs only what it reads completely, so a node that cannot read a committed command stops."""
 
 import asyncio
+import enum
 
 import msgspec
 import pytest
@@ -197,3 +198,27 @@ class Careless:
 @pytest.mark.parametrize("seed", range(2))
 def test_simulated_leaders_refuse_too(seed):
     assert not run(Plan(seed=seed, steps=2_000), Careless()).failure
+
+
+@pytest.mark.parametrize("boundary", [enum.STRICT, enum.CONFORM, enum.KEEP])
+@pytest.mark.parametrize(
+    ("holder", "json"),
+    [(lambda flag: flag, "%d"), (lambda flag: list[flag], "[%d]"), (lambda flag: dict[flag, int], '{"%d": 0}')],
+    ids=["field", "item", "key"],
+)
+def test_a_flag_keeps_all_its_bits_or_the_command_is_refused(boundary, holder, json):
+    marks = enum.Flag("Marks", "PAID SENT", boundary=boundary)
+    mark = msgspec.defstruct("Mark", [("marks", holder(marks))])
+
+    class Marked(Machine[mark, None]):
+        def execute(self, command):
+            pass
+
+    def refusal_of(bits):
+        return codec_of(Marked).refusal_of(f'{{"marks": {json % bits}}}'.encode())
+
+    assert refusal_of(3) is None
+    if boundary is enum.KEEP:
+        assert refusal_of(6) is None
+    else:
+        assert "marks" in refusal_of(6)

@@ -40,7 +40,7 @@ class Form:
         """The fields that were skipped when ``data`` was decoded to ``value``."""
         try:
             # Nearly always these classes have written the bytes, and then writing them again is the quickest proof.
-            if not self.description.classes or msgspec.json.encode(value) == data:
+            if msgspec.json.encode(value) == data:
                 return ()
         except ENCODE_ERRORS:
             pass  # __post_init__ may put anything into a field
@@ -48,7 +48,7 @@ class Form:
             plain = msgspec.json.decode(data)
         except (ValueError, msgspec.MsgspecError):  # a number or a text that only a skipped field or a Decimal can hold
             return ()
-        return list(unknown_fields(self.description, self.description.type, plain))
+        return list(unknown_fields(self.description, self.description.type, plain, "value"))
 
 
 class Reading(NamedTuple):

@@ -7,7 +7,10 @@ messages: two types with the same JSON have no differences.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from enum import Enum, Flag
+from functools import reduce
 from itertools import chain, repeat
+from operator import or_
 from typing import Any, Final, NamedTuple, TypeAlias, get_origin
 
 import msgspec
@@ -37,6 +40,8 @@ class Shape(msgspec.Struct, frozen=True, omit_defaults=True):
     number: int = 0
     #: The value of each member of an enum or a flag.  Only values are stored, but names are what a program means.
     members: dict[str, Any] = {}
+    #: Whether it is a flag that silently drops the bits for which it has no member.
+    drops_bits: bool = False
 
     def __post_init__(self) -> None:
         if not all(self.parts) or (self.kind == "dict" and len(self.parts) != 2):
@@ -108,7 +113,7 @@ def _shapes(kind: info.Type, classes: list[Class], numbers: dict[object, int]) -
         return tuple(shape for each in kind.types for shape in _shapes(each, classes, numbers))
     if isinstance(kind, info.EnumType):
         members = {name: each.value for name, each in kind.cls.__members__.items()}
-        return _choices([each.value for each in kind.cls], members)
+        return _choices([each.value for each in kind.cls], members, drops_bits=_drops_bits(kind.cls))
     if isinstance(kind, info.LiteralType):
         return _choices(list(kind.values), {})
     if isinstance(kind, info.CustomType):
@@ -137,11 +142,24 @@ def _plain_class(kind: Any) -> Any:
     return get_origin(kind) or kind
 
 
-def _choices(values: list[Any], members: dict[str, Any]) -> Shapes:
+def _drops_bits(kind: type[Enum]) -> bool:
+    """True for a flag with the boundary CONFORM, which is the default in the first releases of Python 3.11."""
+    if not issubclass(kind, Flag) or not kind.__members__:
+        return False
+    unknown_bit = 1 << max(each.value.bit_length() for each in kind.__members__.values())
+    try:
+        return kind(unknown_bit) == kind(0)
+    except ValueError:
+        return False
+
+
+def _choices(values: list[Any], members: dict[str, Any], *, drops_bits: bool = False) -> Shapes:
     kinds: dict[str, list[Any]] = {}
     for value in values:
         kinds.setdefault(type(value).__name__.removesuffix("Type").lower(), []).append(value)
-    return tuple(Shape(kind, values=tuple(each), members=members) for kind, each in kinds.items())
+    return tuple(
+        Shape(kind, values=tuple(each), members=members, drops_bits=drops_bits) for kind, each in kinds.items()
+    )
 
 
 def _takes_plain_json(custom: type) -> bool:
@@ -210,6 +228,8 @@ def _why_unstorable(shapes: Shapes) -> str:
 class UnknownField(NamedTuple):
     """A field in JSON that its class lacks; ``key`` is its name, or its place in an array.
 
+    Bits that a flag lacks count as such a field.
+
     ``may_be_renamed`` if the JSON also lacks a field of the class, and so is not just that of a newer version.
     """
 
@@ -222,13 +242,20 @@ class UnknownField(NamedTuple):
         return f"{self.owner}.{self.key}"
 
 
-def unknown_fields(description: Description, shapes: Shapes, value: Any) -> Iterator[UnknownField]:
-    """The fields that msgspec has skipped silently when it accepted the plain JSON ``value`` as one of ``shapes``."""
+def unknown_fields(description: Description, shapes: Shapes, value: Any, place: str) -> Iterator[UnknownField]:
+    """The fields that msgspec has skipped silently when it accepted the plain JSON ``value`` as one of ``shapes``.
+
+    ``place`` is the name of the field that has the value.
+    """
+    if isinstance(value, int):
+        yield from _unknown_bits(shapes, value, place)
     is_array = isinstance(value, list)
     for shape in shapes if is_array or isinstance(value, dict) else ():
         contents: Iterable[tuple[Shapes, object]] = ()
         if shape.kind == "dict" and not is_array:
             contents = zip(repeat(shape.parts[1]), value.values())
+            if any(key.drops_bits for key in shape.parts[0]):
+                contents = chain(contents, ((shape.parts[0], int(key)) for key in value if key.isdecimal()))
         elif shape.kind in ("list", "set") and is_array:
             contents = zip(repeat(shape.parts[0]), value)
         elif shape.kind == "tuple" and is_array:
@@ -236,7 +263,13 @@ def unknown_fields(description: Description, shapes: Shapes, value: Any) -> Iter
         elif shape.kind == "class":
             yield from _unknown_in(description, description.classes[shape.number], value)
         for part, inner in contents:
-            yield from unknown_fields(description, part, inner)
+            yield from unknown_fields(description, part, inner, place)
+
+
+def _unknown_bits(shapes: Shapes, value: int, place: str) -> Iterator[UnknownField]:
+    for shape in shapes:
+        if shape.drops_bits and value > 0 and (bits := value & ~reduce(or_, shape.members.values())):
+            yield UnknownField(place, f"<flag {bits}>", value, may_be_renamed=False)
 
 
 def _unknown_in(description: Description, owner: Class, value: Any) -> Iterator[UnknownField]:
@@ -245,7 +278,7 @@ def _unknown_in(description: Description, owner: Class, value: Any) -> Iterator[
     lacks_one = any(key not in stored and not field.may_be_omitted for key, field in fields.items())
     for key, inner in stored.items():
         if key in fields:
-            yield from unknown_fields(description, fields[key].type, inner)
+            yield from unknown_fields(description, fields[key].type, inner, f"{owner.name}.{fields[key].name}")
         else:
             yield UnknownField(owner.name, key, inner, lacks_one)
 
