@@ -22,8 +22,9 @@ from matchengine.tools.chaos.beliefs import Beliefs, StreamKind
 from matchengine.tools.chaos.bot import now_ms
 from matchengine.tools.chaos.bot_market import DIRECT_ACCOUNT, ladder, list_market, news_for, read_record
 from matchengine.tools.chaos.web_bot import WebBot
-from matchengine.venue.client import gateway_client
+from matchengine.venue.client import request_batches
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.order_wire import RequestBatch
 
 pytestmark = pytest.mark.ci
 
@@ -145,10 +146,14 @@ async def new_scene(directory):
         yield Scene(node, wire, direct, key, home, other)
 
 
+def without_deadlines(batch, table, deadlines_ns):
+    return RequestBatch(batch, table, [0] * len(deadlines_ns))
+
+
 @with_and_without_the_bug
 async def test_an_order_that_executes_after_its_window(has_bug, tmp_path, monkeypatch):
     if has_bug:
-        monkeypatch.setattr(gateway_client, "timed", lambda batch, _deadline_ns: batch)
+        monkeypatch.setattr(request_batches, "RequestBatch", without_deadlines)
     async with new_scene(tmp_path) as scene:
         await scene.buy()
         scene.wire.cut()
