@@ -24,7 +24,8 @@ class Waiters:
         """Wait until the lease ``token`` holds the lock or may have ended; raises the error of the watch."""
         if token <= self._last_token:
             return
-        self._turns[token] = turn = asyncio.get_running_loop().create_future()
+        turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._turns[token] = turn
         try:
             await asyncio.wait([turn, renewing, self._following], return_when=asyncio.FIRST_COMPLETED)
         finally:

@@ -25,7 +25,7 @@ CONNECTING: Final = "connect"
 _MAX_REFUSALS: Final = 10
 _FIRST_BAN_S: Final = 120
 _LONGEST_BAN_S: Final = 3 * 86_400
-#: Of the addresses whose last ban is remembered.
+#: The last ban is remembered for this many addresses.
 _MAX_BANS: Final = 10_000
 
 
@@ -37,7 +37,10 @@ def _symbols(values: _Values) -> int:
 def _of_depth(values: _Values) -> int:
     text = values.get("limit", "")
     levels = int(text[:20]) if text.isdecimal() else 100
-    return next((weight for most, weight in ((100, 5), (500, 25), (1000, 50)) if levels <= most), 250)
+    for most_levels, weight in ((100, 5), (500, 25), (1000, 50)):
+        if levels <= most_levels:
+            return weight
+    return 250
 
 
 def _of_day(values: _Values) -> int:
@@ -170,8 +173,9 @@ class AddressWeights:
     def _ban(self, address: str) -> _Ban:
         """Ban an address, for twice as long as the last time."""
         last = self._bans.pop(address, _Ban())
-        length_s = min(2 * last.length_s or _FIRST_BAN_S, _LONGEST_BAN_S)
-        ban = self._bans[address] = _Ban(length_s, self._clock() + length_s)
+        length_s = min(2 * last.length_s, _LONGEST_BAN_S) if last.length_s else _FIRST_BAN_S
+        ban = _Ban(length_s, self._clock() + length_s)
+        self._bans[address] = ban
         if len(self._bans) > _MAX_BANS:
             del self._bans[next(iter(self._bans))]
         return ban
