@@ -101,7 +101,7 @@ demo-notebook: $(DEMO_READY)
 	@echo "make: installing JupyterLab into $(VENV) ..."
 	MATCHENGINE_COMPILE=0 $(BIN)/python -m pip install --quiet --disable-pip-version-check -c constraints.txt \
 		--no-compile --no-build-isolation -e ".[notebook]"
-	$(BIN)/jupyter lab --allow-root docs/notebook.ipynb
+	$(BIN)/jupyter lab --allow-root docs/guides/notebook.ipynb
 
 docs: $(COMPILED) ## Build the documentation site in build/docs
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile --group docs
@@ -186,7 +186,7 @@ screenshot: $(COMPILED)
 	tests/install.sh clients
 	PYTHONPATH=tests/gateways/web $(BIN)/python tests/gateways/web/take_screenshot.py
 
-bench: $(COMPILED) $(if $(shell command -v go),engine) ## Measure the main figures of docs/performance.md
+bench: $(COMPILED) $(if $(shell command -v go),engine) ## Measure the main figures of docs/reference/performance.md
 	$(BIN)/python -m pip install $(PIP_FLAGS) --no-compile matplotlib
 	$(BIN)/python -m benchmarks $(PARTS) $(if $(BESIDE),--beside $(BESIDE))
 

@@ -1,3 +1,3 @@
-"""Measurements for docs/performance.md; ``python -m benchmarks --help``."""
+"""Measurements for docs/reference/performance.md; ``python -m benchmarks --help``."""
 
 import matchengine.cli  # noqa: F401 - clients have the settings of gRPC that commands have

@@ -1,4 +1,4 @@
-"""Run the benchmarks, and write their figures into docs/performance.md, docs/scaling.md and the README.
+"""Run the benchmarks, and write their figures into docs/reference/performance.md, docs/guides/scaling.md and the README.
 
 Without names of parts, the group "main" is measured and written.  Named parts and groups are only printed, unless
 --write is given.  Writing needs an idle machine and at least five rounds.  Example: python -m benchmarks batches fix
@@ -46,7 +46,7 @@ GROUPS = {
     },
 }
 PARTS = GROUPS["main"] | GROUPS["extra"]
-#: The parts of docs/scaling.md.
+#: The parts of docs/guides/scaling.md.
 SCALING = ("nonvoters", "growth")
 MIN_ROUNDS = 5
 _CHART = (
@@ -119,8 +119,8 @@ def _write(record: Record, parts: list[str]) -> None:
     if is_main:
         blocks["conditions"] = _conditions(record, min(GROUPS["main"], key=record.count))
     scaling = {part: blocks.pop(part) for part in SCALING if part in blocks}
-    readme = {"headlines": headlines(filled((ROOT / "docs/performance.md").read_text(), blocks))}
-    pages = {"docs/performance.md": blocks, "docs/scaling.md": scaling, "README.md": readme}
+    readme = {"headlines": headlines(filled((ROOT / "docs/reference/performance.md").read_text(), blocks))}
+    pages = {"docs/reference/performance.md": blocks, "docs/guides/scaling.md": scaling, "README.md": readme}
     rewrite({ROOT / name: own for name, own in pages.items()})
     print(f"wrote {', '.join(name for name, own in pages.items() if own)}", file=sys.stderr)
 
@@ -154,7 +154,7 @@ def main(arguments: list[str]) -> None:
     if options.write and finished:
         _write(record, finished)
     if "latency" in finished:
-        _draw(record, ROOT / "docs" / "latency.svg" if options.write else path.with_suffix(".svg"))
+        _draw(record, ROOT / "docs/reference/latency.svg" if options.write else path.with_suffix(".svg"))
     for part, number in failures.items():
         print(f"{part}: {number} of its rounds failed; see the errors above", file=sys.stderr)
     if missing := [part for part in options.parts if part not in finished]:

@@ -101,7 +101,7 @@ def _markdown(lines: list[list[str]]) -> str:
 
 
 def headlines(page: str) -> str:
-    """The table of the README, from the tables of docs/performance.md."""
+    """The table of the README, from the tables of docs/reference/performance.md."""
     cores = len(os.sched_getaffinity(0))
     lines = [[f"three nodes and their clients on {cores} cores, medians", "native Raft", "HashiCorp Raft"], ["---"] * 3]
     for words, (part, rows) in HEADLINES.items():

@@ -40,7 +40,9 @@ def earlier_release(source: str) -> Release:
 
 def _version_of(name: str) -> str:
     """The version of a released commit, and otherwise the name itself.  Early releases misreport their own."""
-    row = re.search(rf"^\| ([\d.]+) \| `{re.escape(name)}` \|", (ROOT / "docs/releases.md").read_text(), re.MULTILINE)
+    row = re.search(
+        rf"^\| ([\d.]+) \| `{re.escape(name)}` \|", (ROOT / "docs/reference/releases.md").read_text(), re.MULTILINE
+    )
     return row[1] if row else name
 
 

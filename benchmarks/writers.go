@@ -95,7 +95,7 @@ func closedLoop(write writer, begin, end time.Time) ([]float64, error) {
 	return latencies, nil
 }
 
-// order is the command of docs/layout.md for one lot at 100 in instrument 1; a buy if its id is odd.
+// order is the command of docs/specifications/layout.md for one lot at 100 in instrument 1; a buy if its id is odd.
 func order(client int, id uint64) []byte {
 	const limitGTC = 2 | 1<<4
 	packed := []byte{'D', byte(2 - id%2), limitGTC, 0}
@@ -126,7 +126,7 @@ func etcd(address string, client int) (writer, error) {
 	}, err
 }
 
-// orderEntry opens a session of docs/protocol.md, and checks that each order is accepted.
+// orderEntry opens a session of docs/specifications/protocol.md, and checks that each order is accepted.
 func orderEntry(address string, client int) (writer, error) {
 	const (
 		frameOpen, frameOrders, frameError = 1, 3, 255

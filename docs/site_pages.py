@@ -21,7 +21,7 @@ from matchengine.cli.node import PREFIX
 from matchengine.util.printable import json_line
 
 ROOT = Path(__file__).resolve().parents[1]
-DECISIONS = ROOT / "docs" / "adr"
+DECISIONS = ROOT / "docs/internals/adr"
 LINK = re.compile(r"\]\(([^)#:\s]+)(#[^)\s]*)?\)")
 #: What is public: see the head of ``matchengine/__init__.py``.
 MODULES = (
@@ -44,7 +44,7 @@ def site_places() -> dict[Path, str]:
     front = {ROOT / "README.md": "index.md"}
     others = {ROOT / name: name.lower() for name in ("CHANGELOG.md", "CONTRIBUTING.md")}
     docs = {path: str(path.relative_to(ROOT / "docs")) for path in sorted((ROOT / "docs").rglob("*.md"))}
-    return {**front, **others, **docs, DECISIONS: "adr/index.md"}
+    return {**front, **others, **docs, DECISIONS: "internals/adr/index.md"}
 
 
 def page_text(page: Path, places: dict[Path, str], directory: Path) -> str:
@@ -97,7 +97,7 @@ CONFIGURATION = f"""# Configuration of a node
 Each option of `matchengine node` can also stand in the file that `--config` names, and in a variable of the
 environment: `--data-dir DIR` is the key `data_dir` and the variable `{PREFIX}DATA_DIR`. Options take precedence over
 variables, and variables over the file. `--print-config` prints the result.
-[Deployment](deployment.md#settings) has an example.
+[Deployment](guides/deployment.md#settings) has an example.
 
 """
 
@@ -142,7 +142,7 @@ def main(directory: Path) -> None:
     shutil.rmtree(directory, ignore_errors=True)
     places = site_places()
     texts = {place: page_text(page, places, directory) for page, place in places.items() if page != DECISIONS}
-    texts["adr/index.md"] = "# Design decisions\n\n```{toctree}\n:glob:\n\n*\n```\n"
+    texts["internals/adr/index.md"] = "# Design decisions\n\n```{toctree}\n:glob:\n\n*\n```\n"
     texts["index.md"] += contents(texts["index.md"])
     for place, make in ((place, make) for pages in GENERATED.values() for place, make in pages.items()):
         texts[place] = make()

@@ -3,7 +3,7 @@
 #   docker compose --file ops/compose.yaml up
 #
 # The page is at http://127.0.0.1:8080, Prometheus at http://127.0.0.1:9090, and Grafana at http://127.0.0.1:3000.
-# A cluster that has to survive the loss of a machine needs three machines: see docs/deployment.md.
+# A cluster that has to survive the loss of a machine needs three machines: see docs/guides/deployment.md.
 
 name: matchengine
 

@@ -1,4 +1,4 @@
-# Alerts for Prometheus.  One job is one cluster, and its name begins with "matchengine"; docs/monitoring.md has an example.
+# Alerts for Prometheus.  One job is one cluster, and its name begins with "matchengine"; docs/guides/monitoring.md has an example.
 # Exporters and archives are in jobs of their own, whose names begin with "matchengine-export".
 groups:
   - name: matchengine
@@ -9,7 +9,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          action: Start the process again. If its disk is lost, replace the node (docs/operations.md).
+          action: Start the process again. If its disk is lost, replace the node (docs/guides/operations.md).
 
       - alert: MatchengineNoLeader
         # A node that does not answer has only the metric up.
@@ -26,7 +26,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} stops if one more voter fails"
-          action: Start the voters that are down, or replace them (docs/operations.md).
+          action: Start the voters that are down, or replace them (docs/guides/operations.md).
 
       - alert: MatchengineNodeAlone
         expr: matchengine_has_leader == 0
@@ -50,7 +50,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has seen {{ $value | humanize }} elections in 15 minutes"
-          action: The logs give the reason of each election (docs/operations.md). It is a slow disk, a busy machine or the network.
+          action: The logs give the reason of each election (docs/guides/operations.md). It is a slow disk, a busy machine or the network.
 
       - alert: MatchengineSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(matchengine_sync_seconds_bucket[5m]))) > 0.1
@@ -138,7 +138,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The journal of {{ $labels.instance }} lacks {{ $value | humanize }} entries, and gets them from no other node"
-          action: Start the nodes that are down, and upgrade older ones. If `matchengine cluster status` calls entries lost, put their files back or run `matchengine cluster accept-loss` (docs/journal.md).
+          action: Start the nodes that are down, and upgrade older ones. If `matchengine cluster status` calls entries lost, put their files back or run `matchengine cluster accept-loss` (docs/guides/journal.md).
 
       - alert: MatchengineExportDown
         # Service discovery drops the target of a pod that does not run, so the last hour counts too.
@@ -149,7 +149,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The exporter or archive {{ $labels.instance }} does not answer"
-          action: Its last output says why it stopped. Start it again before the journal's retention passes its position (docs/data.md).
+          action: Its last output says why it stopped. Start it again before the journal's retention passes its position (docs/guides/data.md).
 
       - alert: MatchengineExportStalled
         expr: matchengine_export_stalled_seconds > 120
@@ -204,11 +204,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          action: Renew it (docs/security.md). The node takes the new files without a restart.
+          action: Renew it (docs/guides/security.md). The node takes the new files without a restart.
 
       - alert: MatchengineCertificateExpiresSoon
         expr: matchengine_certificate_expiry_timestamp_seconds - time() < 3 * 86400
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired, or will within three days"
-          action: Renew it at once (docs/security.md). With an expired certificate, the node serves neither clients nor peers.
+          action: Renew it at once (docs/guides/security.md). With an expired certificate, the node serves neither clients nor peers.

@@ -1,4 +1,4 @@
-# docs/kubernetes.md has the steps. `args` are further options of a command, such as ["--journal-days", "7"].
+# docs/guides/kubernetes.md has the steps. `args` are further options of a command, such as ["--journal-days", "7"].
 
 # Built from ops/Containerfile, and pushed to a registry of yours. There is no public image.
 image: ""

@@ -63,7 +63,7 @@ def follow_candles(directory):
 
 
 def test_freqtrade(tmp_path):
-    configuration, trade, download = run_by(__file__, "docs/freqtrade.md")
+    configuration, trade, download = run_by(__file__, "docs/guides/freqtrade.md")
     (tmp_path / "config.json").write_text(configuration.text)
     (tmp_path / "user_data").mkdir()
     candles = follow_candles(tmp_path)
@@ -76,14 +76,14 @@ def test_freqtrade(tmp_path):
 
 @pytest.mark.nightly
 def test_nautilus(tmp_path):
-    (configuration,) = run_by(__file__, "docs/nautilus.md")
+    (configuration,) = run_by(__file__, "docs/guides/nautilus.md")
     (tmp_path / "configured.py").write_text(configuration.text)
     trade_through_faults("nautilus", tmp_path, "python -m nautilus_bot")
 
 
 @pytest.mark.nightly
 def test_hummingbot(tmp_path):
-    (configuration,) = run_by(__file__, "docs/hummingbot.md")
+    (configuration,) = run_by(__file__, "docs/guides/hummingbot.md")
     (tmp_path / "configured.py").write_text(configuration.text)
     trade_through_faults("hummingbot", tmp_path, "python -m hummingbot_bot")
 

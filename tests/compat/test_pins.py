@@ -15,7 +15,7 @@ from matchengine.cli.main import app
 from tiers import ci
 
 RELEASES = sorted(PINS.glob("*.tsv"))
-PAGE = git_history.ROOT / "docs" / "releases.md"
+PAGE = git_history.ROOT / "docs/reference/releases.md"
 ACCEPTED = {
     # It is taken among the terms; test_old_spellings.py sends such an order.
     "2d6f9aa: matchengine.client.exchange:ExchangeClient.new_order has lost ioc",

@@ -1,4 +1,4 @@
-"""Tables and archives as frames of polars and of pandas, made as docs/data.md says."""
+"""Tables and archives as frames of polars and of pandas, made as docs/guides/data.md says."""
 
 import importlib
 from decimal import Decimal

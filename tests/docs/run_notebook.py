@@ -1,4 +1,4 @@
-"""Run docs/notebook.ipynb, and keep what its cells show: ``make notebook``."""
+"""Run docs/guides/notebook.ipynb, and keep what its cells show: ``make notebook``."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import nbformat
 from nbclient import NotebookClient
 
 ROOT = Path(__file__).resolve().parents[2]
-NOTEBOOK = ROOT / "docs" / "notebook.ipynb"
+NOTEBOOK = ROOT / "docs/guides/notebook.ipynb"
 
 
 def executed(text: str, directory: Path) -> nbformat.NotebookNode:

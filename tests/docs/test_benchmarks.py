@@ -17,7 +17,7 @@ from matchengine.exchange.layout import MAX_BATCH_BYTES
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
 
-PAGES = ("docs/performance.md", "docs/scaling.md", "README.md")
+PAGES = ("docs/reference/performance.md", "docs/guides/scaling.md", "README.md")
 
 
 def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule():
@@ -143,7 +143,8 @@ def changed(tmp_path, monkeypatch):
     def blocks(root):
         return {name: block for page in PAGES for name, block in blocks_of(root / page).items()}
 
-    (tmp_path / "docs").mkdir()
+    (tmp_path / "docs/guides").mkdir(parents=True)
+    (tmp_path / "docs/reference").mkdir()
     for page in PAGES:
         shutil.copy(ROOT / page, tmp_path / page)
     monkeypatch.setattr(bench, "ROOT", tmp_path)
@@ -209,12 +210,12 @@ def blocks_of(page):
 
 
 def test_the_pages_have_a_place_for_each_part():
-    assert [*blocks_of("docs/scaling.md")] == [*bench.SCALING]
-    assert [*blocks_of("docs/performance.md"), *bench.SCALING] == ["conditions", *bench.PARTS]
+    assert [*blocks_of("docs/guides/scaling.md")] == [*bench.SCALING]
+    assert [*blocks_of("docs/reference/performance.md"), *bench.SCALING] == ["conditions", *bench.PARTS]
 
 
 def test_the_readme_has_the_figures_of_the_page_for_both_backends():
-    expected = pages.headlines((ROOT / "docs/performance.md").read_text())
+    expected = pages.headlines((ROOT / "docs/reference/performance.md").read_text())
     # The first line has the cores of the machine that wrote it.
     assert blocks_of("README.md")["headlines"].strip().splitlines()[1:] == expected.splitlines()[1:]
 

@@ -74,7 +74,12 @@ def test_every_block_is_checked_unless_it_is_a_drawing():
     assert [mark for mark in marks if not mark.startswith(("quoted from ", "run by "))] == []
     others = {block.page for block in blocks if not block.mark and block.language not in ("bash", "sh", "python")}
     # Their examples are read by tests/exchange/test_worked_examples.py and tests/docs/test_protocol_page.py.
-    assert others == {"docs/orders.md", "docs/auctions.md", "docs/risk.md", "docs/protocol.md"}
+    assert others == {
+        "docs/reference/orders.md",
+        "docs/reference/auctions.md",
+        "docs/reference/risk.md",
+        "docs/specifications/protocol.md",
+    }
     assert [block for block in blocks if not block.language and re.match("make |matchengine ", block.text)] == []
 
 
@@ -111,7 +116,9 @@ def test_links_lead_somewhere(page):
 def test_the_readme_lists_every_page():
     """The site takes its tables of contents from there."""
     listed = (ROOT / "README.md").read_text().partition("\n## Documentation\n")[2]
-    assert [page.name for page in ROOT.glob("docs/*.md") if f"](docs/{page.name})" not in listed] == []
+    pages = [page.relative_to(ROOT).as_posix() for page in ROOT.glob("docs/*/*.md")]
+    assert pages
+    assert [page for page in pages if f"]({page})" not in listed] == []
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
@@ -122,7 +129,7 @@ def test_every_target_of_make_exists(page):
 
 
 def test_the_packed_layout_is_the_documented_one():
-    text = (ROOT / "docs" / "layout.md").read_text()
+    text = (ROOT / "docs/specifications/layout.md").read_text()
     sizes = {"Command": layout.COMMAND, "Instrument": layout.INSTRUMENT, "Report": layout.REPORT}
     for name, record in sizes.items():
         assert f"### {name}, {record.size} bytes" in text
@@ -131,13 +138,13 @@ def test_the_packed_layout_is_the_documented_one():
 
 
 def test_the_packed_layout_has_the_number_of_each_reason():
-    numbers = (ROOT / "docs" / "layout.md").read_text().partition("\n### Numbers\n")[2]
+    numbers = (ROOT / "docs/specifications/layout.md").read_text().partition("\n### Numbers\n")[2]
     shown = {(name, int(number)) for number, name in re.findall(r"\b(\d+) ([A-Z_]+)\b", numbers)}
     assert shown == {(reason.name, reason.value) for reason in Reason if reason}
 
 
 class Counter:
-    """The counter of docs/levels.md as it was at level 0."""
+    """The counter of docs/reference/levels.md as it was at level 0."""
 
     total = 0
 
@@ -153,9 +160,9 @@ class Counter:
 
 
 def newer_counter():
-    """The counter that docs/levels.md shows."""
+    """The counter that docs/reference/levels.md shows."""
     names = {}
-    exec(python_of("docs/levels.md"), names)
+    exec(python_of("docs/reference/levels.md"), names)
     return names["Counter"]()
 
 
@@ -189,7 +196,9 @@ def put(machine, index, data):
     return decode_answer(answer)
 
 
-@pytest.mark.parametrize(("page", "heading"), [("docs/architecture.md", "## Layers"), ("AGENTS.md", "# Layout")])
+@pytest.mark.parametrize(
+    ("page", "heading"), [("docs/internals/architecture.md", "## Layers"), ("AGENTS.md", "# Layout")]
+)
 def test_the_layout_has_a_place_for_everything(page, heading):
     section = (ROOT / page).read_text().partition(f"\n{heading}\n")[2].partition("\n#")[0]
     named = set(re.findall(r"(\w+)(?:/|\.py)", section))
@@ -199,7 +208,7 @@ def test_the_layout_has_a_place_for_everything(page, heading):
 
 def test_the_architecture_names_existing_files():
     """Paths in code style that end in .py or / are relative to the package."""
-    text = (ROOT / "docs" / "architecture.md").read_text()
+    text = (ROOT / "docs/internals/architecture.md").read_text()
     code = re.sub(r"^```.*?^```", "", text, flags=re.DOTALL | re.MULTILINE)
     package = ROOT / "src" / "matchengine"
     named = re.findall(r"`([\w/]+(?:\.py|/))`", code)

@@ -1,4 +1,4 @@
-"""Everything that docs/library.md shows runs, prints what it says, and has no type error.
+"""Everything that docs/guides/library.md shows runs, prints what it says, and has no type error.
 
 ``make wheel`` runs this for an installed package as well.
 """
@@ -31,7 +31,7 @@ PYTHON = INSTALLED or sys.executable
 SOURCES = "" if INSTALLED else str(ROOT / "src")
 TIMEOUT_S = 200
 BLOCKS = re.compile(r"^```python\n# (\w+\.py)\n(.*?)^```\n(?:\n```text\n(.*?)^```)?", re.DOTALL | re.MULTILINE)
-PAGE = (ROOT / "docs" / "library.md").read_text()
+PAGE = (ROOT / "docs/guides/library.md").read_text()
 FILES = {name: (source, printed) for name, source, printed in BLOCKS.findall(PAGE)}
 ADDRESSES = sorted(set(re.findall(r"[\d.]+:\d+", "".join(source for source, _ in FILES.values()))))
 
@@ -145,7 +145,7 @@ def test_clients_of_the_three_nodes_print_what_the_page_says_and_a_node_is_repla
         assert output(name) == FILES[name][1]
     (fourth,) = free_addresses(1)
     (directory / "fourth.py").write_text(source.replace("MEMBERS[name]", repr(fourth)).replace("members=MEMBERS, ", ""))
-    block, _ = run_by(__file__, "docs/library.md")
+    block, _ = run_by(__file__, "docs/guides/library.md")
     lines = block.changed({"10.0.0.1:7000": first, "10.0.0.2:7000": second, "10.0.0.4:7000": fourth}).text.splitlines()
     with start("fourth.py", "d") as node:
         try:
@@ -162,7 +162,7 @@ def test_clients_of_the_three_nodes_print_what_the_page_says_and_a_node_is_repla
 async def test_the_counter_comes_back_from_a_backup(output, directory, monkeypatch):
     monkeypatch.chdir(directory)
     (address,) = free_addresses(1)
-    _, block = run_by(__file__, "docs/library.md")
+    _, block = run_by(__file__, "docs/guides/library.md")
     words = block.changed({"127.0.0.1:7001": address}).text.split()[1:]
     config = matchengine.NodeConfig("a", address, directory / "counter-data", bootstrap=True)
     async with matchengine.Node(config, Counter()) as node, node.client(timeout_s=TIMEOUT_S) as client:

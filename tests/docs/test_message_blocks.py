@@ -16,7 +16,7 @@ from matchengine.replication.storage.storage import open_storage
 
 def test_the_examples_of_style(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    (block,) = run_by(__file__, "docs/style.md")
+    (block,) = run_by(__file__, "docs/internals/style.md")
     option, file = block.text.splitlines()
     assert option in run_here("replay", "any", "--format", "flash", "--nodes", 0, "--window", 1).err
     storage = open_storage(Path("data/a"), "a")
@@ -33,7 +33,7 @@ def test_the_error_of_a_state_machine():
         def apply(self, _entries):
             raise KeyError("colour")
 
-    (block,) = run_by(__file__, "docs/library.md")
+    (block,) = run_by(__file__, "docs/guides/library.md")
     with pytest.raises(MachineError) as raised:
         answers_of(Store(), [Entry(12, 1)])
     assert str(raised.value).startswith(block.text.partition(" stops: ")[2].removesuffix("...\n"))

@@ -11,7 +11,7 @@ import pytest
 
 from missing import require_packages
 
-NOTEBOOK = Path(__file__).resolve().parents[2] / "docs" / "notebook.ipynb"
+NOTEBOOK = Path(__file__).resolve().parents[2] / "docs/guides/notebook.ipynb"
 #: The market is open for 15 seconds in the notebook, and for 2 here.
 LONG, SHORT = "--seconds 15", "--seconds 2"
 

@@ -1,4 +1,4 @@
-"""docs/protocol.md against the program: the worked example to the byte, and the numbers of types, codes and limits."""
+"""docs/specifications/protocol.md against the program: the worked example to the byte, and the numbers of types, codes and limits."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ from matchengine.util.answers import from_chunks
 from matchengine.venue.exchange_machine import ExchangeStateMachine
 from matchengine.venue.server.instrument_rules import pack_instrument
 
-PAGE = (Path(__file__).resolve().parents[2] / "docs" / "protocol.md").read_text()
+PAGE = (Path(__file__).resolve().parents[2] / "docs/specifications/protocol.md").read_text()
 SESSION_ID = 0x1122334455667788
 TIME_NS = 1_766_073_600_000_000_000
 #: ``>`` or ``<``, bytes in hexadecimal, and after two spaces what they are.

@@ -11,13 +11,13 @@ from matchengine.replication.storage.peers_file import parse_peers
 
 
 def test_a_node_takes_its_peers():
-    (peers,) = run_by(__file__, "docs/operations.md")
+    (peers,) = run_by(__file__, "docs/guides/operations.md")
     assert [server.id for server in parse_peers(peers.text.encode()).servers] == ["nodeA"]
 
 
 @pytest.mark.ci
 def test_prometheus_takes_its_settings(tmp_path):
-    (settings,) = run_by(__file__, "docs/monitoring.md")
+    (settings,) = run_by(__file__, "docs/guides/monitoring.md")
     (tmp_path / "prometheus.yml").write_text(settings.text)
     shutil.copy(ROOT / "ops" / "alerts.yml", tmp_path)
     command = [prometheus_tool("promtool"), "check", "config", tmp_path / "prometheus.yml"]

@@ -1,4 +1,4 @@
-"""The programs of docs/store.md run on its three nodes, print what the page says, and have no type error."""
+"""The programs of docs/guides/store.md run on its three nodes, print what the page says, and have no type error."""
 
 import asyncio
 import os
@@ -14,7 +14,7 @@ from matchengine import Node, NodeConfig, RejectedError
 from matchengine.cluster.processes import free_addresses
 from matchengine.store import Store, StoreClient
 
-BLOCKS = [block for block in blocks_of(ROOT / "docs" / "store.md") if block.language == "python"]
+BLOCKS = [block for block in blocks_of(ROOT / "docs/guides/store.md") if block.language == "python"]
 FILES = {block.text.split()[1]: block for block in BLOCKS}
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT / "src"), "MYPYPATH": str(ROOT / "src")}
 
@@ -46,7 +46,7 @@ def test_the_programs_print_what_the_page_says(tmp_path):
 @pytest.mark.ci
 async def test_a_restored_store_has_its_keys_and_repeats_no_token(tmp_path, monkeypatch):
     old, new = free_addresses(2)
-    (block,) = run_by(__file__, "docs/store.md")
+    (block,) = run_by(__file__, "docs/guides/store.md")
     back_up, restore = block.changed({"127.0.0.1:7001": old, "127.0.0.1:7004": new}).text.splitlines()
 
     async def run(line):

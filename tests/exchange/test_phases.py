@@ -1,4 +1,4 @@
-"""The table of phases in docs/auctions.md is that of the code."""
+"""The table of phases in docs/reference/auctions.md is that of the code."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 from matchengine.exchange.phases import PHASES
 from matchengine.exchange.types import Phase
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "auctions.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/reference/auctions.md"
 CROSSING = {Phase.CONTINUOUS: "trade at once", Phase.DELISTED: "none are left"}
 
 

@@ -9,7 +9,7 @@ import pytest
 from implementations import every_build
 from worked_examples import Market, examples
 
-DOCS = Path(__file__).resolve().parents[2] / "docs"
+DOCS = Path(__file__).resolve().parents[2] / "docs/reference"
 PAGES = {name: (DOCS / f"{name}.md").read_text() for name in ("orders", "auctions", "risk")}
 EXAMPLES = [example for page in PAGES.values() for example in examples(page)]
 

@@ -1,6 +1,6 @@
 """The matching engine behind the protocol of the package ``tracebook-conformance``.
 
-``python tests/exchange/tracebook_adapter.py`` serves one trace on its standard input and output; docs/testing.md has
+``python tests/exchange/tracebook_adapter.py`` serves one trace on its standard input and output; docs/internals/testing.md has
 the commands that start it.
 
 Rules of this file.  It only translates: each outcome, trade and book is the engine's own.  An owner there is an account

@@ -249,17 +249,17 @@ async def test_the_records_have_exact_values_in_the_fields_of_the_manual(market)
         ("bust", 1, "-0.10"),
     ]
     assert fields(records["movements"]["2"][:1], "kind amount symbol") == [("deposit", RICH, None)]
-    _, _, example, _ = run_by(__file__, "docs/kafka.md")
+    _, _, example, _ = run_by(__file__, "docs/guides/kafka.md")
     varying = {"time_ns": "", "log_index": ""}
     assert records["trades"]["COIN/USD"][0] | varying == json.loads(example.text) | varying
-    page = (ROOT / "docs" / "kafka.md").read_text()
+    page = (ROOT / "docs/guides/kafka.md").read_text()
     for kind in KINDS:
         named = frozenset(re.findall(r"\w+", " ".join(re.findall(rf"\n\| (?:all|{kind}) \|(.*?)\|", page))))
         assert {frozenset(event) for events in records[kind].values() for event in events} == {named}
 
 
 def test_the_manual_shows_a_consumer(market, broker):
-    command, program, *_ = run_by(__file__, "docs/kafka.md")
+    command, program, *_ = run_by(__file__, "docs/guides/kafka.md")
     here = {"localhost:9092": broker.address}
     must(run_apart(market, command.changed(here).text.removeprefix("matchengine ")))
     shown = subprocess.check_output([sys.executable, "-c", program.changed(here).text], text=True, timeout=TIMEOUT_S)
@@ -267,7 +267,7 @@ def test_the_manual_shows_a_consumer(market, broker):
 
 
 def test_tls_sasl_and_the_rights_of_the_manual(market, broker, topics, tmp_path, monkeypatch):
-    *_, block = run_by(__file__, "docs/kafka.md")
+    *_, block = run_by(__file__, "docs/guides/kafka.md")
     file = tmp_path / "kafka.properties"
     file.write_text(block.changed({"/etc/matchengine/kafka-ca.crt": str(broker.authority)}).text)
     scram = admin.ScramCredentialInfo(admin.ScramMechanism.SCRAM_SHA_512, 4096)

@@ -20,7 +20,7 @@ PUBLIC_MODULES = {"data", "sync"}
 #: Programs that pages show, by page and number.
 SHOWN = {
     f"{page.name}-{number}": source
-    for page in (ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md")))
+    for page in (ROOT / "README.md", *sorted(ROOT.glob("docs/*/*.md")))
     for number, source in enumerate(re.findall(r"^```python\n(.*?)^```", page.read_text(), re.DOTALL | re.MULTILINE))
 }
 GENERATED = ("matchengine.v1.", "matchengine.wire.")
@@ -59,7 +59,8 @@ def test_pages_use_public_names_only(source):
 
 def test_modules_that_pages_name_are_public():
     """Those about the inside of the program name files instead."""
-    text = "".join((ROOT / "docs" / page).read_text() for page in ("levels.md", "library.md", "feeds.md", "testing.md"))
+    pages = ("reference/levels.md", "guides/library.md", "guides/feeds.md", "internals/testing.md")
+    text = "".join((ROOT / "docs" / page).read_text() for page in pages)
     named = set(re.findall(r"`(matchengine\.[a-z_.]*[a-z])", text))
     assert named
     assert named <= PUBLIC

@@ -118,7 +118,9 @@ def use_every_kind_of_order(alice):
     alice.replace("for-today", "larger", 1, 120, "95", (59, 0), (111, 10))
     replaced, rejected = alice.expect(2)
     assert (replaced.get(150), rejected.type) == ("5", "9")
-    assert [rejected.get(58)] == [block.text.strip() for block in run_by(__file__, "docs/fix-messages.md")]
+    assert [rejected.get(58)] == [
+        block.text.strip() for block in run_by(__file__, "docs/specifications/fix-messages.md")
+    ]
     alice.send("q", (11, "end"), (530, 1), SYMBOL, NOW)
     assert text(alice.expect(8)[7]) == "r 531=1 533=7"
 

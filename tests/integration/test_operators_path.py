@@ -1,4 +1,4 @@
-"""An operator's path through docs/deployment.md and docs/operations.md, by their own blocks and while orders flow.
+"""An operator's path through docs/guides/deployment.md and docs/guides/operations.md, by their own blocks and while orders flow.
 
 With ``-s``, each step prints how long its slowest order has waited.
 """
@@ -50,13 +50,13 @@ NGINX = ROOT / "build/nginx/usr"
     FIX,
     DATABASE,
     EXPORT,
-) = run_by(__file__, "docs/deployment.md")
-REMOVE, ADD, RESTART_NODE, RESTART_OTHERS, RESTORE, ACCEPT = run_by(__file__, "docs/operations.md")
+) = run_by(__file__, "docs/guides/deployment.md")
+REMOVE, ADD, RESTART_NODE, RESTART_OTHERS, RESTORE, ACCEPT = run_by(__file__, "docs/guides/operations.md")
 
 
 def block_with(words):
-    """A block of docs/operations.md that another test runs as well."""
-    (block,) = (block for block in blocks_of(ROOT / "docs/operations.md") if words in block.text)
+    """A block of docs/guides/operations.md that another test runs as well."""
+    (block,) = (block for block in blocks_of(ROOT / "docs/guides/operations.md") if words in block.text)
     return block
 
 

@@ -1,4 +1,4 @@
-"""Blocks of pages that need more than the cluster of docs/by-hand.md: another program, a session, or less time."""
+"""Blocks of pages that need more than the cluster of docs/guides/by-hand.md: another program, a session, or less time."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
 
 
 def test_sessions_are_closed_and_the_log_of_the_stopped_node_is_read(run_blocks, start_node, matchengine, tmp_path):
-    _, show_log, close = run_by(__file__, "docs/operations.md")
-    (start_again,) = run_by(__file__, "docs/deployment.md")
+    _, show_log, close = run_by(__file__, "docs/guides/operations.md")
+    (start_again,) = run_by(__file__, "docs/guides/deployment.md")
     node = start_node("nodeA", "--bootstrap").leads()
     with ExchangeClient(node.address, name="desk-7") as desk, ExchangeClient(node.address, name="other") as other:
         desk.add_instrument("ACME", "0.01", "1")
@@ -34,7 +34,7 @@ def test_sessions_are_closed_and_the_log_of_the_stopped_node_is_read(run_blocks,
 
 
 def test_a_node_starts_on_the_other_engine(run_blocks, go_programs, matchengine):
-    block, _ = run_by(__file__, "docs/engines.md")
+    block, _ = run_by(__file__, "docs/guides/engines.md")
     session = run_blocks([block])
     assert matchengine("instrument", "add", "ACME", "--addresses", session.addresses[FIRST]).code == 0
     assert "hashicorp" in (session.directory / "data" / "nodeA" / "node.json").read_text()
@@ -43,13 +43,15 @@ def test_a_node_starts_on_the_other_engine(run_blocks, go_programs, matchengine)
 def test_certificates_are_converted_for_java(run_blocks):
     if not (shutil.which("keytool") and shutil.which("openssl")):
         pytest.skip("keytool or openssl is not installed")
-    (make,) = [block for block in blocks_of(ROOT / "docs" / "fix.md") if "cert ca" in block.text]
-    session = run_blocks([make.changed({"matchengine fix": "# matchengine fix"}), *run_by(__file__, "docs/fix.md")])
+    (make,) = [block for block in blocks_of(ROOT / "docs/guides/fix.md") if "cert ca" in block.text]
+    session = run_blocks(
+        [make.changed({"matchengine fix": "# matchengine fix"}), *run_by(__file__, "docs/guides/fix.md")]
+    )
     assert {path.name for path in session.directory.glob("*.p12")} == {"alice.p12", "ca.p12"}
 
 
 def test_the_word_tracker_takes_the_words_of_the_hammer(run_blocks):
-    _, block = run_by(__file__, "docs/engines.md")
+    _, block = run_by(__file__, "docs/guides/engines.md")
     addresses = "localhost:50051,localhost:50052,localhost:50053"
     block = block.changed({"hammer.py &": f"hammer.py --addresses {addresses} &"})
     session = run_blocks([replace(block, text=f"{block.text}wait $!\n")])
@@ -58,7 +60,7 @@ def test_the_word_tracker_takes_the_words_of_the_hammer(run_blocks):
 
 def block_with(text):
     """The one block of the page about tests that has this text."""
-    (block,) = (block for block in run_by(__file__, "docs/testing.md") if text in block.text)
+    (block,) = (block for block in run_by(__file__, "docs/internals/testing.md") if text in block.text)
     return block
 
 
@@ -73,7 +75,7 @@ def test_the_longer_tests_pass(run_blocks):
 
 
 def test_a_follower_logs_its_leader_as_json(start_node, matchengine):
-    block, *_ = run_by(__file__, "docs/operations.md")
+    block, *_ = run_by(__file__, "docs/guides/operations.md")
     leader, follower = start_node("nodeA", "--bootstrap").leads(), start_node("nodeB", "--log", "json")
     until(follower.role, "the second node answers")
     assert matchengine("member", "add", "nodeB", follower.address, "--addresses", leader.address).code == 0

@@ -95,7 +95,7 @@ def test_an_installation_from_git_starts_an_exchange_in_an_empty_folder(reader, 
 
 
 def test_the_notebook_opens(reader):
-    notebook, _ = run_by(__file__, "docs/data.md")
+    notebook, _ = run_by(__file__, "docs/guides/data.md")
     with subprocess.Popen(["bash", "-c", notebook.text], **reader, stderr=subprocess.PIPE, process_group=0) as shell:
         try:
             found = next(filter(None, (ADDRESS_OF_JUPYTER.search(line) for line in shell.stderr)))
@@ -119,12 +119,12 @@ def test_the_commands_for_contributors_change_nothing_in_a_clean_checkout(reader
 
 
 def test_the_commands_are_installed_into_the_home_directory(reader, tmp_path):
-    (install,) = run_by(__file__, "docs/tutorial.md")
+    (install,) = run_by(__file__, "docs/guides/tutorial.md")
     found = printed(reader, f"{install.text}matchengine --version\ncommand -v matchengine")
     assert found.splitlines()[-1] == str(tmp_path / ".local" / "bin" / "matchengine")
 
 
 def test_the_library_and_its_tables_are_installed_into_an_environment(reader):
-    (library,), (_, tables) = run_by(__file__, "docs/library.md"), run_by(__file__, "docs/data.md")
+    (library,), (_, tables) = run_by(__file__, "docs/guides/library.md"), run_by(__file__, "docs/guides/data.md")
     printed(reader, f"{library.text}python -c 'from matchengine import Machine, Node'")
     printed(reader, f"{tables.text}python -c 'import matchengine.data, pandas'")

@@ -1,6 +1,6 @@
 """The commands and programs that README and docs show run, and print what the pages say.
 
-A page that starts nodes has a cluster of its own.  All others use that of docs/by-hand.md.
+A page that starts nodes has a cluster of its own.  All others use that of docs/guides/by-hand.md.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from fix_client import FixClient
 
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
 
-BY_HAND = ROOT / "docs/by-hand.md"
+BY_HAND = ROOT / "docs/guides/by-hand.md"
 #: So that those who follow a market see something.
 MARKET = "matchengine market ACME --price 200 --rate 10 --seconds 3600 &>market.txt &\n"
 #: Their programs are run by tests/docs.
-PROGRAMS_RUN_ELSEWHERE = {"README.md", "docs/levels.md", "docs/library.md", "docs/store.md"}
+PROGRAMS_RUN_ELSEWHERE = {"README.md", "docs/reference/levels.md", "docs/guides/library.md", "docs/guides/store.md"}
 
 
 def is_run_here(block: Block) -> bool:

@@ -26,7 +26,7 @@ TIMEOUT_S = 120
 #: What a client sends before its gateway is killed, and after that.
 BEFORE, AFTER = 200, 100
 ORDERS = BEFORE + AFTER
-#: What the test needs beside the settings in docs/fix.md.
+#: What the test needs beside the settings in docs/guides/fix.md.
 MORE_SETTINGS = """
 [DEFAULT]
 ReconnectInterval=1
@@ -115,7 +115,7 @@ async def start_trader(directory, program, *addresses, begin="FIX.4.4"):
     (host, _, port), (host_1, _, port_1) = [address.rpartition(":") for address in addresses]
     settings = directory / "client.cfg"
     command, dictionary = program
-    (shown,) = run_by(__file__, "docs/fix.md")
+    (shown,) = run_by(__file__, "docs/guides/fix.md")
     shown = shown.changed({"=store": f"={directory}/store", "127.0.0.1": host, "=9878": f"={port}", "FIX.4.4": begin})
     more = MORE_SETTINGS.format(dictionary=dictionary, directory=directory, host_1=host_1, port_1=port_1)
     settings.write_text(more + shown.text)

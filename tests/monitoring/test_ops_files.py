@@ -16,7 +16,7 @@ from matchengine.replication.server.metrics import MetricsPage
 
 ALERTS = ROOT / "ops" / "alerts.yml"
 DASHBOARD = ROOT / "ops" / "grafana.json"
-PAGE = ROOT / "docs" / "monitoring.md"
+PAGE = ROOT / "docs/guides/monitoring.md"
 NAME = re.compile(r"\b((?:matchengine|process)_[a-z_]+)\b")
 
 

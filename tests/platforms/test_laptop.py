@@ -364,9 +364,9 @@ def test_the_counter_of_the_readme_continues_after_a_restart(laptop):
 def test_the_store_runs_as_its_page_shows(laptop):
     addresses = dict(zip(("127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"), free_addresses(3), strict=True))
     for name in ("node.py", "keys.py"):
-        laptop.write(name, moved(block("docs/store.md", "python", f"# {name}"), addresses))
+        laptop.write(name, moved(block("docs/guides/store.md", "python", f"# {name}"), addresses))
     nodes = [laptop.start(sys.executable, "node.py", name) for name in "abc"]
-    assert laptop.python("keys.py") == block("docs/store.md", "text", "theme/colour")
+    assert laptop.python("keys.py") == block("docs/guides/store.md", "text", "theme/colour")
     for node in nodes:
         node.stop()
 

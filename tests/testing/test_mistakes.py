@@ -15,7 +15,7 @@ REASONS = ("ccxt.base.errors.InsufficientFunds", "assert 2 == 1", "assert Decima
 
 def test_each_wrong_bot_fails_and_each_mended_one_passes(tmp_path):
     require_packages("ccxt")
-    beginning, *mistakes = run_by(__file__, "docs/mistakes.md")
+    beginning, *mistakes = run_by(__file__, "docs/guides/mistakes.md")
     files = {f"test_{number}": f"{beginning.text}\n\n{block.text}" for number, block in enumerate(mistakes)}
     output = run_pytest(tmp_path, **files)
     assert "5 failed, 5 passed in" in output, output

@@ -89,7 +89,7 @@ def test_a_running_market_and_an_awaited_timeout_keep_real_time(freeze):
 @pytest.mark.ci
 def test_the_recipes_of_the_manual_pass_and_so_does_a_first_import_under_a_frozen_clock(tmp_path):
     require_packages("ccxt")
-    (recipes,) = run_by(__file__, "docs/test-clock.md")
+    (recipes,) = run_by(__file__, "docs/guides/test-clock.md")
     frozen_first = """
 import freezegun, pytest
 @pytest.fixture(autouse=True)

@@ -27,7 +27,7 @@ from matchengine.testing import Venue
 from matchengine.tools.up.embedded import EmbeddedVenue
 from missing import require_packages
 
-(WITHOUT_PYTEST,) = run_by(__file__, "docs/test-venue.md")
+(WITHOUT_PYTEST,) = run_by(__file__, "docs/guides/test-venue.md")
 BUY_ONE = {"symbol": "BTCUSDT", "side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": 1, "price": 100}
 FOR_UP = """
 venue = { nodes = 3, engine = "hashicorp", port = 1, web = "127.0.0.1:2", directory = "unused", ranking = "7" }

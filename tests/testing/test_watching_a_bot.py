@@ -15,7 +15,7 @@ from matchengine import BUY, SELL
 from matchengine.testing import Venue
 from missing import require_packages
 
-REPORT, WITH_STREAMS = run_by(__file__, "docs/test-venue.md")
+REPORT, WITH_STREAMS = run_by(__file__, "docs/guides/test-venue.md")
 MARKET = {"symbol": "BTCUSDT", "side": "BUY", "type": "MARKET", "quantity": "1"}
 TOO_MUCH = {**MARKET, "side": "SELL", "quantity": "50"}
 

@@ -21,7 +21,7 @@ from matchengine.venue.trading_days import TradingDays, extensions
 
 MINUTE, HOUR = A_DAY // 1440, A_DAY // 24
 START = int(datetime(2027, 3, 8, tzinfo=UTC).timestamp()) * 10**9
-#: So late may the uncrossing of a close be, as docs/calendars.md says.
+#: So late may the uncrossing of a close be, as docs/reference/calendars.md says.
 DELAY = 15 * MINUTE
 #: Hours in UTC, with what begins then.  The last one ends the day.
 SCHEDULES = (

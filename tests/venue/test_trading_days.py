@@ -145,7 +145,7 @@ def test_a_week_in_sydney_tokyo_and_new_york(build, start, closes):
 
 
 def test_the_file_of_the_manual_has_a_holiday_and_a_half_day():
-    block, _ = run_by(__file__, "docs/calendars.md")
+    block, _ = run_by(__file__, "docs/reference/calendars.md")
     assert instants("2027-11-24T20:55", 6, **tomllib.loads(block.text)) == [
         *("Wed 24 21:00 closed", "Fri 26 11:30 pre-open", "Fri 26 14:30 continuous"),
         *("Fri 26 17:50 closing-auction", "Fri 26 18:00 closed", "Mon 29 11:30 pre-open"),
@@ -163,7 +163,7 @@ def test_the_file_of_the_manual_has_a_holiday_and_a_half_day():
     ],
 )
 def test_the_futures_of_the_manual_have_three_early_closes_and_a_late_opening(start, expected):
-    _, block = run_by(__file__, "docs/calendars.md")
+    _, block = run_by(__file__, "docs/reference/calendars.md")
     assert instants(start, len(expected), **tomllib.loads(block.text)) == expected
 
 

@@ -51,7 +51,7 @@ def archive(
     symbols
         Archive the trades of these instruments instead of everything.
     dir
-        Directory for the files; see docs/data.md.
+        Directory for the files; see docs/guides/data.md.
     account
         Archive the reports and movements of this account instead of everything. Can be repeated.
     books

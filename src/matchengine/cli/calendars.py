@@ -49,7 +49,7 @@ def set_(
 
     If the new definition changes the phase that is scheduled for now, the calendar's instruments switch to that phase,
     but the switch causes no trades. The command is safe to repeat. Separate list items with commas. See
-    docs/calendars.md for the rules.
+    docs/reference/calendars.md for the rules.
 
     Parameters
     ----------

@@ -54,7 +54,9 @@ def ca(*, renew: Flag = False, retire: Flag = False, dir: Directory = _DIRECTORY
 
     """
     if renew and retire:
-        raise ValueError("cert ca: --renew and --retire are two steps; docs/security.md has what comes between them")
+        raise ValueError(
+            "cert ca: --renew and --retire are two steps; docs/guides/security.md has what comes between them"
+        )
     if retire:
         print(f"{_authority().Authority(dir).retire()} earlier authorities are no longer trusted")
         return Exit.OK

@@ -55,7 +55,7 @@ def drill(
     MATCHENGINE_API_KEY and MATCHENGINE_SECRET. Progress and the bot's output go to stderr.
 
     The exit code is 0 if the bot passed, and 1 if it made a mistake. It is 4 if the drill found something suspicious,
-    the bot never traded, or a fault could not be injected. See docs/drill.md.
+    the bot never traded, or a fault could not be injected. See docs/guides/drill.md.
 
     Parameters
     ----------

@@ -78,7 +78,7 @@ def postgres(
     You can restart the command at any time, and it resumes where the tables end. Each row is written exactly once, no
     matter how the command was stopped. A table that was dropped or truncated is refilled.
 
-    The exit code is 1 if the journal has a gap, or if the nodes belong to a different cluster. See docs/data.md.
+    The exit code is 1 if the journal has a gap, or if the nodes belong to a different cluster. See docs/guides/data.md.
 
     Parameters
     ----------
@@ -110,7 +110,7 @@ def kafka(
     records sees each event exactly once, no matter how the command was stopped. A deleted topic is refilled.
 
     The exit code is 1 if the journal has a gap, the nodes belong to a different cluster, or another exporter has taken
-    over. See docs/kafka.md.
+    over. See docs/guides/kafka.md.
 
     Parameters
     ----------

@@ -44,7 +44,7 @@ def fix(
     Example: `matchengine fix --session ALICE=1 --session BOB=2`
 
     Any number of gateways can run at the same time, and a client can log on to any of them. A gateway waits until its
-    cluster is available. See docs/fix.md for the session settings and for what survives a crash.
+    cluster is available. See docs/guides/fix.md for the session settings and for what survives a crash.
 
     Parameters
     ----------

@@ -74,10 +74,10 @@ def set_(
 
     Example: `matchengine instrument set ACME --phase opening-auction`
 
-    To remove a rule, set a limit to `""` or a time to `never`. Times are in UTC. See docs/risk.md and docs/auctions.md.
+    To remove a rule, set a limit to `""` or a time to `never`. Times are in UTC. See docs/reference/risk.md and docs/reference/auctions.md.
 
     The assets, `--fee-mode` and `--max-fee` are applied before the other options, and require an empty book. See
-    docs/money.md.
+    docs/reference/money.md.
 
     Parameters
     ----------

@@ -40,9 +40,11 @@ WebKeys: TypeAlias = Annotated[
         help="File with the API keys of web clients. `matchengine access key` adds keys to it.",
     ),
 ]
-Probes: TypeAlias = Annotated[str, Parameter(help="host:port for `/livez` and `/readyz`; see docs/monitoring.md.")]
+Probes: TypeAlias = Annotated[
+    str, Parameter(help="host:port for `/livez` and `/readyz`; see docs/guides/monitoring.md.")
+]
 ProbesAndMetrics: TypeAlias = Annotated[
-    str, Parameter(help="host:port for `/livez`, `/readyz` and `/metrics`; see docs/monitoring.md.")
+    str, Parameter(help="host:port for `/livez`, `/readyz` and `/metrics`; see docs/guides/monitoring.md.")
 ]
 Flag: TypeAlias = Annotated[bool, Parameter(negative="")]
 Json: TypeAlias = Annotated[bool, Parameter(negative="", help="Print JSON.")]

@@ -73,7 +73,7 @@ def apply(
     Example: `matchengine apply venue.toml --dry-run`
 
     The command is safe to repeat or interrupt. It never deposits funds twice, and it removes nothing. Without
-    `--addresses`, it updates the cluster that `matchengine up` is running for this file. See docs/venue.md.
+    `--addresses`, it updates the cluster that `matchengine up` is running for this file. See docs/guides/venue.md.
 
     The exit code is 1 if a change is not possible or you decline. It is 2 if the file contains an error, the venue is
     not running, or the command cannot ask for confirmation.

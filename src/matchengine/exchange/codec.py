@@ -1,6 +1,6 @@
 """Packs and unpacks commands, batches, answers and reports by named fields.
 
-docs/layout.md describes the bytes.  Prices are ticks and quantities are lots.  A value that does not fit its field, and
+docs/specifications/layout.md describes the bytes.  Prices are ticks and quantities are lots.  A value that does not fit its field, and
 bytes that do not have the layout, raise ValueError.  Only the exchange checks whether a command is valid.
 
 Rules of this file.  No module outside this package knows where a field of these records is; compiled code finds them in

@@ -1,6 +1,6 @@
 """Full reports: records that have all that is known of an order, so that a reader needs no earlier one.
 
-docs/layout.md describes the bytes.  A record begins with a report and :data:`HEAD`; the parts that apply follow in the
+docs/specifications/layout.md describes the bytes.  A record begins with a report and :data:`HEAD`; the parts that apply follow in the
 order of their bits.  The books make them.
 """
 

@@ -1,4 +1,4 @@
-"""The machine level from which each feature of the exchange is in force; docs/levels.md describes them.
+"""The machine level from which each feature of the exchange is in force; docs/reference/levels.md describes them.
 
 A number never changes: below it, answers, state and snapshots stay as they were.
 """

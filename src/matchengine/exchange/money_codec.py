@@ -1,4 +1,4 @@
-"""Packs and unpacks the batches about money, and their answers; docs/layout.md has the bytes.
+"""Packs and unpacks the batches about money, and their answers; docs/specifications/layout.md has the bytes.
 
 Amounts are whole numbers of an asset's smallest unit.  A value that does not fit its field, and bytes that do not have
 the layout, raise ValueError.  Whether a request is valid is for the exchange to say.

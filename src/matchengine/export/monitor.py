@@ -66,7 +66,7 @@ class ExportMonitor(Collector):
                 await asyncio.gather(polling, return_exceptions=True)
 
     def collect(self) -> list[GaugeMetricFamily]:
-        """The metrics whose values are known; ``docs/monitoring.md`` describes them."""
+        """The metrics whose values are known; ``docs/guides/monitoring.md`` describes them."""
         lag = None if self._index is None or self._last_index is None else max(0, self._last_index - self._index)
         return [
             GaugeMetricFamily(f"matchengine_export_{name}", text, value)

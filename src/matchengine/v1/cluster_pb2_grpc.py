@@ -270,7 +270,7 @@ class ClusterServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Backup(self, request, context):
-        """Sends the bytes of a backup file (docs/files.md) with the node's state at the time of the call. Any node has it; a
+        """Sends the bytes of a backup file (docs/specifications/files.md) with the node's state at the time of the call. Any node has it; a
         node makes one backup at a time.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)

@@ -141,7 +141,7 @@ class OrderEntryServicer:
     def ChangeInstrument(self, request, context):
         """Gives an instrument without open orders another tick and lot size, from feature level x.3 on. An empty size stays
         as it is. The instrument gets a new number, and orders that still name the old one are rejected. See
-        docs/auctions.md.
+        docs/reference/auctions.md.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -176,21 +176,21 @@ class OrderEntryServicer:
         raise NotImplementedError('Method not implemented!')
 
     def SetGrants(self, request, context):
-        """Grants accounts to a trader, or revokes them; needs feature level x.2. See docs/security.md.
+        """Grants accounts to a trader, or revokes them; needs feature level x.2. See docs/guides/security.md.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ChangeGatewaySessions(self, request, context):
-        """Changes sessions between gateways and their clients, from feature level x.4 on. See docs/fix.md.
+        """Changes sessions between gateways and their clients, from feature level x.4 on. See docs/guides/fix.md.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def AddAsset(self, request, context):
-        """The rest needs feature level x.7; see docs/money.md. To add an asset again with the same decimals does nothing.
+        """The rest needs feature level x.7; see docs/reference/money.md. To add an asset again with the same decimals does nothing.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -26,7 +26,7 @@ if _version_not_supported:
 
 
 class TradingTimeStub:
-    """When instruments trade, and the time of the exchange; see docs/calendars.md. Times are nanoseconds since the epoch.
+    """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since the epoch.
     Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level 7. Each of
     them can be repeated without effect.
     """
@@ -70,7 +70,7 @@ class TradingTimeStub:
 
 
 class TradingTimeServicer:
-    """When instruments trade, and the time of the exchange; see docs/calendars.md. Times are nanoseconds since the epoch.
+    """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since the epoch.
     Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level 7. Each of
     them can be repeated without effect.
     """
@@ -158,7 +158,7 @@ def add_TradingTimeServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class TradingTime:
-    """When instruments trade, and the time of the exchange; see docs/calendars.md. Times are nanoseconds since the epoch.
+    """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since the epoch.
     Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level 7. Each of
     them can be repeated without effect.
     """

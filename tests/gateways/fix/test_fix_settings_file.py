@@ -28,7 +28,7 @@ def read(tmp_path):
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_the_file_of_the_manual(read, encoding):
-    (shown,) = run_by(__file__, "docs/fix.md")
+    (shown,) = run_by(__file__, "docs/guides/fix.md")
     schedule = SessionSchedule(time(17), time(17), ZoneInfo("America/New_York"))
     sessions = read(shown.text, encoding)
     assert sessions == {

@@ -20,7 +20,7 @@ from running_gateway import ENVIRONMENT
 
 from matchengine.tools.venue_file.reading import EXAMPLES
 
-PICTURE = Path(__file__).resolve().parents[3] / "docs" / "page.png"
+PICTURE = Path(__file__).resolve().parents[3] / "docs/guides/page.png"
 
 
 @asynccontextmanager

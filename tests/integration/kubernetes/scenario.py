@@ -1,4 +1,4 @@
-"""Follows docs/kubernetes.md in the current directory, as the first process of a sandbox: ``ENGINE DATABASE``."""
+"""Follows docs/guides/kubernetes.md in the current directory, as the first process of a sandbox: ``ENGINE DATABASE``."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from matchengine import ExchangeClient, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from postgres_server import query
 
-BLOCKS = run_by(__file__, "docs/kubernetes.md")
+BLOCKS = run_by(__file__, "docs/guides/kubernetes.md")
 SECRETS, VALUES, INSTALL, UPGRADE, SHRINK, REPLACE, RECOVER, BACK_UP, RESTORE, CONTINUE = BLOCKS
 VOTERS = [f"venue-voter-{number}" for number in range(3)]
 NODES = [*VOTERS, "venue-nonvoter-0"]

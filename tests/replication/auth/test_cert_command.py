@@ -66,7 +66,7 @@ def test_an_authority_that_a_full_disk_has_prevented_can_be_made_later(cert, aut
 
 
 def test_an_authority_whose_key_is_elsewhere_is_not_replaced(cert):
-    """docs/security.md says to keep the key away from the nodes."""
+    """docs/guides/security.md says to keep the key away from the nodes."""
     assert cert("ca")[0] == cert("node nodeA")[0] == 0
     Path("certs/ca.key").rename("key")
     code, text = cert("ca")

@@ -19,7 +19,7 @@ from matchengine.replication.host import majority_check
 
 pytestmark = [pytest.mark.ci, pytest.mark.skipif(not shutil.which("openssl"), reason="openssl is not installed")]
 
-RECIPE, RESOURCE = (block.text for block in run_by(__file__, "docs/security.md"))
+RECIPE, RESOURCE = (block.text for block in run_by(__file__, "docs/guides/security.md"))
 P256, OWN_NAME = "-newkey ec -pkeyopt ec_paramgen_curve:P-256", ",DNS:nodeA.nodes.matchengine"
 
 

@@ -128,6 +128,6 @@ def test_a_client_that_knows_only_removed_servers_is_not_waited_for():
 
 @pytest.mark.ci
 def test_a_founder_does_not_return_with_an_empty_disk_under_its_old_id():
-    """It would receive the log in which it is alone, and elect itself; docs/limits.md says so."""
+    """It would receive the log in which it is alone, and elect itself; docs/reference/limits.md says so."""
     keep = (3, 4, 5, 6, 7, 9, 11, 12, 13, 14, 18, 19, 23, 25, *range(28, 32), *range(34, 44))
     assert run(Plan(479911780162, 14805, keep=keep)).failure is None

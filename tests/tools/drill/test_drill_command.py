@@ -1,4 +1,4 @@
-"""``matchengine drill`` as docs/drill.md shows it: it names the careless bot's mistakes, and passes the careful one."""
+"""``matchengine drill`` as docs/guides/drill.md shows it: it names the careless bot's mistakes, and passes the careful one."""
 
 import asyncio
 import json
@@ -55,7 +55,7 @@ def test_the_careless_bot_fails_and_the_careful_one_passes(tmp_path):
         return subprocess.run(command, cwd=ROOT, env=ENVIRONMENT, capture_output=True, text=True, check=False)
 
     with ThreadPoolExecutor() as pool:
-        careless, careful = pool.map(drill, run_by(__file__, "docs/drill.md"), (1, 3), (5, 120))
+        careless, careful = pool.map(drill, run_by(__file__, "docs/guides/drill.md"), (1, 3), (5, 120))
 
     lines = careless.stdout.splitlines()
     named = {line.partition(":")[0] for line in lines if line[:1].isalpha()}

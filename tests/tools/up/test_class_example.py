@@ -16,7 +16,7 @@ from matchengine.testing import Venue
 from matchengine.tools.venue_file.reading import EXAMPLES
 from missing import require_packages
 
-(ROOM,) = run_by(__file__, "docs/class.md")
+(ROOM,) = run_by(__file__, "docs/guides/class.md")
 AT_100 = re.sub("(?m)^past = .*", "", EXAMPLES["class"].read_text()).replace("volatility = 0.2", "volatility = 0")
 
 

@@ -18,7 +18,7 @@ from matchengine.cluster.processes import PROGRAM
 from matchengine.testing import Venue
 from matchengine.tools.up.controls import CONTROLS
 
-FILE, COMMANDS, WITH_CURL = run_by(__file__, "docs/test-clock.md")
+FILE, COMMANDS, WITH_CURL = run_by(__file__, "docs/guides/test-clock.md")
 
 
 @pytest.fixture
@@ -36,7 +36,7 @@ def post(venue, name, key="admin", **values):
 
 
 def test_the_manual_has_every_control_with_its_parameters():
-    page = (ROOT / "docs" / "test-clock.md").read_text()
+    page = (ROOT / "docs/guides/test-clock.md").read_text()
     for name, method in CONTROLS.items():
         parameters = ", ".join(f"`{each}`" for each in [*inspect.signature(method).parameters][1:])
         assert f"| `{name}` | {parameters} |".replace("  ", " ") in page

@@ -1,4 +1,4 @@
-"""``matchengine init`` and ``matchengine apply``, as docs/venue.md shows them."""
+"""``matchengine init`` and ``matchengine apply``, as docs/guides/venue.md shows them."""
 
 import io
 import sys
@@ -17,7 +17,7 @@ from matchengine.tools.venue_file.reading import EXAMPLES
 from matchengine.venue.client.arguments import ASSET_OPTIONS, LimitArguments, RuleArguments
 from matchengine.venue.trading_days import TradingDays
 
-FILE, COMMAND, MISTAKE = run_by(__file__, "docs/venue.md")
+FILE, COMMAND, MISTAKE = run_by(__file__, "docs/guides/venue.md")
 
 
 @pytest.fixture(autouse=True)
@@ -60,7 +60,7 @@ def test_whatever_has_the_ports_of_a_venue_that_does_not_run_is_left_alone():
 
 
 def test_the_reference_has_every_key():
-    page = (ROOT / "docs" / "venue.md").read_text()
+    page = (ROOT / "docs/guides/venue.md").read_text()
     keys = [*get_type_hints(RuleArguments), *get_type_hints(LimitArguments), *ASSET_OPTIONS, *TradingDays.FIELDS]
     assert [key for key in [*keys, *UpSettings.__struct_fields__] if f"`{key}`" not in page] == []
 

@@ -94,6 +94,6 @@ def test_the_fix_gateway_finds_inherited_sessions(tmp_path):
 
 
 def test_the_file_in_the_manual():
-    (block,) = run_by(__file__, "docs/venue.md")
+    (block,) = run_by(__file__, "docs/guides/venue.md")
     venue = read_venue("venue.toml", block.text)
     assert (venue.instruments[-1].flow.price, venue.accounts[0].funds) == ("150.00", {"USDT": "500.00000000"})

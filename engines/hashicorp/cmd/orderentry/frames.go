@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-// The frames of docs/protocol.md: u32 length of what follows, u8 type, fields; little-endian.
+// The frames of docs/specifications/protocol.md: u32 length of what follows, u8 type, fields; little-endian.
 const (
 	protocolVersion  = 1
 	maxResponseBytes = 1024 * 1024

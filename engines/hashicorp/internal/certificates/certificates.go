@@ -1,4 +1,4 @@
-// Package certificates reads the directories that `matchengine cert` makes (docs/security.md), and those that it is given later
+// Package certificates reads the directories that `matchengine cert` makes (docs/guides/security.md), and those that it is given later
 // in the same place.
 package certificates
 

@@ -1,4 +1,4 @@
-"""What the page needs beyond Binance's interface: phases, positions and the ranking; see docs/page.md."""
+"""What the page needs beyond Binance's interface: phases, positions and the ranking; see docs/guides/page.md."""
 
 from __future__ import annotations
 

@@ -130,7 +130,9 @@ def found_authority(directory: Path, days: int, *, renew: bool = False) -> Autho
     """
     before = _trusted(directory) if renew else []
     if not renew and (directory / AUTHORITY_KEY).exists():
-        raise RefusedError(f"{directory} has an authority already; --renew replaces it step by step (docs/security.md)")
+        raise RefusedError(
+            f"{directory} has an authority already; --renew replaces it step by step (docs/guides/security.md)"
+        )
     if not renew and issued_directories(directory):
         raise RefusedError(
             f"{directory} has certificates of an authority whose key is elsewhere; put {AUTHORITY_KEY} back, or choose "

@@ -142,7 +142,9 @@ def _log_once(level: int, text: str, today: str) -> None:
 
 def faults_text(directory: Path, faults: Sequence[str]) -> str:
     """The message about :attr:`Credentials.faults`."""
-    return f"tls: connections with {directory / CERTIFICATE} will fail: {'; '.join(faults)} (see docs/security.md)"
+    return (
+        f"tls: connections with {directory / CERTIFICATE} will fail: {'; '.join(faults)} (see docs/guides/security.md)"
+    )
 
 
 def current(tls: TlsDirectory | None) -> Credentials | None:

@@ -25,7 +25,7 @@ from matchengine.replication.transport.renewed_channel import RenewedChannel
 from matchengine.v1.cluster_pb2 import StatusRequest, StatusResponse
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
 
-#: The directory of a client's certificate (``docs/security.md``); if it is empty, connections are not encrypted.
+#: The directory of a client's certificate (``docs/guides/security.md``); if it is empty, connections are not encrypted.
 TlsPath: TypeAlias = str | os.PathLike[str]
 
 #: The calls for a status that are in flight in this process, by event loop, certificate and address.

@@ -87,7 +87,7 @@ class Client(SessionClient[bytes, bytes]):
 
     ``addresses`` lists one or more nodes, as ``"host:port,host:port"`` or a sequence; any one is enough to find the
     leader.  ``name`` labels the session, ``timeout_s`` limits how long a call waits, and ``window`` limits the commands
-    in flight.  ``tls`` is the directory of a certificate (``docs/security.md``).
+    in flight.  ``tls`` is the directory of a certificate (``docs/guides/security.md``).
     """
 
     def __init__(

@@ -3,7 +3,7 @@
 A cluster has two levels, which are part of the replicated state: one for what this library replicates around every
 state machine (sessions), and one for the user's state machine (:class:`contracts.state_machine.Leveled`).  Level 0 is
 the behaviour of versions from before feature levels.  An operator raises the levels when all members can execute the
-new ones; they never rise automatically and never fall.  ``docs/levels.md`` lists the levels.
+new ones; they never rise automatically and never fall.  ``docs/reference/levels.md`` lists the levels.
 """
 
 from __future__ import annotations

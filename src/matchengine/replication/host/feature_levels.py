@@ -1,4 +1,4 @@
-"""The feature levels of the cluster, as one node manages them; see ``docs/levels.md``."""
+"""The feature levels of the cluster, as one node manages them; see ``docs/reference/levels.md``."""
 
 from __future__ import annotations
 

@@ -61,7 +61,7 @@ class RaftNode(compat.OldRaftNodeMembers):
         self.group, self.admission = self._host.group, self._host.admission
         #: The node's certificate, and the authorities that it trusts; None without TLS.
         self.tls = self._host.tls
-        #: The feature levels of the cluster and its members; see ``docs/levels.md``.
+        #: The feature levels of the cluster and its members; see ``docs/reference/levels.md``.
         self.feature_levels = self.group.feature_levels
         #: The measurements for the metrics; None without a metrics port.
         self.measurements = self.group.measurements

@@ -32,7 +32,7 @@ _DIFFERENCES: Final = {
 }
 _REMEDY: Final = (
     "Either the state machine is not deterministic, or the nodes run different versions of it. Keep their directories, "
-    "and compare all nodes with `matchengine cluster status` (docs/monitoring.md, Replicas that differ)"
+    "and compare all nodes with `matchengine cluster status` (docs/guides/monitoring.md, Replicas that differ)"
 )
 
 

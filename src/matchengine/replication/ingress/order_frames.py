@@ -1,4 +1,4 @@
-"""The frames of binary order entry, which ``docs/protocol.md`` describes.
+"""The frames of binary order entry, which ``docs/specifications/protocol.md`` describes.
 
 ``u32 length of what follows | u8 type | fields``, all numbers little-endian.  Clients send types up to 127, nodes the
 others.  The batch of ORDERS and the answer in REPORTS are opaque here.

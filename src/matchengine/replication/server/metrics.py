@@ -1,4 +1,4 @@
-"""The metrics of a node as a page for Prometheus; ``docs/monitoring.md`` has the list.
+"""The metrics of a node as a page for Prometheus; ``docs/guides/monitoring.md`` has the list.
 
 Rules of this file.  The node is read once for each page, and a page is made at most once a second, however often it is
 asked for.  What is read of the state machine and the services is read between two commands.

@@ -1,7 +1,7 @@
 """The bytes of a backup file: a line of JSON about it, the state machine's snapshot, and a SHA-256 of all this.
 
 In format 2, files of the machine's own follow the snapshot, as a tar archive.
-``docs/files.md`` describes the format.
+``docs/specifications/files.md`` describes the format.
 
 Rules of this file.  A backup is written and read in one pass, so it can go through a pipe.  The checksum is written
 last, and only if all went well.  Nothing from a backup may be kept before the checksum has been compared.

@@ -1,1 +1,1 @@
-"""The venue file: a whole exchange in TOML, and how a running cluster is brought to it (``docs/venue.md``)."""
+"""The venue file: a whole exchange in TOML, and how a running cluster is brought to it (``docs/guides/venue.md``)."""

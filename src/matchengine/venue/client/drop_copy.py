@@ -45,7 +45,7 @@ class LogEntries:
 
     @cached_property
     def packed(self) -> bytes:
-        """The full reports of all batches (docs/layout.md)."""
+        """The full reports of all batches (docs/specifications/layout.md)."""
         return b"".join([batch.reports for batch in self.batches])
 
     @property

@@ -104,7 +104,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     UnknownOutcomeError, wait until two seconds after the window has ended, and a read will show the final outcome.
     Calls that share a batch share its earliest deadline.  A window needs library level 6, and excludes ``order_entry``.
 
-    With ``order_entry``, the client uses binary order entry (``docs/protocol.md``), which every node must offer.  It is
+    With ``order_entry``, the client uses binary order entry (``docs/specifications/protocol.md``), which every node must offer.  It is
     faster for single orders but accepts only packed batches: orders with decimal strings raise TypeError.
 
     With ``brief``, orders with decimal strings return only rejections and the final report of a mass cancellation.
@@ -225,7 +225,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         if self._is_packed_only and not isinstance(command, bytes):
             raise TypeError(
                 f"batch: {type(command).__name__} is not bytes; with order_entry=True the client takes packed batches "
-                "only (docs/layout.md); omit order_entry to send decimal strings"
+                "only (docs/specifications/layout.md); omit order_entry to send decimal strings"
             )
 
     # --- orders ----------------------------------------------------------------------------
@@ -277,7 +277,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
 
         In all methods, ``cl_ord_id`` is a positive integer or a string of up to 36 characters.  With a ``peg``,
         ``price`` may be ``""``.  ``conditions`` are checked atomically with the order, and can cancel another order
-        first (``docs/orders.md``).  Raises TypeError or ValueError for a malformed argument.
+        first (``docs/reference/orders.md``).  Raises TypeError or ValueError for a malformed argument.
         """
         # Filled in place, because a NewOrder made before its command is copied: a tenth of the client's time per order.
         command = pb.Command(account=self.account, conditions=conditions)
@@ -669,7 +669,7 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         half_days: Sequence[date | str] = (),
         half_day_phases: Sequence[str] = (),
     ) -> None:
-        """Add a calendar or replace its definition (``docs/calendars.md``).  An identical definition has no effect.
+        """Add a calendar or replace its definition (``docs/reference/calendars.md``).  An identical definition has no effect.
 
         ``phases`` is a list like ``["09:30 continuous", "16:00 closed"]``.  Raises RefusedError for an invalid value.
         """

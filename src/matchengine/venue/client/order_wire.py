@@ -58,7 +58,7 @@ class TimedBatch:
     deadline_ns: int
 
 
-#: A packed batch (see docs/layout.md), or commands with decimal strings.
+#: A packed batch (see docs/specifications/layout.md), or commands with decimal strings.
 Batch: TypeAlias = bytes | Sequence[pb.Command] | KeyedBatch | GatewayBatch | RequestBatch | TimedBatch
 
 

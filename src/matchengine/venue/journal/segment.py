@@ -1,4 +1,4 @@
-"""Consecutive log entries in a file that never changes; docs/files.md lists its blocks."""
+"""Consecutive log entries in a file that never changes; docs/specifications/files.md lists its blocks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What connections for binary order entry ask of a node; ``docs/protocol.md`` describes the protocol."""
+"""What connections for binary order entry ask of a node; ``docs/specifications/protocol.md`` describes the protocol."""
 
 from __future__ import annotations
 
