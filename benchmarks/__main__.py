@@ -1,4 +1,4 @@
-"""Run the benchmarks, and write their figures into docs/reference/performance.md, docs/guides/scaling.md and the README.
+"""Run the benchmarks, and write their figures into the manual and the README.
 
 Without names of parts, the group "main" is measured and written.  Named parts and groups are only printed, unless
 --write is given.  Writing needs an idle machine and at least five rounds.  Example: python -m benchmarks batches fix

@@ -1,4 +1,4 @@
-"""docs/specifications/protocol.md against the program: the worked example to the byte, and the numbers of types, codes and limits."""
+"""docs/specifications/protocol.md against the program: the worked example, and the types, codes and limits."""
 
 from __future__ import annotations
 

@@ -19,7 +19,8 @@ from tiers import ci, nightly
 
 ADAPTER = Path(__file__).with_name("tracebook_adapter.py")
 CASES = 9
-#: Where our rules are others by choice: the first event that differs, and in what.  docs/internals/testing.md has the reasons.
+#: Where our rules are others by choice: the first event that differs, and in what.
+#: docs/internals/testing.md has the reasons.
 DIFFERENCES = {
     "tick-grid": (1, "$.observation.outcome.reason", None, "INVALID_ORDER"),
 }

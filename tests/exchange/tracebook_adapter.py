@@ -1,7 +1,7 @@
 """The matching engine behind the protocol of the package ``tracebook-conformance``.
 
-``python tests/exchange/tracebook_adapter.py`` serves one trace on its standard input and output; docs/internals/testing.md has
-the commands that start it.
+``python tests/exchange/tracebook_adapter.py`` serves one trace on its standard input and output;
+docs/internals/testing.md has the commands that start it.
 
 Rules of this file.  It only translates: each outcome, trade and book is the engine's own.  An owner there is an account
 here.  An id there is unique in its book, and here in its account, so a client order id is made of the id and the book.

@@ -1,4 +1,4 @@
-"""The nightly backup and the restore drill exactly as in ``docs/guides/operations.md``, and what a backup brings back."""
+"""The nightly backup and the restore drill as in ``docs/guides/operations.md``, and what a backup brings back."""
 
 from __future__ import annotations
 

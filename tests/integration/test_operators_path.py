@@ -1,4 +1,4 @@
-"""An operator's path through docs/guides/deployment.md and docs/guides/operations.md, by their own blocks and while orders flow.
+"""An operator's path through the guides for deployment and operations, by their own blocks and while orders flow.
 
 With ``-s``, each step prints how long its slowest order has waited.
 """

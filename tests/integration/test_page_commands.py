@@ -1,4 +1,4 @@
-"""Blocks of pages that need more than the cluster of docs/guides/by-hand.md: another program, a session, or less time."""
+"""Blocks of pages that need more than the cluster of docs/guides/by-hand.md: a program, a session, or less time."""
 
 from __future__ import annotations
 

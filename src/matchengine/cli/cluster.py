@@ -91,8 +91,8 @@ def status(
     _show(found, journals, json)
     if loss := union(*map(lost, journals.values())):
         complain(
-            f"no member has {entries_text(loss)} of the journal; put their files back on one node (docs/guides/journal.md), "
-            "or run `matchengine cluster accept-loss`"
+            f"no member has {entries_text(loss)} of the journal; put their files back on one node "
+            "(docs/guides/journal.md), or run `matchengine cluster accept-loss`"
         )
     return _verdict(found) or (Exit.DEGRADED if loss else Exit.OK)
 

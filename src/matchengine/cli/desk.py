@@ -39,7 +39,8 @@ def ranking(
 
     Example: `matchengine ranking 1-30 --csv`
 
-    Deposits and transfers do not count as profit. The command reports any markets that it excludes. See docs/guides/page.md.
+    Deposits and transfers do not count as profit. The command reports any markets that it excludes. See
+    docs/guides/page.md.
 
     Parameters
     ----------

@@ -74,7 +74,8 @@ def set_(
 
     Example: `matchengine instrument set ACME --phase opening-auction`
 
-    To remove a rule, set a limit to `""` or a time to `never`. Times are in UTC. See docs/reference/risk.md and docs/reference/auctions.md.
+    To remove a rule, set a limit to `""` or a time to `never`. Times are in UTC. See docs/reference/risk.md and
+    docs/reference/auctions.md.
 
     The assets, `--fee-mode` and `--max-fee` are applied before the other options, and require an empty book. See
     docs/reference/money.md.

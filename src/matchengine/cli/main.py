@@ -33,7 +33,8 @@ app = App(
     name="matchengine",
     help=(
         "A fault-tolerant order-matching engine: order books replicated through a Raft log over gRPC.\n\n"
-        "Every command has `--help`. Names such as docs/guides/venue.md are pages of the manual in the project's repository."
+        "Every command has `--help`. "
+        "Names such as docs/guides/venue.md are pages of the manual in the project's repository."
     ),
     version=_version,
     help_format="markdown",

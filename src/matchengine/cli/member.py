@@ -45,7 +45,8 @@ def add(
     address
         host:port at which the other nodes reach the new node.
     nonvoter
-        Keep the node as a non-voter, which offloads reads, feeds and exports from the voters; see docs/guides/scaling.md.
+        Keep the node as a non-voter, which offloads reads, feeds and exports from the voters; see
+        docs/guides/scaling.md.
 
     """
     if not id:

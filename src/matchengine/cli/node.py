@@ -152,12 +152,13 @@ def node(
 
     Example: `matchengine node --id nodeA --address 127.0.0.1:50051 --data-dir data/nodeA --bootstrap`
 
-    Programs that send many single orders can use the binary protocol (docs/specifications/protocol.md), which has its own port:
-    `--order-entry 127.0.0.1:7001`. Set this option on every node, because any node may become the leader.
+    Programs that send many single orders can use the binary protocol (docs/specifications/protocol.md), which has its
+    own port: `--order-entry 127.0.0.1:7001`. Set this option on every node, because any node may become the leader.
 
     To recover a cluster that has permanently lost a majority of its voters, list the new members in a file named
     `peers.json` in `data_dir`: `[{"id": "nodeA", "address": "127.0.0.1:50051", "non_voter": false}]`. The node applies
-    the file once at startup and then renames it. Acknowledged writes may be lost, so read docs/guides/operations.md first.
+    the file once at startup and then renames it. Acknowledged writes may be lost, so read docs/guides/operations.md
+    first.
 
     Parameters
     ----------

@@ -46,9 +46,9 @@ def replay(
     Parameters
     ----------
     path
-        The recording, which may be compressed. For csv, a table of orders as described in docs/guides/data.md. For flash, a
-        `.bin` file. For lobster, a directory with one day's message and orderbook files, or with `commands.csv`,
-        `trades.csv` and `book.csv`.
+        The recording, which may be compressed. For csv, a table of orders as described in docs/guides/data.md. For
+        flash, a `.bin` file. For lobster, a directory with one day's message and orderbook files, or with
+        `commands.csv`, `trades.csv` and `book.csv`.
     format
         Format of the recording.
     nodes

@@ -41,7 +41,8 @@ def up(file: Path | None = None, /, *, engine: ClusterEngine | None = None, json
     Example: `matchengine up venue.toml`
 
     The command prints the addresses and API keys, and restarts any process that is killed. The next run continues with
-    the same books, balances and keys. `matchengine init` writes an example file to start from; see docs/guides/venue.md.
+    the same books, balances and keys. `matchengine init` writes an example file to start from; see
+    docs/guides/venue.md.
 
     Parameters
     ----------

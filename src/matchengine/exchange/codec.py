@@ -1,7 +1,8 @@
 """Packs and unpacks commands, batches, answers and reports by named fields.
 
-docs/specifications/layout.md describes the bytes.  Prices are ticks and quantities are lots.  A value that does not fit its field, and
-bytes that do not have the layout, raise ValueError.  Only the exchange checks whether a command is valid.
+docs/specifications/layout.md describes the bytes.  Prices are ticks and quantities are lots.  A value that does not fit
+its field, and bytes that do not have the layout, raise ValueError.  Only the exchange checks whether a command is
+valid.
 
 Rules of this file.  No module outside this package knows where a field of these records is; compiled code finds them in
 ``kernel/records.pxd``.  The names that ``__all__`` leaves out are for the node, which looks through many records

@@ -1,7 +1,7 @@
 """Full reports: records that have all that is known of an order, so that a reader needs no earlier one.
 
-docs/specifications/layout.md describes the bytes.  A record begins with a report and :data:`HEAD`; the parts that apply follow in the
-order of their bits.  The books make them.
+docs/specifications/layout.md describes the bytes.  A record begins with a report and :data:`HEAD`; the parts that apply
+follow in the order of their bits.  The books make them.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 
 Rules of this file. The grants are replicated, so every node refuses the same commands, from the entry of a revocation
 on.  A trader is known by the client name of its session; with certificates, that begins with the identity that opened
-it (``docs/guides/security.md``).  Other clients may act for every account.  A command that a gateway sends for a trader needs
-the grants of both, so naming a trader never allows more.
+it (``docs/guides/security.md``).  Other clients may act for every account.  A command that a gateway sends for a trader
+needs the grants of both, so naming a trader never allows more.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """What an instrument accepts in each of its phases.
 
-This table is the rule: the reference book reads it, tests hold the kernel against it, and docs/reference/auctions.md shows it.
+This table is the rule: the reference book reads it, tests hold the kernel against it, and docs/reference/auctions.md
+shows it.
 """
 
 from __future__ import annotations

@@ -47,8 +47,8 @@ class NodeConfig(msgspec.Struct, frozen=True):
       directory contains a log, the log determines the membership.
     - ``bootstrap`` founds a cluster with this node as its only voter; add the other nodes later.
 
-    ``order_entry`` is an exchange node's address for binary order entry (``docs/specifications/protocol.md``), and ``metrics`` is the
-    address for Prometheus (``docs/guides/monitoring.md``).  Both are off by default.
+    ``order_entry`` is an exchange node's address for binary order entry (``docs/specifications/protocol.md``), and
+    ``metrics`` is the address for Prometheus (``docs/guides/monitoring.md``).  Both are off by default.
 
     ``connections`` limits the open connections of clients and peers, separately for gRPC and binary order entry, and is
     capped at half of the process's limit on open files.  Above the limit, gRPC closes the least active connections, and
@@ -68,8 +68,8 @@ class NodeConfig(msgspec.Struct, frozen=True):
     binary.  ``feature_level`` is the initial level of a cluster that this node founds; it defaults to the newest, and a
     lower level lets older versions join.  ``quiet_share`` has no effect.
 
-    ``tls`` is the directory of the node's certificate (``docs/guides/security.md``).  Without it, there is no authentication
-    or encryption, and the node listens beyond the loopback interface only if ``insecure`` is set.
+    ``tls`` is the directory of the node's certificate (``docs/guides/security.md``).  Without it, there is no
+    authentication or encryption, and the node listens beyond the loopback interface only if ``insecure`` is set.
     """
 
     id: str

@@ -1,4 +1,4 @@
-"""Follows docs/guides/kubernetes.md in the current directory, as the first process of a sandbox: ``ENGINE DATABASE``."""
+"""Follows docs/guides/kubernetes.md in the current directory, as a sandbox's first process: ``ENGINE DATABASE``."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``matchengine drill`` as docs/guides/drill.md shows it: it names the careless bot's mistakes, and passes the careful one."""
+"""``matchengine drill`` as its guide shows it: it names the careless bot's mistakes, and passes the careful one."""
 
 import asyncio
 import json

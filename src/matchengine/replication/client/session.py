@@ -461,8 +461,8 @@ class SessionClient(Generic[C, A]):
 
     Use it with ``async with``, or call :meth:`open` and :meth:`close`.  ``addresses`` is ``"host:port,…"`` or a
     sequence; one reachable node is enough.  ``window`` limits the commands in flight.  ``timeout_s`` limits how long a
-    call waits for a response, or for its next slice.  ``tls`` is the directory of a certificate (``docs/guides/security.md``),
-    and ``cluster`` pins the client to one cluster.
+    call waits for a response, or for its next slice.  ``tls`` is the directory of a certificate
+    (``docs/guides/security.md``), and ``cluster`` pins the client to one cluster.
     """
 
     def __init__(

@@ -1,7 +1,7 @@
 """What a type looks like in JSON, as data that can be stored, and whether one type reads what another has written.
 
-The classes of this file are the format of ``classes.json`` (docs/specifications/files.md).  Names of Python classes are only for
-messages: two types with the same JSON have no differences.
+The classes of this file are the format of ``classes.json`` (docs/specifications/files.md).  Names of Python classes are
+only for messages: two types with the same JSON have no differences.
 """
 
 from __future__ import annotations

@@ -204,7 +204,8 @@ class Operator:
     def _was_alone(self, target: SimulatedHost) -> bool:
         """Whether a log may name it as the only voter.
 
-        With an empty disk it would receive that log, and could elect itself; ``docs/reference/limits.md`` warns operators.
+        With an empty disk it would receive that log, and could elect itself; ``docs/reference/limits.md`` warns
+        operators.
         """
         hosts = self._cluster.hosts.values()
         if self._cluster.grows and target is next(iter(hosts)):

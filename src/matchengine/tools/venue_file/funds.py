@@ -1,8 +1,8 @@
 """What a venue file has deposited in an account.
 
 Rules of this file.  Each asset of each account has a source of its own, which depends on nothing else.  The cluster
-executes each number of a source once for ever (``docs/reference/money.md``), so runs that know of the same deposits send the same
-next number, and only one of them moves money.  A deposit is planned only if all before it are known.
+executes each number of a source once for ever (``docs/reference/money.md``), so runs that know of the same deposits
+send the same next number, and only one of them moves money.  A deposit is planned only if all before it are known.
 """
 
 from __future__ import annotations

@@ -104,8 +104,9 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
     UnknownOutcomeError, wait until two seconds after the window has ended, and a read will show the final outcome.
     Calls that share a batch share its earliest deadline.  A window needs library level 6, and excludes ``order_entry``.
 
-    With ``order_entry``, the client uses binary order entry (``docs/specifications/protocol.md``), which every node must offer.  It is
-    faster for single orders but accepts only packed batches: orders with decimal strings raise TypeError.
+    With ``order_entry``, the client uses binary order entry (``docs/specifications/protocol.md``), which every node
+    must offer.  It is faster for single orders but accepts only packed batches: orders with decimal strings raise
+    TypeError.
 
     With ``brief``, orders with decimal strings return only rejections and the final report of a mass cancellation.
     This saves the client and the leader much work if you subscribe to the account's reports anyway.
@@ -669,7 +670,9 @@ class ExchangeClient(SessionClient[Batch, pb.SubmitResponse]):
         half_days: Sequence[date | str] = (),
         half_day_phases: Sequence[str] = (),
     ) -> None:
-        """Add a calendar or replace its definition (``docs/reference/calendars.md``).  An identical definition has no effect.
+        """Add a calendar or replace its definition (``docs/reference/calendars.md``).
+
+        An identical definition has no effect.
 
         ``phases`` is a list like ``["09:30 continuous", "16:00 closed"]``.  Raises RefusedError for an invalid value.
         """
