@@ -51,7 +51,8 @@ def web(
 
     Example: `matchengine web --addresses 127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053`
 
-    Any number of gateways can run at the same time, because their only state is the key file. See docs/guides/web.md.
+    Any number of gateways can run at the same time, because their only state is the key file.
+    See docs/guides/web-gateway.md.
 
     Parameters
     ----------
