@@ -81,7 +81,7 @@ class Controls:
                 self._lead_flow(symbol, middle)
 
     async def move_price(self, symbol: str, price: str, *, gap: bool = False) -> None:
-        """Trade up or down to a price. Limit orders on the way are filled, and stop orders fill at their stop prices.
+        """Move the market to a price. Limit orders on the way are filled, and stop orders fill at their stop prices.
 
         Parameters
         ----------
@@ -222,10 +222,11 @@ class Controls:
         Parameters
         ----------
         fault
-            lost-answer, lost-request, lost-cancel, unknown-order, slow-answers, rate-limit, dropped-streams,
-            silent-streams or clock-offset.
+            The kind of fault: lost-answer, lost-request, lost-cancel, unknown-order, slow-answers, rate-limit,
+            dropped-streams, silent-streams or clock-offset.
         seconds
-            The delay of responses, the offset of the clock, or how long the rate limit or the unknown order lasts.
+            The delay of slow-answers, the size of clock-offset, or the duration of unknown-order or rate-limit, in
+            seconds. The default is 5 for rate-limit, and 2 for the others.
         error
             For a lost response, return status 503 with code -1007 instead of closing the connection.
 

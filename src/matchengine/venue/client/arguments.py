@@ -29,7 +29,7 @@ RULE_RANGES: Final = {
 #: The arguments of ``set_assets``.
 ASSET_OPTIONS: Final = ("base", "quote", "fee_mode", "max_fee", "fee_account")
 
-#: Each costs a read.
+#: The maximum number of accounts in a ranking, which needs one read for each of them.
 _MAX_RANKED: Final = 1000
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _DURATION: Final = re.compile(r"([0-9]{1,9})([smhdw])")
@@ -37,16 +37,16 @@ _UNITS_S: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
 
 class OrderTerms(TypedDict, total=False):
-    """What an order may have beyond price and quantity, as in ``NewOrder`` of the protocol."""
+    """The attributes of an order other than price and quantity, as in ``NewOrder`` of the protocol."""
 
     stop_price: str
     #: A stop price that follows the last trade at a distance: "0.25" or "1.5%".
     trail: str
-    #: From which price the order gets its own; ``price`` is then the furthest one, or "".
+    #: The price that the order is pegged to; ``price`` is then its limit, or "" for none.
     peg: pb.Peg
-    #: What is added to that price, such as "-0.05".
+    #: An offset that is added to the pegged price, such as "-0.05".
     peg_offset: str
-    #: Whether the price follows the book.
+    #: Whether the pegged order is repriced as the book changes.
     floating: bool
     display_quantity: str
     min_quantity: str
@@ -58,9 +58,9 @@ class OrderTerms(TypedDict, total=False):
     partner: int | str
     #: Whether the order waits until the price has moved in its favour to ``stop_price``.
     take_profit: bool
-    #: From which price on a ``trail`` follows.
+    #: The price that a trade must reach before a ``trail`` starts to follow.
     activation_price: str
-    #: In the place of the quantity of a market order: the notional for which it trades at most.
+    #: For a market order, the maximum notional to trade, instead of a quantity.
     amount: str
 
 
@@ -70,41 +70,49 @@ class WrittenRules(TypedDict, total=False):
     Attributes
     ----------
     low_price
-        The lowest limit price.
+        Reject orders with a limit price below this price.
     high_price
-        The highest limit price.
+        Reject orders with a limit price above this price.
     min_quantity
-        The smallest quantity of an order.
+        Minimum quantity of an order.
     max_quantity
-        The largest quantity of an order.
+        Maximum quantity of an order.
     min_amount
-        The smallest price times quantity of an order with a limit.
+        Minimum notional (price times quantity) of an order. It does not apply to market orders.
     max_amount
-        The largest price times quantity of an order.
+        Maximum notional (price times quantity) of an order.
     collar
-        How far beyond the best price a market order trades.
+        How far past the best price a market order may trade, as a price difference such as `0.50`. The rest of the
+        order is cancelled.
     band
-        How far from the last price the instrument trades before a volatility auction begins.
+        The dynamic price band: the maximum distance of a trade from the last trade price, as a price difference such as
+        `2.00`. An order that would trade outside the band starts a volatility auction.
     static_band
-        How far from the reference price it trades before such an auction begins.
+        The static price band: the maximum distance of a trade from the reference price, as a price difference such as
+        `5.00`. An order that would trade outside the band starts a volatility auction.
     reference_price
-        The middle of the static band, until the price of an auction replaces it.
+        The centre of the static band, which has no effect without it. While a static band is set, each auction price
+        becomes the new reference price.
     cancel_beyond_band
-        Begin no such auction, but cancel what an order would trade beyond a band.
+        Cancel the part of an order that would trade outside a price band, instead of starting a volatility auction.
     positions
-        Book every fill in the positions of both accounts.
+        Track each account's position in this instrument.
     pro_rata
-        Orders at one price share a smaller one in proportion to their quantities.
+        Allocate an incoming order among the resting orders at a price in proportion to their displayed quantity,
+        instead of by time priority.
     min_share
-        Shares below this go to the oldest order.
+        Minimum quantity of a pro-rata allocation. Smaller allocations are dropped, and their quantity is allocated by
+        time priority.
     top_order
-        Before an order is shared, it trades with the one that has made the best price.
+        With pro-rata allocation, first fill the resting order that established the best price.
     price_steps
-        Let steps grow with the price. `0:0.01 10:0.05` means steps of 0.01 up to 10, and of 0.05 from there on.
+        A tick table, as pairs of a starting price and a tick size. `0:0.01 10:0.05` means a tick size of 0.01 for
+        prices up to 10, and 0.05 for higher prices.
     reprice_post_only
-        Instead of rejecting a post-only order that would trade, move it to the nearest price at which it does not.
+        Move a post-only order that would trade immediately to the nearest price at which it can rest, instead of
+        rejecting it.
     anonymous
-        Hide the parties of a trade from each other.
+        Hide the parties of a trade from each other: the response to a command omits the reports of other accounts.
 
     """
 
@@ -134,11 +142,11 @@ class RuleArguments(WrittenRules, total=False):
     phase: pb.Phase
     #: In nanoseconds, like the times of day.
     auction_time: int
-    #: In millionths of the amount.  Below 0 a rebate, in an instrument whose fees are paid in its quote asset; its
-    #: status has ``maker_rebate`` then.
+    #: In millionths of the notional.  A negative fee is a rebate, which requires that fees are paid in the quote asset;
+    #: the instrument's status shows it as ``maker_rebate``.
     maker_fee: int
     taker_fee: int
-    #: Steps grow with the price: it has at most so many digits, counted in ticks, before its zeros.
+    #: The maximum number of significant digits in a price, counted in ticks.
     price_digits: int
     refresh_seed: int
     continuous_at: int
@@ -155,14 +163,14 @@ class LimitArguments(TypedDict, total=False):
     group: int
     max_orders: int
     max_rate: int
-    #: The others hold for one instrument.
+    #: This limit and the following ones apply to one instrument.
     max_order_quantity: str
     max_order_amount: str
     max_position: str
 
 
 class LimitsChange(LimitArguments, total=False):
-    """Limits with the account that gets them, and with the instrument if they hold for one."""
+    """Limits together with their account, and with a symbol if they apply to one instrument."""
 
     account: Required[int]
     symbol: str
@@ -174,7 +182,7 @@ class PageArguments(TypedDict, total=False):
     #: From this time on, and before ``until``.
     since: Time | None
     until: Time | None
-    #: At most so many rows, up to 10,000; by default 1,000.
+    #: The maximum number of rows, up to 10,000; by default 1,000.
     limit: int
     #: The ``next`` of the page before.
     after: bytes
@@ -194,7 +202,7 @@ class ReportArguments(PageArguments, total=False):
     first_trade_id: int
     #: Only fills.
     executions: bool
-    #: In the place of the reader's account.  With certificates, only administrators may ask.
+    #: All accounts instead of the reader's account.  With certificates, this requires the admin role.
     all_accounts: bool
     #: The page may have packed records instead of messages; :func:`.packed_pages.page_rows` reads both forms.
     packed: bool
