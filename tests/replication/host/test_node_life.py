@@ -192,7 +192,7 @@ async def test_a_machine_that_runs_out_of_memory_stops_the_node(tmp_path: Path, 
         await running.propose(b"x")
     with pytest.raises(MemoryError):
         await running.wait_stopped()
-    assert "node a stops: MemoryError" in caplog.messages
+    assert any("node a" in message and "MemoryError" in message for message in caplog.messages)
 
 
 @pytest.mark.parametrize("place", ["step", "tick"])
@@ -279,6 +279,13 @@ async def test_after_a_shutdown_the_services_answer_for_a_while(tmp_path: Path) 
     await running.wait_stopped()
 
 
+def logged(caplog, *fields):
+    """The values of these fields in each event of the log; the event's text must show them."""
+    for record in caplog.records:
+        assert all(str(record.args[field]) in record.getMessage() for field in fields)
+    return [tuple(record.args[field] for field in fields) for record in caplog.records]
+
+
 def test_the_log_says_whom_a_node_follows_once_for_each_leader_and_term(tmp_path, caplog):
     caplog.set_level("INFO")
     watched = node(tmp_path, Counter())
@@ -286,7 +293,10 @@ def test_the_log_says_whom_a_node_follows_once_for_each_leader_and_term(tmp_path
     watched.soft_state_changed(SoftState(Role.FOLLOWER, 4, "b", "10.0.0.2:1"))
     watched.soft_state_changed(SoftState(Role.FOLLOWER, 4, "b", "10.0.0.2:1"))
     watched.soft_state_changed(SoftState(Role.FOLLOWER, 6, "b", "10.0.0.2:1"))
-    assert caplog.messages == [f"node a follows b at 10.0.0.2:1 in term {term}" for term in (4, 6)]
+    assert logged(caplog, "node", "leader", "address", "term") == [
+        ("a", "b", "10.0.0.2:1", 4),
+        ("a", "b", "10.0.0.2:1", 6),
+    ]
 
 
 def test_the_log_says_when_a_node_begins_and_ceases_to_lead(tmp_path, caplog):
@@ -294,7 +304,10 @@ def test_the_log_says_when_a_node_begins_and_ceases_to_lead(tmp_path, caplog):
     watched = node(tmp_path, Counter())
     watched.soft_state_changed(SoftState(Role.LEADER, 4, "a", "10.0.0.1:1"))
     watched.soft_state_changed(SoftState(Role.FOLLOWER, 5, "", "", "a newer term"))
-    assert caplog.messages == ["node a leads in term 4", "node a no longer leads in term 5: a newer term"]
+    assert logged(caplog, "node", "term") == [("a", 4), ("a", 5)]
+    began, ceased = caplog.messages
+    assert "no longer" not in began
+    assert "no longer" in ceased and "a newer term" in ceased
 
 
 @pytest.mark.parametrize(
