@@ -9,7 +9,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          action: Start the process again. If its disk is lost, replace the node (docs/guides/operations.md).
+          action: Start the process again. If its disk is lost, replace the node (docs/guides/recovery.md).
 
       - alert: MatchengineNoLeader
         # A node that does not answer has only the metric up.
@@ -26,7 +26,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} stops if one more voter fails"
-          action: Start the voters that are down, or replace them (docs/guides/operations.md).
+          action: Start the voters that are down, or replace them (docs/guides/recovery.md).
 
       - alert: MatchengineNodeAlone
         expr: matchengine_has_leader == 0
@@ -149,7 +149,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The exporter or archive {{ $labels.instance }} does not answer"
-          action: Its last output says why it stopped. Start it again before the journal's retention passes its position (docs/guides/data.md).
+          action: Its last output says why it stopped. Start it again before the journal's retention passes its position (docs/guides/postgres.md).
 
       - alert: MatchengineExportStalled
         expr: matchengine_export_stalled_seconds > 120

@@ -11,7 +11,7 @@ from matchengine.replication.storage.peers_file import parse_peers
 
 
 def test_a_node_takes_its_peers():
-    (peers,) = run_by(__file__, "docs/guides/operations.md")
+    (peers,) = run_by(__file__, "docs/guides/recovery.md")
     assert [server.id for server in parse_peers(peers.text.encode()).servers] == ["nodeA"]
 
 

@@ -249,10 +249,10 @@ async def test_the_records_have_exact_values_in_the_fields_of_the_manual(market)
         ("bust", 1, "-0.10"),
     ]
     assert fields(records["movements"]["2"][:1], "kind amount symbol") == [("deposit", RICH, None)]
-    _, _, example, _ = run_by(__file__, "docs/guides/kafka.md")
+    (example,) = run_by(__file__, "docs/specifications/exports.md")
     varying = {"time_ns": "", "log_index": ""}
     assert records["trades"]["COIN/USD"][0] | varying == json.loads(example.text) | varying
-    page = (ROOT / "docs/guides/kafka.md").read_text()
+    page = (ROOT / "docs/specifications/exports.md").read_text()
     for kind in KINDS:
         named = frozenset(re.findall(r"\w+", " ".join(re.findall(rf"\n\| (?:all|{kind}) \|(.*?)\|", page))))
         assert {frozenset(event) for events in records[kind].values() for event in events} == {named}

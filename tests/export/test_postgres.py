@@ -137,12 +137,12 @@ def test_the_tables_have_exact_values(market, url):
 
 
 def test_the_manual_shows_a_report_and_names_the_columns(market, server, url):
-    (block,) = run_by(__file__, "docs/guides/data.md")
+    (block,) = run_by(__file__, "docs/guides/postgres.md")
     command, report = block.changed({"postgresql://exporter@localhost/venue": shlex.quote(url)}).text.split("\n", 1)
     must(market.call(command.removeprefix("matchengine ")))
     shown = subprocess.run(["bash", "-c", f"{server.programs}/{report}"], capture_output=True, text=True, check=True)
     assert "402.00" in shown.stdout
-    page = (ROOT / "docs/guides/data.md").read_text().partition("## PostgreSQL")[2]
+    page = (ROOT / "docs/specifications/exports.md").read_text().partition("## PostgreSQL")[2].partition("## Kafka")[0]
     names = query(url, "SELECT column_name FROM information_schema.columns WHERE table_schema = 'matchengine'")
     assert {name for (name,) in names if f"`{name}`" not in page} == {"entry_time_ns", "expire_time_ns"}
 

@@ -1,4 +1,4 @@
-"""The audit of running nodes, and a copy of the market as it was, exactly as in ``docs/guides/journal.md``."""
+"""The audit of running nodes, and a copy of the market as it was, exactly as in ``docs/guides/audit.md``."""
 
 from datetime import UTC, datetime
 
@@ -47,7 +47,7 @@ def test_a_copy_of_a_past_moment_trades_differently(tmp_path, start_node, matche
     assert "'nodeC' does not answer" in matchengine("audit", "--node", "nodeC", *at_node).err
 
     until(lambda: datetime.now(UTC).timestamp() > end / 1e9, "the brief order is due")
-    whole, copy = run_by(__file__, "docs/guides/journal.md")
+    whole, copy = run_by(__file__, "docs/guides/audit.md")
     page = run_blocks([whole, copy.changed({"14:03": moment.isoformat()})], {"127.0.0.1:50051": node.address})
     assert "at its start, orders expire" in page.printed(1)
     assert ends_of_orders(page.addresses[COPY]) == [("brief", "C", "0"), ("kept", "2", "100")]

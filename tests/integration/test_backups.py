@@ -1,4 +1,4 @@
-"""The nightly backup and the restore drill as in ``docs/guides/operations.md``, and what a backup brings back."""
+"""The nightly backup and the restore drill as in ``docs/guides/backups.md``, and what a backup brings back."""
 
 from __future__ import annotations
 
@@ -43,10 +43,9 @@ def shell(tmp_path):
 def test_the_scripts_of_the_page_back_up_and_restore(tmp_path, start_node, matchengine, shell):
     node = start_node("nodeA", "--bootstrap").leads()
     assert matchengine("instrument", "add", "ACME", "--addresses", node.address).code == 0
-    nightly, drill = (block.text for block in run_by(__file__, "docs/guides/operations.md"))
+    nightly, with_journal, drill = (block.text for block in run_by(__file__, "docs/guides/backups.md"))
     shell(nightly, {"127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053": node.address})
-    (with_journal,) = run_by(__file__, "docs/guides/journal.md")
-    assert "its journal is complete\n" in shell(f"export MATCHENGINE_ADDRESSES={node.address}\n{with_journal.text}", {})
+    assert "its journal is complete\n" in shell(f"export MATCHENGINE_ADDRESSES={node.address}\n{with_journal}", {})
     (address,) = free_addresses(1)
     assert "ACME" in shell(f"export MATCHENGINE_TLS=certs/root\n{drill}", {"127.0.0.1:50099": address})
     assert not (tmp_path / "drill").exists()

@@ -1,4 +1,4 @@
-"""An operator's path through the guides for deployment and operations, by their own blocks and while orders flow.
+"""An operator's path from docs/guides/deployment.md to a restore, by the guides' own blocks and while orders flow.
 
 With ``-s``, each step prints how long its slowest order has waited.
 """
@@ -51,12 +51,14 @@ NGINX = ROOT / "build/nginx/usr"
     DATABASE,
     EXPORT,
 ) = run_by(__file__, "docs/guides/deployment.md")
-REMOVE, ADD, RESTART_NODE, RESTART_OTHERS, RESTORE, ACCEPT = run_by(__file__, "docs/guides/operations.md")
+RESTART_NODE, RESTART_OTHERS = run_by(__file__, "docs/guides/upgrade.md")
+REMOVE, ADD = run_by(__file__, "docs/guides/recovery.md")
+RESTORE, ACCEPT = run_by(__file__, "docs/guides/backups.md")
 
 
-def block_with(words):
-    """A block of docs/guides/operations.md that another test runs as well."""
-    (block,) = (block for block in blocks_of(ROOT / "docs/guides/operations.md") if words in block.text)
+def block_with(page, words):
+    """A block of a guide that another test runs as well."""
+    (block,) = (block for block in blocks_of(ROOT / "docs/guides" / page) if words in block.text)
     return block
 
 
@@ -169,7 +171,7 @@ class Site:
             self.trader.goes_on()
         self.gateway.run(RESTART_OTHERS.text)
         self.trader.goes_on()
-        assert re.search(r"4\.7.* 6\.9", self.operator.run(block_with("cluster upgrade").text))
+        assert re.search(r"4\.7.* 6\.9", self.operator.run(block_with("upgrade.md", "cluster upgrade").text))
 
     def start_exporters(self):
         self.exporter = machine = self.machine("exporter", "10.0.1.3")
@@ -224,7 +226,7 @@ class Site:
         assert "3 voters, quorum 2; 3 answer" in self.operator.run(ADD.changed({HOSTS[0]: lost.host}).text)
 
     def back_up(self):
-        nightly = block_with("matchengine backup")
+        nightly = block_with("backups.md", "mkdir -p backups")
         self.operator.run(re.sub(r"127\.0\.0\.1:5005(\d)", r"10.0.0.\1:50051", nightly.text))
 
     def restore(self):
@@ -306,7 +308,7 @@ def test_from_the_installation_to_a_restore(network, version):
 
     site.back_up()
     with trader.trading("after the backup"):
-        site.operator.run(f"({block_with('--id drill').text})")
+        site.operator.run(f"({block_with('backups.md', '--id drill').text})")
     site.check()
     for node in site.nodes:
         node.vanish()

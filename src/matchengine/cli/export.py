@@ -78,7 +78,8 @@ def postgres(
     You can restart the command at any time, and it resumes where the tables end. Each row is written exactly once, no
     matter how the command was stopped. A table that was dropped or truncated is refilled.
 
-    The exit code is 1 if the journal has a gap, or if the nodes belong to a different cluster. See docs/guides/data.md.
+    The exit code is 1 if the journal has a gap, or if the nodes belong to a different cluster.
+    See docs/guides/postgres.md.
 
     Parameters
     ----------

@@ -157,7 +157,7 @@ def node(
 
     To recover a cluster that has permanently lost a majority of its voters, list the new members in a file named
     `peers.json` in `data_dir`: `[{"id": "nodeA", "address": "127.0.0.1:50051", "non_voter": false}]`. The node applies
-    the file once at startup and then renames it. Acknowledged writes may be lost, so read docs/guides/operations.md
+    the file once at startup and then renames it. Acknowledged writes may be lost, so read docs/guides/recovery.md
     first.
 
     Parameters

@@ -46,7 +46,7 @@ def replay(
     Parameters
     ----------
     path
-        The recording, which may be compressed. For csv, a table of orders as described in docs/guides/data.md. For
+        The recording, which may be compressed. For csv, a table of orders as in docs/guides/order-flow.md. For
         flash, a `.bin` file. For lobster, a directory with one day's message and orderbook files, or with
         `commands.csv`, `trades.csv` and `book.csv`.
     format

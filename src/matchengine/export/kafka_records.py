@@ -1,4 +1,4 @@
-"""Log entries as the keys and values of Kafka's records; docs/guides/kafka.md describes them.
+"""Log entries as the keys and values of Kafka's records; docs/specifications/exports.md describes them.
 
 Rules of this file.  The records of a topic and their order depend on the log alone, not on where a portion of it ends.
 """

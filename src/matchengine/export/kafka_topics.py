@@ -1,4 +1,4 @@
-"""The topics of an export in Kafka; docs/guides/kafka.md describes them.
+"""The topics of an export in Kafka; docs/specifications/exports.md describes them.
 
 Rules of this file.  Every change is one transaction that ends with the position.  That is a record of a compacted
 topic, because the offsets of a consumer group expire.  Before its first change, a connection fences all earlier ones,

@@ -1,4 +1,4 @@
-"""The tables of an export in PostgreSQL; docs/guides/data.md describes them.
+"""The tables of an export in PostgreSQL; docs/specifications/exports.md describes them.
 
 Rules of this file.  Every change is one transaction, which locks the position, finds it where the exporter has read it,
 and moves it.  So rows arrive once, also if a commit is not answered or another exporter writes.  The position

@@ -26,7 +26,7 @@ if _version_not_supported:
 
 
 class JournalStub:
-    """What the exchange has done, from the journal of any node; see docs/guides/journal.md. Queries are linearizable, and all nodes
+    """What the exchange has done, from the journal of any node; see docs/guides/history.md. Queries are linearizable, and all nodes
     that keep what is asked for give the same answer. Times are those of the exchange, in nanoseconds since the epoch.
 
     A node that lacks a part of what is asked for answers with the rest, and sets complete_since: the time from which on
@@ -92,7 +92,7 @@ class JournalStub:
 
 
 class JournalServicer:
-    """What the exchange has done, from the journal of any node; see docs/guides/journal.md. Queries are linearizable, and all nodes
+    """What the exchange has done, from the journal of any node; see docs/guides/history.md. Queries are linearizable, and all nodes
     that keep what is asked for give the same answer. Times are those of the exchange, in nanoseconds since the epoch.
 
     A node that lacks a part of what is asked for answers with the rest, and sets complete_since: the time from which on
@@ -231,7 +231,7 @@ def add_JournalServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Journal:
-    """What the exchange has done, from the journal of any node; see docs/guides/journal.md. Queries are linearizable, and all nodes
+    """What the exchange has done, from the journal of any node; see docs/guides/history.md. Queries are linearizable, and all nodes
     that keep what is asked for give the same answer. Times are those of the exchange, in nanoseconds since the epoch.
 
     A node that lacks a part of what is asked for answers with the rest, and sets complete_since: the time from which on

@@ -79,7 +79,7 @@ class _Live(ABC, Generic[R, L]):
 
     @abstractmethod
     def checksum(self) -> int:
-        """CRC-32 of the best levels, see ``docs/guides/feeds.md``."""
+        """CRC-32 of the best levels, see ``docs/specifications/feed-messages.md``."""
 
     @abstractmethod
     def _open(self, stub: FeedsStub, after: int | None) -> Any:
@@ -137,7 +137,7 @@ class LiveBook(_Live[pb.BookResponse, pb.Level]):
         return bids, [self._asks[price] for price in nsmallest(levels, self._asks)]
 
     def checksum(self) -> int:
-        """CRC-32 of the best levels, see ``docs/guides/feeds.md``."""
+        """CRC-32 of the best levels, see ``docs/specifications/feed-messages.md``."""
         bids, asks = self.best(LEVELS)
         return book_checksum(*([(level.price, level.quantity) for level in side] for side in (asks, bids)))
 
@@ -196,7 +196,7 @@ class LiveQueues(_Live[pb.BookByOrderResponse, OrderQueue]):
         return list(islice(bids, orders)), list(islice(asks, orders))
 
     def checksum(self) -> int:
-        """CRC-32 of the orders at the best levels, see ``docs/guides/feeds.md``."""
+        """CRC-32 of the orders at the best levels, see ``docs/specifications/feed-messages.md``."""
         asks = _in_turn(self._asks, sorted(self._asks)[:LEVELS])
         bids = _in_turn(self._bids, sorted(self._bids, reverse=True)[:LEVELS])
         return queue_checksum(*(((order.price, order.quantity) for order in side) for side in (asks, bids)))
