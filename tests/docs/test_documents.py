@@ -103,7 +103,10 @@ def anchors(page):
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+FURTHER_EXAMPLES = sorted(ROOT.glob("tests/exchange/examples/*.md"))
+
+
+@pytest.mark.parametrize("page", [*PAGES, *FURTHER_EXAMPLES], ids=lambda page: page.name)
 def test_links_lead_somewhere(page):
     for link in re.findall(r"\]\(([^)\s]+)\)", page.read_text()):
         target, _, anchor = link.partition("#")
