@@ -370,123 +370,224 @@ class UpdateAction(IntEnum):
 class Reason(IntEnum):
     """Why a command was rejected, or an order cancelled without a request.  The numbers never change."""
 
+    #: There is no reason: the command was accepted.
     NONE = 0
+    #: No instrument has this symbol or number.
     UNKNOWN_INSTRUMENT = 1
+    #: The account has no such open order.  The order may belong to another account, or to a different instrument than
+    #: the command specifies.
     UNKNOWN_ORDER = 2
+    #: An open order of the account already has this client id.
     DUPLICATE_CL_ORD_ID = 3
+    #: The side is neither buy nor sell.
     INVALID_SIDE = 4
+    #: The order type is unknown, or needs a higher feature level.
     INVALID_ORD_TYPE = 5
+    #: The time in force is unknown, needs a higher feature level, or does not fit the order type.
     INVALID_TIME_IN_FORCE = 6
+    #: The client id is 0, or is not a valid text id.
     INVALID_CL_ORD_ID = 7
+    #: The account is new, and the exchange has its maximum number of accounts.
     TOO_MANY_ACCOUNTS = 8
+    #: The order is post-only, and would trade at once.
     POST_ONLY_WOULD_TRADE = 9
+    #: The price is not a decimal number.
     PRICE_MALFORMED = 10
+    #: The price has more decimals than the instrument.
     PRICE_TOO_PRECISE = 11
+    #: The price is not a multiple of the tick size, or breaks the tick table or the limit on significant digits.
     PRICE_OFF_TICK = 12
+    #: The price is 0, or is missing where the order needs one.
     PRICE_ZERO = 13
+    #: The price is below 0.
     PRICE_NEGATIVE = 14
+    #: The price is too large for 64 bits.
     PRICE_OVERFLOW = 15
+    #: A price is given for a market order, or for an amendment that keeps the price.
     PRICE_NOT_ALLOWED = 16
+    #: The stop price, trail or activation price is missing or invalid, or does not apply to this order.
     INVALID_STOP_PRICE = 17
+    #: The price is outside the instrument's limits.
     PRICE_OUT_OF_LIMITS = 18
+    #: The quantity is not a decimal number.
     QUANTITY_MALFORMED = 20
+    #: The quantity has more decimals than the instrument.
     QUANTITY_TOO_PRECISE = 21
+    #: The quantity is not a multiple of the lot size.
     QUANTITY_OFF_LOT = 22
+    #: The quantity is 0.
     QUANTITY_ZERO = 23
+    #: The quantity is below 0.
     QUANTITY_NEGATIVE = 24
+    #: The quantity is too large for 64 bits, or the open and the executed quantity together would exceed 2^63 - 1.
     QUANTITY_OVERFLOW = 25
+    #: A quantity is given for an amendment that keeps the quantity.
     QUANTITY_NOT_ALLOWED = 26
+    #: The display quantity is too small for the order's quantity, or the order cannot rest in the book.
     INVALID_DISPLAY_QUANTITY = 27
+    #: The minimum quantity is negative or above the order's quantity, or is given for a stop or post-only order.
     INVALID_MIN_QUANTITY = 28
+    #: The quantity is outside the limits of the instrument or the account.
     QUANTITY_OUT_OF_LIMITS = 29
+    #: The command's type is unknown at the cluster's feature level, or its ``invalid`` value is not a reason.
     UNKNOWN_COMMAND = 30
+    #: A flag, such as post-only or self-trade prevention, is unknown or does not apply to this command.
     INVALID_FLAGS = 31
+    #: The batch has a wrong header, length or structure, and has changed nothing.
     MALFORMED_BATCH = 32
+    #: The expire time is missing or has passed, or is given for a time in force other than GTD.  For a CANCEL_ALL, the
+    #: delay is invalid.
     INVALID_EXPIRE_TIME = 33
+    #: An attribute or a condition does not apply to this command.
     TERMS_NOT_ALLOWED = 34
+    #: The instrument does not accept this command in its current phase.
     NOT_IN_THIS_PHASE = 35
+    #: The notional is outside the limits of the instrument or the account.  From machine level 6 on, the exchange also
+    #: ends an order with this reason when it would trade beyond its maximum notional.
     AMOUNT_OUT_OF_LIMITS = 36
+    #: The other OCO leg is not an open order that can be paired with this one, or an amendment raises a leg's quantity.
     INVALID_PARTNER = 37
+    #: The peg or its offset is invalid, or does not apply to this order.
     INVALID_PEG = 38
+    #: The book lacks the price that the peg refers to.
     NO_PRICE_FOR_PEG = 39
+
     # unsolicited cancels
+    #: The unfilled part of an immediate-or-cancel order was cancelled.
     IOC_REMAINDER = 40
+    #: The unfilled part of a market order was cancelled.
     MARKET_REMAINDER = 41
+    #: The order was cancelled, because a reduction left no open quantity.
     REDUCED_TO_ZERO = 42
+    #: A fill-or-kill order was cancelled, because it could not be filled completely.
     FOK_UNFILLED = 43
+    #: Self-trade prevention cancelled or reduced the order.
     SELF_TRADE_PREVENTED = 44
+    #: The order was cancelled, because its minimum quantity could not be filled.
     MIN_QUANTITY_UNFILLED = 45
+    #: The rest of a market order was cancelled, because it would trade beyond the collar.
     BEYOND_COLLAR = 46
+    #: The unfilled part of an order ended, because it could trade only in an auction.
     AUCTION_REMAINDER = 47
+    #: The order was cancelled, because its other OCO leg traded, triggered or ended, or a linked command was rejected.
     PARTNER_DONE = 48
     #: Not an error: marks a trade that took place in an auction.
     AUCTION = 49
+
     # instrument definitions
+    #: An instrument with this symbol is already listed.
     DUPLICATE_INSTRUMENT = 50
+    #: The instrument's symbol, decimals, tick size or lot size are invalid.
     INVALID_INSTRUMENT = 51
+    #: The exchange has used all its instrument numbers.
     TOO_MANY_INSTRUMENTS = 52
+    #: The rule is unknown, or its value is invalid or conflicts with another setting.  A calendar is unknown, in use or
+    #: outdated, or would exceed the maximum number of calendars.
     INVALID_RULE = 53
+    #: The instrument was delisted, or has received a new number in a change.
     INSTRUMENT_DELISTED = 57
+    #: The change needs an empty book.
     ORDERS_ARE_OPEN = 58
+    #: The tick size or lot size does not fit the assets' decimals, or a position, limit, rule or busted trade does not
+    #: fit the new sizes.
     UNITS_DO_NOT_FIT = 59
+
     # accounts
+    #: The account is blocked, and can only cancel and reduce.
     ACCOUNT_BLOCKED = 60
+    #: The account has as many open orders as its limit allows.
     TOO_MANY_ORDERS = 61
+    #: The account has sent as many new orders and amendments in this second as its limit allows.
     TOO_FAST = 62
+    #: Together with the account's open orders, the order could take its position beyond the limit.
     POSITION_OUT_OF_LIMITS = 63
+    #: The account's limit is unknown, or its value is out of range.
     INVALID_LIMIT = 64
+    #: The account is not granted to this trader, or the gateway's session has an outdated epoch.
     ACCOUNT_NOT_GRANTED = 65
+    #: The grant would exceed the maximum number of account ranges.
     TOO_MANY_GRANTS = 66
+
     # another unsolicited cancel
+    #: The order was cancelled, because it would trade beyond a price band and starts no volatility auction.
     BEYOND_BAND = 67
+
     # balances
+    #: The account lacks the funds for the order, transfer, withdrawal or bust.
     INSUFFICIENT_FUNDS = 68
+    #: A market order by amount finds no price on the other side of the book.
     NO_LIQUIDITY = 69
+
     # assets
+    #: No asset has this symbol or number.
     UNKNOWN_ASSET = 70
+    #: An asset with this symbol already exists.
     DUPLICATE_ASSET = 71
+    #: The asset has too many decimals, or an instrument's base and quote assets are the same.
     INVALID_ASSET = 72
+    #: The exchange has its maximum number of assets.
     TOO_MANY_ASSETS = 73
     #: An instrument's base and quote assets cannot be changed.
     ASSETS_ARE_FIXED = 74
+
     # funding
+    #: The amount of a deposit, transfer or withdrawal is 0.
     INVALID_AMOUNT = 75
+    #: A transfer names the same account as sender and recipient.
     SAME_ACCOUNT = 76
-    #: The total of all accounts would reach MAX_AMOUNT_UNITS of the asset.
+    #: All accounts together would hold 10^38 or more of the asset's smallest unit.
     TOTAL_OUT_OF_LIMITS = 77
+    #: The source is new, and the exchange has its maximum number of sources.
     TOO_MANY_SOURCES = 78
+    #: The request's number is higher than the source's next number.
     NUMBER_SKIPPED = 79
-    #: The number was used for another request.
+    #: The source has used this number for another request.
     NUMBER_REUSED = 80
-    #: The number was used so long ago that the outcome is not known any more.
+    #: The source used this number so long ago that the outcome is not known any more.
     DONE_BEFORE = 81
+    #: The exchange has its maximum number of open withdrawals.
     TOO_MANY_WITHDRAWALS = 82
+    #: The source has no open withdrawal with this number.
     UNKNOWN_WITHDRAWAL = 83
     #: The withdrawal was posted and cannot be voided, or was voided and cannot be posted.
     WITHDRAWAL_ENDED = 84
+
     # busts
+    #: The reports in a bust do not describe a trade that can be reversed.
     INVALID_TRADE = 85
+    #: The trade has already been busted.
     ALREADY_BUSTED = 86
+    #: The exchange has busted as many trades as it can remember.
     TOO_MANY_BUSTS = 87
     #: An order of the trade has ended since the leader read its state; the bust has to be sent again.
     ORDER_HAS_ENDED = 88
+
     # frozen accounts
+    #: The account is frozen, so no money can leave it.
     ACCOUNT_FROZEN = 89
+    #: The exchange has its maximum number of frozen accounts.
     TOO_MANY_FREEZES = 90
+
     # conditions
     #: The order with the exchange's id has a different client id from the one in the command.
     ORDER_IDS_DIFFER = 91
+    #: The order does not have the status that the command requires.
     WRONG_ORDER_STATUS = 92
+    #: The amendment may only lower the quantity, but keeps it.
     QUANTITY_UNCHANGED = 93
+    #: The amendment may only lower the quantity, but raises it.
     QUANTITY_INCREASED = 94
+    #: The last trade has already reached the stop price or activation price, and the conditions forbid that.
     STOP_PRICE_REACHED = 95
     #: The last price is not between the prices of two OCO legs.
     INVALID_LEG_PRICES = 96
     #: The order that a linked command depends on is not open.
     NOT_ATTEMPTED = 97
-    #: The account has as many open orders, stop orders or OCO pairs in the instrument as the conditions allow.
+    #: The account has as many open orders in the instrument as the conditions allow.
     MAX_ORDERS_REACHED = 98
+    #: The account has as many open stop orders in the instrument as the conditions allow.
     MAX_STOP_ORDERS_REACHED = 99
+    #: The account has as many open OCO pairs in the instrument as the conditions allow.
     MAX_OCO_PAIRS_REACHED = 100
 
 

@@ -20,6 +20,19 @@ from matchengine.export.following import last_index
 from matchengine.gateways.probes import serving_probes
 from matchengine.venue.client.reader import ExchangeReader
 
+#: The help text of each gauge.
+METRICS: Final = {
+    "export_index": (
+        "The log index that the export has reached; for an archive, the index of its slowest table, including buffered "
+        "rows."
+    ),
+    "export_lag_entries": "Log entries after export_index, which the export has yet to process.",
+    "export_retained_entries": "Log entries in the longest journal of any node.",
+    "export_stalled_seconds": (
+        "Time without progress while entries are waiting or the nodes do not respond; otherwise 0."
+    ),
+}
+
 _POLL_S: Final = 5.0
 #: An export that is stalled for longer is not ready.
 _MAX_STALLED_S: Final = 30.0
@@ -66,16 +79,17 @@ class ExportMonitor(Collector):
                 await asyncio.gather(polling, return_exceptions=True)
 
     def collect(self) -> list[GaugeMetricFamily]:
-        """The metrics whose values are known; ``docs/guides/monitoring.md`` describes them."""
+        """Those of the :data:`METRICS` whose values are known."""
         lag = None if self._index is None or self._last_index is None else max(0, self._last_index - self._index)
+        values = {
+            "export_index": self._index,
+            "export_lag_entries": lag,
+            "export_retained_entries": self._kept_entries,
+            "export_stalled_seconds": self._stalled_s,
+        }
         return [
-            GaugeMetricFamily(f"matchengine_export_{name}", text, value)
-            for name, text, value in (
-                ("index", "The log index that the export has reached.", self._index),
-                ("lag_entries", "Log entries that the export has yet to process.", lag),
-                ("retained_entries", "Log entries that the journal keeps.", self._kept_entries),
-                ("stalled_seconds", "Time without progress while the export is not up to date.", self._stalled_s),
-            )
+            GaugeMetricFamily(f"matchengine_{name}", METRICS[name], value)
+            for name, value in values.items()
             if value is not None
         ]
 

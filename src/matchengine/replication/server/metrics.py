@@ -1,4 +1,7 @@
-"""The metrics of a node as a page for Prometheus; ``docs/guides/monitoring.md`` has the list.
+"""The metrics of a node as a page for Prometheus, each with its name, its help text, its value and its labels.
+
+Sessions, the exchange and the journal add their own metrics with ``add_metric``, and ``export/monitor.py`` has the
+metrics of exporters.  The documentation site lists them all; it finds them by the names of the calls.
 
 Rules of this file.  The node is read once for each page, and a page is made at most once a second, however often it is
 asked for.  What is read of the state machine and the services is read between two commands.
@@ -141,6 +144,13 @@ def _family(name: str, text: str, value: float | Mapping[str, float], label: str
     return family
 
 
+def _counters(name: str, text: str, counts: Mapping[tuple[str, str], int], *labels: str) -> Metric:
+    family = CounterMetricFamily(_PREFIX + name, text, labels=labels)
+    for key, count in counts.items():
+        family.add_metric(key, count)
+    return family
+
+
 def _durations(name: str, text: str, value: Histogram | Mapping[str, Histogram], label: str = "") -> Metric:
     family = HistogramMetricFamily(_PREFIX + name, text, labels=[label] if label else [])
     for key, histogram in value.items() if isinstance(value, Mapping) else [("", value)]:
@@ -158,7 +168,7 @@ def _of_status(status: EngineStatus, timing: Timing) -> Iterator[Metric]:
     yield _family("term", "The current term.", status.term)
     yield _family("terms_total", "Terms since the start of this node; each began with an election.", status.terms_seen)
     yield _family("voters", "Voters of the cluster, as far as this node knows.", len(voters))
-    yield _family("members", "The same with the members that have no vote.", len(status.configuration.servers))
+    yield _family("members", "Members of the cluster, including non-voters.", len(status.configuration.servers))
     yield _family("is_voter", "Whether this node has a vote.", status.id in voters)
     yield _family("first_index", "The oldest entry of this node's log.", status.first_index)
     yield _family("last_index", "The newest entry of this node's log.", status.last_index)
@@ -199,20 +209,24 @@ def _failure_tolerance(status: EngineStatus) -> int:
 def _of_log(log: LogFigures) -> Iterator[Metric]:
     # The stamp may come from the clock of another leader.
     age_ns = max(0, time.time_ns() - log.oldest_stamp_ns) if log.oldest_stamp_ns else 0
-    yield _family("oldest_entry_seconds", "Age of the oldest entry of this node's log.", age_ns / 1e9)
-    yield _family("segment_rotations_total", "Segments of the log that were begun behind a full one.", log.rotations)
-    yield _family("segment_removals_total", "Segments of the log that were removed behind a snapshot.", log.removals)
-    yield _family("segment_fill_seconds", "For how long the last full segment was written to.", log.filled_in_ns / 1e9)
-    text = "On the leader: the size of the entries that a follower does not have yet."
+    text = (
+        "Age of the oldest entry of this node's log. A follower that is down for longer needs a snapshot, and never "
+        "catches up if the restore also takes longer."
+    )
+    yield _family("oldest_entry_seconds", text, age_ns / 1e9)
+    yield _family("segment_rotations_total", "Log segments that were started after a full one.", log.rotations)
+    yield _family("segment_removals_total", "Log segments that compaction has removed.", log.removals)
+    yield _family("segment_fill_seconds", "Time taken to fill the last full log segment.", log.filled_in_ns / 1e9)
+    text = "On the leader: size of the entries that a follower is missing, if they are still in the log."
     yield _family("peer_lag_bytes", text, log.lag_bytes, "peer")
 
 
 def _of_traffic(status: EngineStatus) -> Iterator[Metric]:
     """What this node has measured while it led."""
     peers = status.traffic.items()
-    text = "From a heartbeat until its answer: the round trip to a follower."
+    text = "Round trip of a heartbeat to a follower, without disk access."
     yield _durations("peer_round_trip_seconds", text, {peer: each.heartbeats for peer, each in peers}, "peer")
-    text = "From the sending of entries until the answer, with the follower's sync."
+    text = "Round trip of an append to a follower, including the follower's sync."
     yield _durations("peer_append_seconds", text, {peer: each.appends for peer, each in peers}, "peer")
     text = "Snapshots that this node has begun to send to a follower."
     yield _family("snapshots_sent_total", text, {peer: each.snapshots for peer, each in peers}, "peer")
@@ -221,34 +235,38 @@ def _of_traffic(status: EngineStatus) -> Iterator[Metric]:
 def _of_peers(status: EngineStatus, tick_s: float) -> Iterator[Metric]:
     """The leader's view of its followers; without values on the others."""
     lags = {peer.id: status.last_index - peer.match for peer in status.peers}
-    yield _family("peer_lag_entries", "On the leader: entries that a follower does not have yet.", lags, "peer")
+    text = "On the leader: entries that a follower is missing; all entries until it responds."
+    yield _family("peer_lag_entries", text, lags, "peer")
     ages = {peer.id: peer.last_contact * tick_s for peer in status.peers}
-    yield _family("peer_contact_seconds", "On the leader: time since a follower's last answer.", ages, "peer")
+    yield _family("peer_contact_seconds", "On the leader: time since a follower's last response.", ages, "peer")
     waits = {peer.id: peer.unanswered_for * tick_s for peer in status.peers}
-    text = "On the leader: how long entries have been in flight to a follower without an answer."
+    text = "On the leader: how long entries have been in flight to a follower without a response."
     yield _family("peer_wait_seconds", text, waits, "peer")
     sizes = {peer.id: peer.inflight_bytes for peer in status.peers}
-    yield _family("peer_inflight_bytes", "On the leader: the size of these entries.", sizes, "peer")
+    yield _family("peer_inflight_bytes", "On the leader: size of the entries in flight to a follower.", sizes, "peer")
     installing = {peer.id: peer.mode is Mode.SNAPSHOT for peer in status.peers}
-    text = "On the leader: whether a follower gets a snapshot, because the log no longer has what it lacks."
+    text = "On the leader: 1 while a follower receives a snapshot, because the log has dropped what it is missing."
     yield _family("peer_gets_snapshot", text, installing, "peer")
 
 
 def _of_elections(measured: Measurements) -> Iterator[Metric]:
-    text = "How often this node has learned of a leader other than the last one."
+    text = "Leaders that this node has seen, including the first."
     yield _family("leader_changes_total", text, measured.leader_changes)
-    changes = CounterMetricFamily(_PREFIX + "role_changes", "Changes of this node's role.", labels=["from", "to"])
-    for roles, count in measured.role_changes.items():
-        changes.add_metric([role.name.lower() for role in roles], count)
-    yield changes
+    changes = {(old.name.lower(), new.name.lower()): count for (old, new), count in measured.role_changes.items()}
+    text = (
+        "Changes of this node's role. A change from follower means a missed heartbeat or a transfer; a change from "
+        "leader means a lost majority or a step-down."
+    )
+    yield _counters("role_changes_total", text, changes, "from", "to")
 
 
 def _of_calls(calls: CountedCalls) -> Iterator[Metric]:
-    ended = CounterMetricFamily(_PREFIX + "calls", "gRPC calls of clients that have ended.", labels=["method", "code"])
-    for labels, count in calls.ended.items():
-        ended.add_metric(labels, count)
-    yield ended
-    yield _durations("call_seconds", "How long a call with one request and one answer took.", calls.durations)
+    text = (
+        "Finished gRPC calls of clients, by status. PERMISSION_DENIED means a wrong role, and RESOURCE_EXHAUSTED an "
+        "exceeded quota. CANCELLED includes streams that the client closed."
+    )
+    yield _counters("calls_total", text, calls.ended, "method", "code")
+    yield _durations("call_seconds", "Duration of unary gRPC calls.", calls.durations)
 
 
 def _of_measurements(measured: Measurements) -> Iterator[Metric]:
@@ -256,13 +274,13 @@ def _of_measurements(measured: Measurements) -> Iterator[Metric]:
     yield _durations("commit_seconds", text, measured.commit)
     yield _durations("apply_seconds", "How long the state machine took to execute an entry.", measured.apply)
     yield _family("proposals_pending", "Entries that were proposed at this node and have no outcome.", measured.pending)
-    text = "Age of the oldest entry that was proposed at this node and is not committed and executed yet."
+    text = "Age of the oldest entry that was proposed at this node and is not applied yet, or 0."
     yield _family("oldest_pending_seconds", text, measured.oldest_pending_ns() / 1e9)
-    text = "Entries that were proposed at this node and failed."
+    text = "Entries that were proposed at this node and failed, by error."
     yield _family("proposals_failed_total", text, measured.failed, "error")
     yield _family("restore_seconds", "How long the last restore from a snapshot took.", measured.restore_ns / 1e9)
-    yield _family("is_restoring", "Whether a snapshot replaces the state of this node now.", measured.is_restoring)
-    text = "The last whole minute of the log, counted from the epoch."
+    yield _family("is_restoring", "1 while this node restores a snapshot.", measured.is_restoring)
+    text = "The last full minute of log time, counted from the epoch."
     yield _family("answers_minute", text, measured.answers.minute)
-    text = "Checksum of all answers in that minute: equal on all nodes with the same minute."
+    text = "Checksum of all responses in answers_minute; equal on all nodes that report the same minute."
     yield _family("answers_checksum", text, measured.answers.checksum)

@@ -197,7 +197,10 @@ def add_sessions(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
     def ended() -> dict[str, float]:
         return {reason.name.lower(): count for reason, count in expiry.ended.items()}
 
-    text = "Sessions that were ended by others than their clients."
+    text = (
+        "Sessions that their clients did not end: expired, evicted or ended_by_operator. Updated within 5 s; needs "
+        "library level 1."
+    )
     node.add_metric("sessions_ended_total", text, ended, "reason")
     node.run_until_stopped(end_idle_sessions(node, expiry))
     return (SERVICE,)

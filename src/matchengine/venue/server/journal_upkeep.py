@@ -109,10 +109,13 @@ def keep_up(node: RaftNode, keeper: JournalKeeper) -> None:
 
 def _add_metrics(node: RaftNode, status: Callable[[], pb.JournalStatus]) -> None:
     node.add_metric("journal_bytes", "Disk space that the journal takes.", lambda: status().bytes)
-    node.add_metric("journal_limit_bytes", "The most that it may take; 0 for no limit.", lambda: status().max_bytes)
-    text = "From when on the journal lacks nothing; 0 if it has everything."
+    node.add_metric("journal_limit_bytes", "Maximum size of the journal; 0 for no limit.", lambda: status().max_bytes)
+    text = "Time since which the journal has no gaps; 0 if it contains the whole history."
     node.add_metric("journal_complete_since_timestamp_seconds", text, lambda: status().complete_since / 1e9)
-    text = "Entries within the retention that the journal lacks, except for an accepted loss."
+    text = (
+        "Entries within the retention period that must be copied from other nodes or are lost, excluding accepted "
+        "losses."
+    )
     node.add_metric("journal_missing_entries", text, lambda: sum(each.until - each.after for each in status().missing))
 
 

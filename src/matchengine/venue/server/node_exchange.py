@@ -49,15 +49,18 @@ def engine_of(node: RaftNode) -> MatchingEngine:
 def add_exchange_metrics(node: RaftNode) -> None:
     """Show the exchange of ``node`` in its metrics."""
     engine = engine_of(node)
-    text = "Whether the matching kernel is compiled; otherwise it is slow."
+    text = "0 if the matching kernel is not compiled, so that the node uses the slower reference book."
     node.add_metric("kernel_is_compiled", text, lambda: IS_COMPILED)
-    node.add_metric("open_orders", "Open orders.", lambda: engine.totals()[0])
-    # The exchange's own counters: they are equal on all nodes, and survive restarts.
-    node.add_metric("orders_total", "Orders that the exchange has accepted.", lambda: engine.totals()[1])
-    node.add_metric("trades_total", "Trades of the exchange.", lambda: engine.totals()[2])
-    text = "Commands that were rejected, and orders that ended without a request, since this node restored a snapshot."
+    node.add_metric("open_orders", "Open orders; equal on all nodes.", lambda: engine.totals()[0])
+    # The exchange's own counters, which survive restarts.
+    node.add_metric("orders_total", "Accepted orders; equal on all nodes.", lambda: engine.totals()[1])
+    node.add_metric("trades_total", "Trades; equal on all nodes.", lambda: engine.totals()[2])
+    text = (
+        "Rejected commands, and orders that ended without a request, since this node last restored a snapshot. "
+        "INSUFFICIENT_FUNDS counts orders without funds."
+    )
     node.add_metric("rejects_total", text, lambda: {why.name: n for why, n in engine.reasons().items()}, "reason")
-    text = "What all accounts own of an asset: deposits less posted withdrawals."
+    text = "Total balance of all accounts (deposits minus posted withdrawals), as a float; equal on all nodes."
     node.add_metric("asset_supply", text, lambda: _supplies(engine), "asset")
 
 

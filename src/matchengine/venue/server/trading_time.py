@@ -170,7 +170,7 @@ async def _warn_of_time_ahead(node: RaftNode) -> None:
 def add_trading_time(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
     """Serve calendars and the repair of time."""
     if node.config.metrics:
-        text = "How far the exchange's time is ahead of the cluster's; 0 unless that is more than a second."
+        text = "How far exchange time is ahead of the cluster's time and needs repair; 0 for up to a second."
         node.add_metric("exchange_time_ahead_seconds", text, lambda: _times(node).ahead / 1e9)
     node.run_until_stopped(_warn_of_time_ahead(node))
     add_TradingTimeServicer_to_server(TradingTimeService(node), server)
