@@ -1,3 +1,3 @@
-"""Measurements for docs/reference/performance.md; ``python -m benchmarks --help``."""
+"""The measurements of ``make bench``; see README.md in this directory, and ``python -m benchmarks --help``."""
 
 import matchengine.cli  # noqa: F401 - clients have the settings of gRPC that commands have

@@ -1,4 +1,4 @@
-"""Run the benchmarks, and write their figures into the manual and the README.
+"""Run the benchmarks, and write their figures into the manual, benchmarks/README.md and the README.
 
 Without names of parts, the group "main" is measured and written.  Named parts and groups are only printed, unless
 --write is given.  Writing needs an idle machine and at least five rounds.  Example: python -m benchmarks batches fix
@@ -17,13 +17,14 @@ from pathlib import Path
 from benchmarks import batches, bots, engines, etcd, fix, journal, latency, readers, recovery, single_orders, stores
 from benchmarks.cluster import Plan
 from benchmarks.flow import ROOT, full_flow, generated_flow
-from benchmarks.pages import filled, headlines, rewrite, table
-from benchmarks.releases import earlier_release
+from benchmarks.pages import comparison, rewrite, table
+from benchmarks.releases import earlier_release, this_version
 from benchmarks.rounds import MAX_BUSY_CORES, Record, busy_cores, measure
 from matchengine.cli.loop import run
 from matchengine.replication.host.run_node import calm_the_collector
 
 #: A part is an asynchronous generator of (row, {column: figure} or a reason), and has a block of its name in a page.
+#: Its comparison with an earlier release has the block beside_NAME.
 GROUPS = {
     "main": {
         "bots": bots.requests,
@@ -46,8 +47,6 @@ GROUPS = {
     },
 }
 PARTS = GROUPS["main"] | GROUPS["extra"]
-#: The parts of docs/guides/scaling.md.
-SCALING = ("nonvoters", "growth")
 MIN_ROUNDS = 5
 _CHART = (
     "![Median and 99th percentile of latency against offered load, for REST, FIX and binary order entry](latency.svg)"
@@ -108,21 +107,29 @@ def _draw(record: Record, path: Path) -> None:
     print(f"drew {path}", file=sys.stderr)
 
 
-def _write(record: Record, parts: list[str]) -> None:
-    """Write the parts into their pages, and renew the README's table."""
-    blocks = {part: _CHART if part == "latency" else table(record.samples(part)) for part in parts}
-    # The conditions at the top of the page are those of the main group.  Other parts state their own.
-    is_main = GROUPS["main"].keys() <= blocks.keys()
-    for part in parts:
-        if not (is_main and part in GROUPS["main"]):
-            blocks[part] += f"\n\n{_conditions(record, part)}"
-    if is_main:
+def _blocks(record: Record, parts: list[str]) -> dict[str, str]:
+    """The blocks of the pages that these parts renew, by name."""
+    blocks = {}
+    # The conditions at the top of the performance page are those of the main group.  Other blocks state their own.
+    has_main_group = GROUPS["main"].keys() <= set(parts)
+    if has_main_group:
         blocks["conditions"] = _conditions(record, min(GROUPS["main"], key=record.count))
-    scaling = {part: blocks.pop(part) for part in SCALING if part in blocks}
-    readme = {"headlines": headlines(filled((ROOT / "docs/reference/performance.md").read_text(), blocks))}
-    pages = {"docs/reference/performance.md": blocks, "docs/guides/scaling.md": scaling, "README.md": readme}
-    rewrite({ROOT / name: own for name, own in pages.items()})
-    print(f"wrote {', '.join(name for name, own in pages.items() if own)}", file=sys.stderr)
+    for part in parts:
+        samples = record.samples(part)
+        conditions = _conditions(record, part)
+        blocks[part] = _CHART if part == "latency" else table(samples)
+        if not (has_main_group and part in GROUPS["main"]):
+            blocks[part] += f"\n\n{conditions}"
+        if compared := comparison(samples, this_version()):
+            blocks[f"beside_{part}"] = f"{compared}\n\n{conditions}"
+    return blocks
+
+
+def _print(record: Record, part: str) -> None:
+    samples = record.samples(part)
+    print(f"{part}\n{table(samples)}\n")
+    if compared := comparison(samples, this_version()):
+        print(f"{compared}\n")
 
 
 def main(arguments: list[str]) -> None:
@@ -150,9 +157,12 @@ def main(arguments: list[str]) -> None:
     calm_the_collector()  # a full collection would count as latency
     failures = run(measure(plan, {part: PARTS[part] for part in options.parts}, options.rounds, record))
     finished = [part for part in options.parts if record.count(part) >= options.rounds]
-    print("\n\n".join(f"{part}\n{table(record.samples(part))}" for part in finished))
+    for part in finished:
+        _print(record, part)
     if options.write and finished:
-        _write(record, finished)
+        blocks = _blocks(record, finished)
+        rewrite(ROOT, blocks)
+        print(f"wrote the blocks {', '.join(blocks)}", file=sys.stderr)
     if "latency" in finished:
         _draw(record, ROOT / "docs/reference/latency.svg" if options.write else path.with_suffix(".svg"))
     for part, number in failures.items():

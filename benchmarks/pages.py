@@ -19,6 +19,10 @@ OFFERED, MEDIAN, P99 = "offered, orders/s", "median, ms", "p99, ms"
 #: In a column of an earlier release, this stands between the unit and the release.
 _AT = " @ "
 
+PERFORMANCE = "docs/reference/performance.md"
+#: Each block has its place in one of these pages.
+PAGES = (PERFORMANCE, "docs/guides/scaling.md", "benchmarks/README.md", "README.md")
+
 #: The rows of the README: their words, the part with the figures, and its rows for the two backends.
 HEADLINES = {
     "30 REST bots that quote, replace, trade and poll at a strict gateway, 1 request in flight each": (
@@ -46,18 +50,19 @@ def of_release(name: str, figures: Figures) -> Figures:
     return {f"{unit}{_AT}{name}": figure for unit, figure in figures.items() if unit not in (MEDIAN, P99)}
 
 
+def _significant(figure: float, digits: int) -> float:
+    return float(f"{figure:.{digits}g}")
+
+
 def rounded(figure: float, digits: int = 2) -> str:
     """The figure with so many significant digits.  Runs differ by more than the second."""
-    figure = float(f"{figure:.{digits}g}")
+    figure = _significant(figure, digits)
     decimals = digits - 1 - math.floor(math.log10(figure)) if figure else 0
     return f"{figure:,.{max(decimals, 0)}f}"
 
 
 def table(samples: Samples) -> str:
-    """The median of each figure, with the lowest and the highest sample unless they are equal.
-
-    The figures of an earlier release follow in a second table.
-    """
+    """The median of each figure of this version, with the lowest and the highest sample unless they are equal."""
     measured = [row[0] for row in samples.values() if not isinstance(row[0], str)]
     ours = (column for figures in measured for column in figures if _AT not in column)
     columns = list(dict.fromkeys(ours)) or ["result"]
@@ -68,11 +73,14 @@ def table(samples: Samples) -> str:
         else:
             cells = [f"not run: {row[0]}", *[""] * (len(columns) - 1)]
         lines.append([name, *cells])
-    return f"{_markdown(lines)}\n\n{_comparison(samples)}".rstrip()
+    return _markdown(lines)
 
 
-def _comparison(samples: Samples) -> str:
-    """Both medians and their ratio, with enough digits that a reader who divides them gets the same."""
+def comparison(samples: Samples, version: str) -> str:
+    """The medians of this version and of the earlier release with their ratio, or "" if no release was measured.
+
+    The table names both versions, so it stays true when later runs renew the other tables.
+    """
     lines = []
     release = ""
     for name, row in samples.items():
@@ -80,13 +88,29 @@ def _comparison(samples: Samples) -> str:
             continue
         for column in (each for each in row[0] if _AT in each):
             unit, _, release = column.partition(_AT)
-            ours = median(figures[unit] for figures in row)
-            theirs = median(figures[column] for figures in row)
-            ratios = [figures[unit] / figures[column] for figures in row]
-            spread = f"{min(ratios):.2f}\N{EN DASH}{max(ratios):.2f}"
-            lines.append([name, unit, rounded(ours, 3), rounded(theirs, 3), f"{ours / theirs:.2f}", spread])
-    head = [f"beside {release}", "figure", "this version", release, "ratio", "in single rounds"]
+            ours = [figures[unit] for figures in row]
+            theirs = [figures[column] for figures in row]
+            lines.append([name, unit, *_compared_cells(ours, theirs)])
+    head = [f"beside {release}", "figure", version, release, "ratio", "in single rounds"]
     return _markdown([head, ["---"] * len(head), *lines]) if lines else ""
+
+
+def _compared_cells(ours: list[float], theirs: list[float]) -> list[str]:
+    """The ratio is taken from the medians as they are printed, so a reader who divides them gets the same."""
+    our_median = _significant(median(ours), 3)
+    their_median = _significant(median(theirs), 3)
+    ratios = [our / their for our, their in zip(ours, theirs, strict=True)]
+    return [
+        rounded(our_median, 3),
+        rounded(their_median, 3),
+        _ratio(our_median / their_median),
+        f"{_ratio(min(ratios))}\N{EN DASH}{_ratio(max(ratios))}",
+    ]
+
+
+def _ratio(ratio: float) -> str:
+    """Two decimals, or more if they would show only one digit."""
+    return rounded(ratio) if ratio < 0.1 else f"{ratio:.2f}"
 
 
 def _cell(samples: list[float]) -> str:
@@ -120,24 +144,32 @@ def _headline(block: str, row: str) -> str:
     return f"{figures[unit]} {unit}" + (f", {figures[MEDIAN]} ms" if MEDIAN in figures else "")
 
 
+def _marker(name: str) -> str:
+    return f"<!-- make bench: {name} -->"
+
+
 def _place(page: str, name: str) -> re.Match[str]:
-    marker = f"<!-- make bench: {name} -->"
-    place = re.search(f"{marker}(.*?)<!-- end -->", page, re.DOTALL)
+    place = re.search(f"{_marker(name)}(.*?)<!-- end -->", page, re.DOTALL)
     if place is None:
-        raise LookupError(f"a page has no {marker} with its <!-- end -->")
+        raise LookupError(f"a page has no {_marker(name)} with its <!-- end -->")
     return place
 
 
-def filled(text: str, blocks: dict[str, str]) -> str:
-    """A page with each block between the markers of its name."""
+def _fill(texts: dict[str, str], name: str, block: str) -> None:
+    """Put the block between the markers of its name, in the one page that has them."""
+    pages = [page for page, text in texts.items() if _marker(name) in text]
+    if len(pages) != 1:
+        raise LookupError(f"{_marker(name)} is in {len(pages)} pages, and must be in one of {', '.join(texts)}")
+    text = texts[pages[0]]
+    place = _place(text, name)
+    texts[pages[0]] = f"{text[: place.start(1)]}\n\n{block}\n\n{text[place.end(1) :]}"
+
+
+def rewrite(root: Path, blocks: dict[str, str]) -> None:
+    """Write the blocks into their pages and renew the README's table, or write nothing if a block has no place."""
+    texts = {page: (root / page).read_text(encoding="utf-8") for page in PAGES}
     for name, block in blocks.items():
-        place = _place(text, name)
-        text = f"{text[: place.start(1)]}\n\n{block}\n\n{text[place.end(1) :]}"
-    return text
-
-
-def rewrite(pages: dict[Path, dict[str, str]]) -> None:
-    """Write the blocks into their pages, or nothing if one has no place."""
-    texts = {page: filled(page.read_text(), blocks) for page, blocks in pages.items()}
+        _fill(texts, name, block)
+    _fill(texts, "headlines", headlines(texts[PERFORMANCE]))
     for page, text in texts.items():
-        page.write_text(text)
+        (root / page).write_text(text, encoding="utf-8")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 import sys
+import tomllib
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -25,6 +26,11 @@ class Release:
 
 
 THIS = Release("matchengine", ROOT, sys.executable)
+
+
+def this_version() -> str:
+    """The version of this checkout, which an installation may not have followed."""
+    return tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
 
 
 def earlier_release(source: str) -> Release:

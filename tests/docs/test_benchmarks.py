@@ -17,7 +17,8 @@ from matchengine.exchange.layout import MAX_BATCH_BYTES
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
 
-PAGES = ("docs/reference/performance.md", "docs/guides/scaling.md", "README.md")
+#: The parts that also run an earlier release.
+COMPARED = ["bots", "fix", "batches", "engine", "keys"]
 
 
 def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule():
@@ -98,18 +99,39 @@ def test_a_table_has_two_digits_and_ranges_and_says_what_was_not_run():
     ]
 
 
-def test_a_ratio_is_that_of_the_two_medians_beside_it():
-    """The median of these rounds' own ratios is 1.5."""
-    rounds = [
+def rounds_beside(*pairs):
+    return [
         {"orders/s": ours, pages.P99: 1} | pages.of_release("0.4.0", {"orders/s": theirs, pages.P99: 2})
-        for ours, theirs in ((1449, 966), (3000, 1451), (1000, 2000))
+        for ours, theirs in pairs
     ]
-    own, comparison = pages.table({"bots": rounds, "others": ["needs Go"]}).split("\n\n")
-    assert "0.4.0" not in own
-    assert comparison.replace("\N{EN DASH}", "-").splitlines()[::2] == [
-        "| beside 0.4.0 | figure | this version | 0.4.0 | ratio | in single rounds |",
+
+
+def test_a_comparison_names_both_versions_and_has_the_ratio_of_the_medians():
+    """The median of these rounds' own ratios is 1.5."""
+    samples = {"bots": rounds_beside((1449, 966), (3000, 1451), (1000, 2000)), "others": ["needs Go"]}
+    assert "0.4.0" not in pages.table(samples)
+    assert pages.comparison(samples, "0.5.0").replace("\N{EN DASH}", "-").splitlines()[::2] == [
+        "| beside 0.4.0 | figure | 0.5.0 | 0.4.0 | ratio | in single rounds |",
         "| bots | orders/s | 1,450 | 1,450 | 1.00 | 0.50-2.07 |",
     ]
+
+
+def check_ratios(text):
+    """Each ratio is what a reader gets who divides the two figures before it; returns how many there are."""
+    rows = re.findall(r"\| ([\d,.]+) \| ([\d,.]+) \| ([\d.]+) \| [\d.]+\N{EN DASH}[\d.]+ \|$", text, re.MULTILINE)
+    for ours, theirs, ratio in rows:
+        quotient = float(ours.replace(",", "")) / float(theirs.replace(",", ""))
+        decimals = len(ratio.partition(".")[2])
+        assert f"{quotient:.{decimals}f}" == ratio, (ours, theirs)
+        assert float(ratio) == pytest.approx(quotient, rel=0.05), (ours, theirs)
+    return len(rows)
+
+
+def test_a_ratio_agrees_with_the_figures_as_they_are_printed():
+    figures = [1.07**power for power in range(0, 120, 3)]
+    samples = {f"{ours} {theirs}": rounds_beside((ours, theirs)) for ours in figures for theirs in figures}
+    assert check_ratios(pages.comparison(samples, "0.5.0")) == len(samples)
+    assert check_ratios((ROOT / "benchmarks/README.md").read_text()) > 20
 
 
 @pytest.mark.parametrize(("directory", "name"), [("263a4f69", "0.3.0"), ("b9d11634", "0.4.0"), ("other", "other")])
@@ -118,18 +140,6 @@ def test_a_release_is_named_by_its_version(tmp_path, directory, name):
     interpreter.parent.mkdir(parents=True)
     interpreter.touch()
     assert releases.earlier_release(str(tmp_path / directory)).name == name
-
-
-def test_pages_are_written_together_or_not_at_all(tmp_path):
-    page, other = tmp_path / "page.md", tmp_path / "other.md"
-    old = "before\n<!-- make bench: fix -->\nold\n<!-- end -->\nafter\n"
-    page.write_text(old)
-    other.write_text("no markers")
-    with pytest.raises(LookupError, match="headlines"):
-        pages.rewrite({page: {"fix": "new"}, other: {"headlines": "new"}})
-    assert page.read_text() == old
-    pages.rewrite({page: {"fix": "new"}})
-    assert page.read_text() == old.replace("old", "\nnew\n")
 
 
 @pytest.fixture
@@ -141,11 +151,10 @@ def changed(tmp_path, monkeypatch):
         yield "HashiCorp backend", "needs Go"
 
     def blocks(root):
-        return {name: block for page in PAGES for name, block in blocks_of(root / page).items()}
+        return {name: block for page in pages.PAGES for name, block in blocks_of(root / page).items()}
 
-    (tmp_path / "docs/guides").mkdir(parents=True)
-    (tmp_path / "docs/reference").mkdir()
-    for page in PAGES:
+    for page in pages.PAGES:
+        (tmp_path / page).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / page, tmp_path / page)
     monkeypatch.setattr(bench, "ROOT", tmp_path)
     monkeypatch.setattr(bench, "full_flow", lambda _data: flow.generated_flow(0))
@@ -155,6 +164,74 @@ def changed(tmp_path, monkeypatch):
     monkeypatch.setitem(bench.PARTS, "failover", failover)
     before = blocks(tmp_path)
     return lambda: {name: block for name, block in blocks(tmp_path).items() if block != before[name]}
+
+
+def test_pages_are_written_together_or_not_at_all(changed, tmp_path):
+    with pytest.raises(LookupError, match="nowhere"):
+        pages.rewrite(tmp_path, {"book": "new", "nowhere": "new"})
+    assert changed() == {}
+    before = (tmp_path / pages.PERFORMANCE).read_text()
+    old = blocks_of(pages.PERFORMANCE)["book"]
+    pages.rewrite(tmp_path, {"book": "new"})
+    assert (tmp_path / pages.PERFORMANCE).read_text() == before.replace(old, "\n\nnew\n\n")
+
+
+@pytest.fixture
+def earlier(tmp_path, monkeypatch):
+    """Every part makes up its figures; returns the directory of release 0.4.0."""
+    headline_rows = dict(pages.HEADLINES.values())
+
+    def made_up(part):
+        async def rows(plan):
+            async def measure(release):
+                rate = 7000 if release is releases.THIS else 3000
+                return {"made up/s": rate + 100 * plan.round, pages.MEDIAN: 5}
+
+            for row in headline_rows.get(part, ["a row"]):
+                yield row, await (cluster.compared(plan, measure) if part in COMPARED else measure(releases.THIS))
+
+        return rows
+
+    for part in bench.PARTS:
+        monkeypatch.setitem(bench.PARTS, part, made_up(part))
+    monkeypatch.setattr(bench, "find_spec", lambda _name: True)
+    monkeypatch.setattr(bench, "_draw", lambda _record, path: path.touch())
+    interpreter = tmp_path / "b9d11634/.venv/bin/python"
+    interpreter.parent.mkdir(parents=True)
+    interpreter.touch()
+    return str(tmp_path / "b9d11634")
+
+
+def test_every_block_is_written_and_a_run_without_a_release_keeps_the_comparisons(changed, earlier, tmp_path):
+    bench.main(["--beside", earlier, "--write"])
+    bench.main(["extra", "--beside", earlier, "--write"])
+    after = changed()
+    comparisons = {f"beside_{part}": after[f"beside_{part}"] for part in COMPARED}
+    assert after.keys() | {"conditions", "latency"} == {"conditions", "headlines", *bench.PARTS, *comparisons}
+    assert after["headlines"].count("7,300 made up/s, 5.0 ms") == 2 * len(pages.HEADLINES)
+    assert (tmp_path / "docs/reference/latency.svg").exists()
+    for block in comparisons.values():
+        assert f"| {releases.this_version()} | 0.4.0 |" in block
+        assert "| 7,300 | 3,300 | 2.21 |" in block
+        assert "in 5 rounds" in block
+    bench.main(["--rounds", "7"])
+    bench.main(["extra", "--write", "--rounds", "7"])
+    after = changed()
+    assert all("| 7,400 (" in after[part] for part in bench.PARTS if part != "latency")
+    assert {name: after[name] for name in comparisons} == comparisons
+
+
+def test_a_run_beside_a_release_can_be_resumed(changed, earlier, tmp_path, monkeypatch):
+    arguments = ["--beside", earlier, "--write"]
+    with monkeypatch.context() as broken:
+        broken.setitem(bench.PARTS, "engine", None)
+        with pytest.raises(SystemExit, match="not finished: engine"):
+            bench.main(arguments)
+    assert "beside_bots" in changed()
+    assert "beside_engine" not in changed()
+    (saved,) = tmp_path.glob("build/bench/*")
+    bench.main([*arguments, "--resume", str(saved)])
+    assert "| 7,300 | 3,300 | 2.21 |" in changed()["beside_engine"]
 
 
 def test_one_part_is_written_with_its_own_conditions_and_its_headline(changed):
@@ -209,9 +286,10 @@ def blocks_of(page):
     return dict(re.findall(r"<!-- make bench: (\w+) -->(.*?)<!-- end -->", (ROOT / page).read_text(), re.DOTALL))
 
 
-def test_the_pages_have_a_place_for_each_part():
-    assert [*blocks_of("docs/guides/scaling.md")] == [*bench.SCALING]
-    assert [*blocks_of("docs/reference/performance.md"), *bench.SCALING] == ["conditions", *bench.PARTS]
+def test_each_block_has_one_place():
+    places = [name for page in pages.PAGES for name in blocks_of(page)]
+    comparisons = [f"beside_{part}" for part in COMPARED]
+    assert sorted(places) == sorted(["conditions", "headlines", *bench.PARTS, *comparisons])
 
 
 def test_the_readme_has_the_figures_of_the_page_for_both_backends():
@@ -249,7 +327,7 @@ def test_the_parts_run():
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0 and "FAILED" not in done.stderr, done.stderr
     assert re.findall(r"^(\w+)\n\| ", done.stdout, re.MULTILINE) == parts
-    assert done.stdout.count(f"| beside {ROOT.name} |") == 5
+    assert done.stdout.count(f"| beside {ROOT.name} |") == len(COMPARED)
     for _, (row, _) in pages.HEADLINES.values():
         assert re.search(rf"^\| {row} \| [1-9]", done.stdout, re.MULTILINE)
     assert "<svg" in (ROOT / re.search(r"^drew (.*)", done.stderr, re.MULTILINE)[1]).read_text()
