@@ -21,7 +21,7 @@ _AT = " @ "
 
 PERFORMANCE = "docs/reference/performance.md"
 #: Each block has its place in one of these pages.
-PAGES = (PERFORMANCE, "docs/guides/scaling.md", "benchmarks/README.md", "README.md")
+PAGES = (PERFORMANCE, "docs/guides/scaling.md", "docs/guides/non-voters.md", "benchmarks/README.md", "README.md")
 
 #: The rows of the README: their words, the part with the figures, and its rows for the two backends.
 HEADLINES = {

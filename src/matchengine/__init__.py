@@ -1,16 +1,6 @@
 """matchengine: order books, or your own state machine, replicated through a Raft log.
 
-The public API consists of the names in ``__all__`` here and in these modules:
-
-- :mod:`matchengine.sync`: blocking clients;
-- :mod:`matchengine.store`: a key-value store with leases, locks and elections;
-- :mod:`matchengine.data`: trades, books and candles as tables;
-- :mod:`matchengine.exchange.codec`: orders and reports in the packed layout;
-- :mod:`matchengine.cluster.local`: a cluster on this machine, for tests and notebooks;
-- :mod:`matchengine.testing`: a venue in the process of your tests;
-- :mod:`matchengine.testing.simulator`: a simulator that tests your state machine under faults;
-- :mod:`matchengine.service`, :mod:`matchengine.client`: helpers for your own gRPC services and their clients;
-- :mod:`matchengine.cli.serving`: helpers for your own program that runs one node.
+The public API consists of the names in ``__all__`` here and in the modules that docs/reference/releases.md lists.
 """
 
 from importlib import import_module

@@ -214,18 +214,22 @@ MOVED: Final = {
     "matchengine.web.signed_calls": "matchengine.gateways.web.operations",
 }
 
-#: The public modules; see the head of :mod:`matchengine`.  The facades define none of their names themselves.
-_FACADES: Final = ("matchengine", "matchengine.client", "matchengine.service")
-_OTHER_PUBLIC_MODULES: Final = (
-    "matchengine.cli.serving",
-    "matchengine.cluster.local",
+#: The modules whose ``__all__`` is the public API, in the order of docs/reference/releases.md.
+PUBLIC_MODULES: Final = (
+    "matchengine",
+    "matchengine.sync",
+    "matchengine.store",
+    "matchengine.client",
     "matchengine.data",
     "matchengine.exchange.codec",
-    "matchengine.store",
-    "matchengine.sync",
+    "matchengine.cluster.local",
+    "matchengine.service",
+    "matchengine.cli.serving",
     "matchengine.testing",
     "matchengine.testing.simulator",
 )
+#: The public modules that define none of their names themselves.
+_FACADES: Final = ("matchengine", "matchengine.client", "matchengine.service")
 
 #: Flags that are gone, by command: each stands for this value of another option.
 FLAGS: Final = {"submit": {"ioc": ("tif", "ioc")}}
@@ -311,7 +315,7 @@ def _public_place(place: str) -> str:
     """Where a public module offers the object at ``module:name``; ``place`` itself if none does."""
     found, name = _find(place), place.partition(":")[2]
     # The others count only if they are loaded: importing them here would load optional packages.
-    for module in chain(map(import_module, _FACADES), map(sys.modules.get, _OTHER_PUBLIC_MODULES)):
+    for module in chain(map(import_module, _FACADES), map(sys.modules.get, PUBLIC_MODULES)):
         if module and name in getattr(module, "__all__", ()) and getattr(module, name) is found:
             return f"{module.__name__}:{name}"
     return place

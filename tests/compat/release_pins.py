@@ -1,4 +1,4 @@
-"""Pins the public surface of a release; docs/reference/releases.md has the command.
+"""Pins the public surface of a release; docs/internals/releasing.md has the command.
 
 A file of pins has a line for each thing: its section, its name, and facts about it, with tabs between them.  A later
 program keeps every fact.  Only those that begin with ``!`` are demands on the user, and it may have no new ones.

@@ -1,6 +1,6 @@
 """Lets a release write what users store, and keeps what it answers about it.
 
-docs/reference/releases.md has the command.
+docs/internals/releasing.md has the command.
 
 The answers must be the same on any day.  So what ends by the clock belongs to account 9 and to instruments of its own,
 and no question is about its orders.

@@ -19,21 +19,10 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto, FileDescriptorP
 
 import matchengine
 from matchengine.cli.main import app
+from matchengine.compat import PUBLIC_MODULES
 
 #: The modules whose ``__all__`` is the library; generated messages are public as a whole.
-PUBLIC = {
-    "matchengine",
-    "matchengine.cli.serving",
-    "matchengine.client",
-    "matchengine.cluster.local",
-    "matchengine.data",
-    "matchengine.exchange.codec",
-    "matchengine.service",
-    "matchengine.store",
-    "matchengine.sync",
-    "matchengine.testing",
-    "matchengine.testing.simulator",
-}
+PUBLIC = set(PUBLIC_MODULES)
 #: Classes that public functions take or return, modules that the documents name, and the fixtures for pytest.
 ALSO_PUBLIC = {
     "matchengine.client.exchange:ExchangeClient",

@@ -73,10 +73,9 @@ def test_every_release_is_pinned_and_listed():
     assert dict(re.findall(r"^\| ([\d.]+) \| `(\w+)` ", PAGE.read_text(), re.MULTILINE)) == git_history.RELEASES
 
 
-def test_the_lists_of_public_modules_agree():
-    assert {*compat._FACADES, *compat._OTHER_PUBLIC_MODULES} == code.PUBLIC
-    promise = re.search(r"of its modules (.*?);", PAGE.read_text())[1]
-    assert {"matchengine", *(f"matchengine.{name}" for name in re.findall(r"`(.*?)`", promise))} == code.PUBLIC
+def test_the_page_lists_the_public_modules():
+    listed = re.findall(r"^\| `(matchengine[\w.]*)` \|", PAGE.read_text(), re.MULTILINE)
+    assert tuple(listed) == compat.PUBLIC_MODULES
 
 
 @cache

@@ -1,4 +1,4 @@
-"""Everything that docs/guides/library.md shows runs, prints what it says, and has no type error.
+"""Everything that the library's pages show runs, prints what they say, and has no type error.
 
 ``make wheel`` runs this for an installed package as well.
 """
@@ -31,8 +31,15 @@ PYTHON = INSTALLED or sys.executable
 SOURCES = "" if INSTALLED else str(ROOT / "src")
 TIMEOUT_S = 200
 BLOCKS = re.compile(r"^```python\n# (\w+\.py)\n(.*?)^```\n(?:\n```text\n(.*?)^```)?", re.DOTALL | re.MULTILINE)
-PAGE = (ROOT / "docs/guides/library.md").read_text()
-FILES = {name: (source, printed) for name, source, printed in BLOCKS.findall(PAGE)}
+PAGES = (
+    "docs/guides/library.md",
+    "docs/guides/library-tests.md",
+    "docs/guides/library-cluster.md",
+    "docs/guides/library-upgrade.md",
+    "docs/reference/machines.md",
+)
+TEXT = "".join((ROOT / page).read_text() for page in PAGES)
+FILES = {name: (source, printed) for name, source, printed in BLOCKS.findall(TEXT)}
 ADDRESSES = sorted(set(re.findall(r"[\d.]+:\d+", "".join(source for source, _ in FILES.values()))))
 
 
@@ -117,7 +124,7 @@ def wait_for_nodes(*addresses):
 
 
 def test_every_block_is_a_file_that_is_run():
-    assert PAGE.count("```python\n") == len(FILES)
+    assert TEXT.count("```python\n") == len(FILES)
     assert set(FILES) == {"store.py", "node.py", "use.py", "script.py", "recover.py", *ALONE}
 
 
@@ -145,7 +152,7 @@ def test_clients_of_the_three_nodes_print_what_the_page_says_and_a_node_is_repla
         assert output(name) == FILES[name][1]
     (fourth,) = free_addresses(1)
     (directory / "fourth.py").write_text(source.replace("MEMBERS[name]", repr(fourth)).replace("members=MEMBERS, ", ""))
-    block, _ = run_by(__file__, "docs/guides/library.md")
+    block, _ = run_by(__file__, "docs/guides/library-cluster.md")
     lines = block.changed({"10.0.0.1:7000": first, "10.0.0.2:7000": second, "10.0.0.4:7000": fourth}).text.splitlines()
     with start("fourth.py", "d") as node:
         try:
@@ -162,7 +169,7 @@ def test_clients_of_the_three_nodes_print_what_the_page_says_and_a_node_is_repla
 async def test_the_counter_comes_back_from_a_backup(output, directory, monkeypatch):
     monkeypatch.chdir(directory)
     (address,) = free_addresses(1)
-    _, block = run_by(__file__, "docs/guides/library.md")
+    _, block = run_by(__file__, "docs/guides/library-cluster.md")
     words = block.changed({"127.0.0.1:7001": address}).text.split()[1:]
     config = matchengine.NodeConfig("a", address, directory / "counter-data", bootstrap=True)
     async with matchengine.Node(config, Counter()) as node, node.client(timeout_s=TIMEOUT_S) as client:

@@ -33,7 +33,7 @@ def test_the_error_of_a_state_machine():
         def apply(self, _entries):
             raise KeyError("colour")
 
-    (block,) = run_by(__file__, "docs/guides/library.md")
+    (block,) = run_by(__file__, "docs/guides/library-cluster.md")
     with pytest.raises(MachineError) as raised:
         answers_of(Store(), [Entry(12, 1)])
     assert str(raised.value).startswith(block.text.partition(" stops: ")[2].removesuffix("...\n"))

@@ -46,7 +46,7 @@ def test_the_programs_print_what_the_page_says(tmp_path):
 @pytest.mark.ci
 async def test_a_restored_store_has_its_keys_and_repeats_no_token(tmp_path, monkeypatch):
     old, new = free_addresses(2)
-    (block,) = run_by(__file__, "docs/guides/store.md")
+    (block,) = run_by(__file__, "docs/guides/library-cluster.md")
     back_up, restore = block.changed({"127.0.0.1:7001": old, "127.0.0.1:7004": new}).text.splitlines()
 
     async def run(line):

@@ -59,7 +59,13 @@ def test_pages_use_public_names_only(source):
 
 def test_modules_that_pages_name_are_public():
     """Those about the inside of the program name files instead."""
-    pages = ("reference/levels.md", "guides/library.md", "guides/feeds.md", "internals/testing.md")
+    pages = (
+        "reference/levels.md",
+        "reference/machines.md",
+        "guides/library.md",
+        "guides/feeds.md",
+        "internals/testing.md",
+    )
     text = "".join((ROOT / "docs" / page).read_text() for page in pages)
     named = set(re.findall(r"`(matchengine\.[a-z_.]*[a-z])", text))
     assert named

@@ -1,6 +1,6 @@
 """Install packages in fresh environments, and use them there: ``make wheel`` does this with what it has built.
 
-Orders are traded on a node of each.  For the compiled wheel, the programs of docs/guides/library.md run as well, and
+Orders are traded on a node of each.  For the compiled wheel, the programs of the library's pages run as well, and
 type checkers read them.  The plain wheel is also run by pipx.  Where Go is present, the compiled wheel runs the
 demonstration on HashiCorp Raft.
 

@@ -11,6 +11,7 @@ from contextlib import suppress
 import pytest
 from page_session import FIRST
 from tests.docs.page_blocks import PAGES, ROOT, Block, blocks_of
+from tests.docs.test_library_page import PAGES as LIBRARY_PAGES
 from tests.integration.conftest import until
 
 from command_line import run_here
@@ -22,7 +23,7 @@ BY_HAND = ROOT / "docs/guides/by-hand.md"
 #: So that those who follow a market see something.
 MARKET = "matchengine market ACME --price 200 --rate 10 --seconds 3600 &>market.txt &\n"
 #: Their programs are run by tests/docs.
-PROGRAMS_RUN_ELSEWHERE = {"README.md", "docs/reference/levels.md", "docs/guides/library.md", "docs/guides/store.md"}
+PROGRAMS_RUN_ELSEWHERE = {"README.md", "docs/reference/levels.md", *LIBRARY_PAGES, "docs/guides/store.md"}
 
 
 def is_run_here(block: Block) -> bool:

@@ -8,7 +8,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// oldPeerTransport supplies what peers on old versions of Raft and its transport leave out; docs/guides/engines.md lists that.
+// oldPeerTransport supplies what peers on old versions of Raft and its transport leave out;
+// docs/specifications/raft-wire.md lists that.
 type oldPeerTransport struct {
 	peerTransport
 	// raft is nil until Raft has started, which needs its transport first.
