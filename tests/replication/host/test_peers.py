@@ -49,6 +49,27 @@ async def test_a_read_that_waits_for_a_former_leader_fails_and_the_next_one_work
         await leader.server.stop(0)
 
 
+@pytest.mark.parametrize("successor", ["", "127.0.0.1:1"])
+async def test_a_read_waits_for_a_slow_leader_only_while_that_node_leads(successor):
+    leader = Leader(1)
+    await leader.server.start()
+    reader = LeaderReader(3600)
+    waiting = asyncio.ensure_future(reader.read_index(leader.address))
+    await leader.asked.wait()
+    reader.follow(leader.address)
+    leader.gate.set()
+    assert await waiting == 1
+    leader.gate.clear()
+    leader.asked.clear()
+    waiting = asyncio.ensure_future(reader.read_index(leader.address))
+    await leader.asked.wait()
+    reader.follow(successor)
+    with pytest.raises(NotLeaderError):
+        await waiting
+    await reader.close()
+    await leader.server.stop(0)
+
+
 async def test_many_reads_cost_the_leader_few_calls_and_end_with_the_reader():
     leader = Leader(1)
     await leader.server.start()

@@ -27,6 +27,7 @@ from matchengine.replication.host.replica_check import ReplicaCheck
 from matchengine.replication.ingress import linearizable_read
 from matchengine.replication.ingress.group_commit import GroupedProposals
 from matchengine.replication.ingress.grouped_commands import GroupedCommands
+from matchengine.replication.raft.pace import latest_answer_s
 from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.ready import SoftState
 from matchengine.replication.raft.types import Index, Role, ServerId, Term
@@ -58,7 +59,7 @@ class Group:
             self._propose, lambda: self.feature_levels.library_level, soon, checked=self._checked
         )
         self._proposals = GroupedProposals(self._propose, soon)
-        self._reader = LeaderReader(config.timing.election_timeout_ms / 1000, tls)
+        self._reader = LeaderReader(latest_answer_s(config.timing), tls)
         self._on_stop = on_stop
         #: One copy of the state at a time, because each is as large as the state.
         self._copying = asyncio.Lock()
@@ -114,6 +115,7 @@ class Group:
         """See :class:`contracts.backend.Listener`."""
         if self.measurements is not None:
             self.measurements.note(state)
+        self._reader.follow(state.leader_address)
         leading, fields = state.role is Role.LEADER, {"node": self.config.id, "term": state.term}
         if leading is not self._leading:
             text = f"node %(node)s {'leads' if leading else 'no longer leads'} in term %(term)d"

@@ -99,7 +99,11 @@ def soon(action: Callable[[], None]) -> None:
 
 
 class LeaderReader:
-    """Asks the leader for read indexes, over one channel; reads that come together share a question."""
+    """Asks the leader for read indexes, over one channel; reads that come together share a question.
+
+    ``timeout_s`` has to allow for a busy leader.  Otherwise followers repeat their questions faster than it takes new
+    calls, and it answers only calls that were given up.  A leader that is gone is left sooner, by :meth:`follow`.
+    """
 
     def __init__(self, timeout_s: float, tls: TlsDirectory | None = None) -> None:
         self._timeout_s = timeout_s
@@ -117,6 +121,11 @@ class LeaderReader:
         index: asyncio.Future[int] = asyncio.get_running_loop().create_future()
         self._reads.add(address, settler(index))
         return await index
+
+    def follow(self, address: str) -> None:
+        """This node has learned of a leader, or lost it (``""``).  Questions to any other node fail."""
+        if address != self._address:
+            self._retire()
 
     async def _answer(self, address: str, done: Settle[int]) -> None:
         result: int | Failure = Failure(NotLeaderError())

@@ -28,6 +28,11 @@ _STEPS: Final = 2
 MEMORY_MS: Final = 30_000
 
 
+def latest_answer_s(timing: Timing) -> float:
+    """How long a member waits for another's answer: as long as the widest timeout, and at least a second."""
+    return max(1.0, WIDEST * timing.election_timeout_ms / 1000)
+
+
 class Pace:
     """The measured delays of one server, and its timeouts in ticks.
 

@@ -20,7 +20,7 @@ from matchengine.replication.raft.messages import (
     Response,
     TimeoutNow,
 )
-from matchengine.replication.raft.pace import WIDEST
+from matchengine.replication.raft.pace import latest_answer_s
 from matchengine.replication.raft.settings import Timing
 from matchengine.replication.raft.types import Server, ServerId, SnapshotMeta
 from matchengine.replication.replica.contracts import ReplyHandler
@@ -70,8 +70,8 @@ class _Deadlines(msgspec.Struct, frozen=True):
 
 def _deadlines(timing: Timing) -> _Deadlines:
     election = timing.election_timeout_ms / 1000
-    # Late answers are useful: the core widens its timeouts, up to this limit, by how late they are.
-    late = max(1.0, WIDEST * election)
+    # Late answers are useful: the core widens its timeouts by how late they are.
+    late = latest_answer_s(timing)
     return _Deadlines(2 * timing.heartbeat_timeout_ms / 1000, late, election, late, election, 2 * election)
 
 
