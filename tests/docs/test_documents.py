@@ -2,14 +2,15 @@
 
 import re
 import shlex
+from functools import cache
 
 import pytest
+from docs.reference_pages import GENERATED
 from tests.docs.page_blocks import PAGES, ROOT, blocks_of
 
 from matchengine import Entry, Leveled, Levels
 from matchengine.cli.main import app
 from matchengine.exchange import layout
-from matchengine.exchange.types import Reason
 from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL
 from matchengine.replication.sessions import (
     SessionMachine,
@@ -97,9 +98,11 @@ def test_excerpts_are_in_their_source():
         assert " ".join(shown.split()) in " ".join(source.split())
 
 
+@cache
 def anchors(page):
-    """The anchors that the headings of a page have."""
-    headings = re.findall(r"^#+ (.*)$", page.read_text(), re.MULTILINE)
+    """The anchors that the headings of a page have.  A source file stands for the page that is made from it."""
+    text = GENERATED[page].make() if page in GENERATED else page.read_text()
+    headings = re.findall(r"^#+ (.*)$", text, re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
@@ -108,12 +111,24 @@ FURTHER_EXAMPLES = sorted(ROOT.glob("tests/exchange/examples/*.md"))
 
 @pytest.mark.parametrize("page", [*PAGES, *FURTHER_EXAMPLES], ids=lambda page: page.name)
 def test_links_lead_somewhere(page):
-    for link in re.findall(r"\]\(([^)\s]+)\)", page.read_text()):
+    assert broken_links(page.read_text(), page, page.parent) == []
+
+
+@pytest.mark.parametrize("source", GENERATED, ids=lambda source: GENERATED[source].place)
+def test_links_of_generated_pages_lead_somewhere(source):
+    assert broken_links(GENERATED[source].make(), source, ROOT) == []
+
+
+def broken_links(text, page, base):
+    """The links in the text of a page that lead nowhere from the directory ``base``."""
+    broken = []
+    for link in re.findall(r"\]\(([^)\s]+)\)", text):
         target, _, anchor = link.partition("#")
-        if "://" not in link:
-            place = page.parent / target if target else page
-            assert place.exists(), link
-            assert not anchor or anchor in anchors(place), link
+        place = (base / target).resolve() if target else page
+        is_there = place.exists() and (not anchor or anchor in anchors(place))
+        if "://" not in link and not is_there:
+            broken.append(link)
+    return broken
 
 
 def test_the_readme_lists_every_page():
@@ -138,12 +153,6 @@ def test_the_packed_layout_is_the_documented_one():
         assert f"### {name}, {record.size} bytes" in text
     assert f"{layout.MAX_BATCH_BYTES:,} bytes, which are {layout.MAX_COMMANDS:,} commands" in text
     assert f"version **{layout.VERSION}**" in text
-
-
-def test_the_packed_layout_has_the_number_of_each_reason():
-    numbers = (ROOT / "docs/specifications/layout.md").read_text().partition("\n### Numbers\n")[2]
-    shown = {(name, int(number)) for number, name in re.findall(r"\b(\d+) ([A-Z_]+)\b", numbers)}
-    assert shown == {(reason.name, reason.value) for reason in Reason if reason}
 
 
 class Counter:

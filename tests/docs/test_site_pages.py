@@ -1,34 +1,35 @@
-"""The references of the documentation site say what the program does."""
+"""The documentation site has every page in its table of contents, and its links lead to pages."""
 
 from __future__ import annotations
 
-import re
-import runpy
-from pathlib import Path
+from importlib import import_module
 
 import pytest
-
-from matchengine.cli.main import COMMANDS, app
-
-PAGES = runpy.run_path(str(Path(__file__).resolve().parents[2] / "docs" / "site_pages.py"))
+from tests.docs.page_blocks import ROOT
 
 
-def test_the_configuration_has_the_settings_that_a_file_may_have(capsys):
-    app("node --id a --data-dir d --profile fast --print-config", result_action="return_value")
-    printed = re.findall(r"^(\w+) = ", capsys.readouterr().out, re.MULTILINE)
-    described = re.findall(r"^\| `(\w+)` \| .+ \| [\w`].*\. \|$", PAGES["configuration"](), re.MULTILINE)
-    assert sorted(described) == sorted(printed)
+@pytest.fixture
+def site(monkeypatch):
+    monkeypatch.syspath_prepend(ROOT / "docs")
+    return import_module("site_pages")
 
 
-def test_every_command_is_described():
-    text = PAGES["command_line"]()
-    assert [name for name in app if not name.startswith("-") and f"\n## matchengine {name}\n" not in text] == []
-    assert [title for title in COMMANDS if f"\n**{title}**:\n" not in text] == []
+@pytest.mark.parametrize(
+    ("link", "in_site"),
+    [
+        ("../../src/matchengine/tools/venue_file/keys.py#venue", "../reference/venue-file.md#venue"),
+        ("../../tests/exchange/examples/orders.md", "../appendix/orders.md"),
+        ("../../benchmarks/README.md", "../internals/benchmarks.md"),
+        ("../../README.md", "../index.md"),
+        ("../../ops/grafana.json", "../files/ops/grafana.json"),
+    ],
+)
+def test_a_link_leads_to_a_page_if_there_is_one_and_else_to_a_copy(site, tmp_path, link, in_site):
+    assert site.with_site_links(f"[a]({link})", ROOT / "docs/guides", "guides/a.md", tmp_path) == f"[a]({in_site})"
+    assert (tmp_path / "files").exists() == ("/files/" in in_site)
 
 
-def test_variables_have_the_names_that_the_program_reads(monkeypatch):
-    named = re.findall(r"--listen STR`.*\[env: (\w+)\]", PAGES["command_line"]())
-    assert len(named) == 1
-    monkeypatch.setenv(named[0], "nowhere")
-    with pytest.raises(ValueError, match="nowhere"):
-        app("node --id a --data-dir d --print-config", result_action="return_value", exit_on_error=False)
+def test_a_page_is_in_the_first_part_that_lists_it_or_else_in_the_part_of_its_folder(site):
+    index = "\n## Documentation\n### Reference\n[b](guides/b.md) [c](files/c.png)\n### Internals\n[b](guides/b.md#x)\n"
+    places = ["index.md", "reference/a.md", "guides/b.md", "appendix/d.md", "internals/adr/0001.md"]
+    assert site.parts(index, places) == {"Reference": ["guides/b.md", "reference/a.md"], "Appendix": ["appendix/d.md"]}

@@ -7,6 +7,7 @@ import re
 import subprocess
 
 import pytest
+from docs.reference_pages import metrics_by_part
 from prometheus_client.parser import text_string_to_metric_families
 from prometheus_tools import ROOT, prometheus_tool
 
@@ -16,7 +17,6 @@ from matchengine.replication.server.metrics import MetricsPage
 
 ALERTS = ROOT / "ops" / "alerts.yml"
 DASHBOARD = ROOT / "ops" / "grafana.json"
-PAGE = ROOT / "docs/guides/monitoring.md"
 NAME = re.compile(r"\b((?:matchengine|process)_[a-z_]+)\b")
 
 
@@ -36,23 +36,27 @@ async def metrics_of_an_export(node):
     monitor.advance(1)
     async with ExchangeReader(node.config.address) as reader:
         await monitor._poll(reader)
-    return {family.name for family in monitor.collect()}
+    return monitor.collect()
 
 
-async def test_alerts_dashboard_and_documentation_have_the_names_of_the_metrics(exchange):
+def name_of(family):
+    return family.name + ("_total" if family.type == "counter" else "")
+
+
+async def test_alerts_dashboard_and_reference_have_the_metrics_that_are_served(exchange):
     async with exchange() as node:
         page = (await MetricsPage(node).make()).decode()
         of_exports = await metrics_of_an_export(node)
-    served = {
-        family.name + ("_total" if family.type == "counter" else "") for family in text_string_to_metric_families(page)
-    }
-    own = {name for name in served if name.startswith("matchengine_")}
+    of_node = [*text_string_to_metric_families(page)]
+    served = {name_of(family): family for family in (*of_node, *of_exports)}
     used = families(NAME.findall(ALERTS.read_text() + " ".join(expressions())))
-    assert used - served - of_exports == set()
-    assert own - used == set()
-    rows = [line.split("|")[1] for line in PAGE.read_text().splitlines() if line.startswith("| `")]
-    documented = {f"matchengine_{name}" for row in rows for name in re.findall(r"`([a-z_]+)", row)}
-    assert documented == own | of_exports
+    assert used - set(served) == set()
+    assert {name for name in map(name_of, of_node) if name.startswith("matchengine_")} - used == set()
+    listed = {f"matchengine_{each.name}": each for part in metrics_by_part().values() for each in part}
+    assert set(listed) == {name for name in served if name.startswith("matchengine_")}
+    for name, metric in listed.items():
+        assert (metric.kind, metric.meaning) == (served[name].type, served[name].documentation), name
+        assert all(set(sample.labels) - {"le"} == set(metric.labels) for sample in served[name].samples), name
 
 
 def test_the_dashboard_is_whole():

@@ -203,7 +203,7 @@ async def test_settings_that_cannot_work_are_refused(tmp_path, flow, message):
 
 
 def test_the_example_of_the_manual_is_played_step_by_step(tmp_path):
-    (example,) = run_by(__file__, "docs/guides/venue.md")
+    (example,) = run_by(__file__, "docs/guides/real-history.md")
     market = Market(tmp_path, generated(5), 24 * HOUR)
     (tmp_path / "venue.toml").write_text(example.changed({"BTCUSDT-1m-2024-03.zip": "candles.csv"}).text)
     with Venue(tmp_path / "venue.toml") as venue:

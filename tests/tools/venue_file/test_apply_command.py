@@ -3,19 +3,15 @@
 import io
 import sys
 from pathlib import Path
-from typing import get_type_hints
 
 import pytest
-from tests.docs.page_blocks import ROOT, run_by
+from tests.docs.page_blocks import run_by
 
 from command_line import run_here
 from matchengine.cli.fix import _sessions
 from matchengine.gateways.web.keys import read_keys
 from matchengine.testing import Venue
-from matchengine.tools.venue_file.model import UpSettings
 from matchengine.tools.venue_file.reading import EXAMPLES
-from matchengine.venue.client.arguments import ASSET_OPTIONS, LimitArguments, RuleArguments
-from matchengine.venue.trading_days import TradingDays
 
 FILE, COMMAND, MISTAKE = run_by(__file__, "docs/guides/venue.md")
 
@@ -57,12 +53,6 @@ def test_whatever_has_the_ports_of_a_venue_that_does_not_run_is_left_alone():
     Path("venue-data/addresses.json").write_text('{"nodes": ["127.0.0.1:1"], "web": "", "fix": ""}')
     for done in never_started, run_here("apply", "--yes"):
         assert (done.code, "no venue runs in venue-data; `matchengine up venue.toml` starts" in done.err) == (2, True)
-
-
-def test_the_reference_has_every_key():
-    page = (ROOT / "docs/guides/venue.md").read_text()
-    keys = [*get_type_hints(RuleArguments), *get_type_hints(LimitArguments), *ASSET_OPTIONS, *TradingDays.FIELDS]
-    assert [key for key in [*keys, *UpSettings.__struct_fields__] if f"`{key}`" not in page] == []
 
 
 @pytest.fixture

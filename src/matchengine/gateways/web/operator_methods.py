@@ -1,4 +1,4 @@
-"""The methods for operators; see docs/guides/page.md.
+"""The methods for operators; see docs/specifications/page-routes.md.
 
 Rules of this file.  An action has a session of its own, whose name is the operator's, and the journal keeps that name
 with the command; names and revocations change only the gateway's files.

@@ -1,4 +1,7 @@
-"""What the page needs beyond Binance's interface: phases, positions and the ranking; see docs/guides/page.md."""
+"""What the page needs beyond Binance's interface: phases, positions and the ranking.
+
+See docs/specifications/page-routes.md.
+"""
 
 from __future__ import annotations
 

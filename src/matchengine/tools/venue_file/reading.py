@@ -26,6 +26,7 @@ from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.config import check_address, is_loopback
 from matchengine.tools.demo.market import USUAL_SIZE
 from matchengine.tools.replay.replay import RecordingFormat
+from matchengine.tools.venue_file import keys
 from matchengine.tools.venue_file.inheritance import BUILT_IN, read_whole
 from matchengine.tools.venue_file.model import (
     FIRST_FLOW_ACCOUNT,
@@ -48,7 +49,6 @@ from matchengine.util.user_files import expand_home, read_text
 from matchengine.venue.client.arguments import (
     ASSET_OPTIONS,
     RULE_RANGES,
-    LimitArguments,
     PhaseName,
     RuleArguments,
     duration_ns,
@@ -71,7 +71,6 @@ _MAX_DEPTH: Final = 10**12
 _SECOND_NS: Final = 10**9
 
 _RULES: Final = get_type_hints(RuleArguments)
-_LIMITS_IN_ONE: Final = tuple(name for name, kind in get_type_hints(LimitArguments).items() if kind is str)
 _COUNTS: Final = {"group": LAST_ACCOUNT, "max_orders": MAX_INT64, "max_rate": MAX_INT64}
 _FEES: Final = ("maker_fee", "taker_fee")
 #: How much the nodes keep: each key with the range and the unit of the node's option.
@@ -119,7 +118,7 @@ class _Reader:
         }
         if "extends" in top:
             raise top.mistake("extends", "a change cannot extend another file; remove this line")
-        top.allow("extends", "venue", *sections)
+        top.allow(*keys.TOP.keys)
         if not top.values:
             raise InputError(f"{self._path}: declares nothing; `matchengine init` writes an example")
         for section, read in sections.items():
@@ -142,7 +141,7 @@ class _Reader:
         )
 
     def _asset(self, table: TomlTable) -> None:
-        table.allow("decimals")
+        table.allow(*keys.ASSET.keys)
         self._assets[table.name] = table.whole("decimals", 0, MAX_DECIMALS)
         with table.checking():
             self._exchange.add_asset(table.name, self._assets[table.name])
@@ -159,7 +158,7 @@ class _Reader:
     # --- instruments -------------------------------------------------------------------------
 
     def _instrument(self, table: TomlTable) -> None:
-        table.allow("tick", "lot", *ASSET_OPTIONS, "calendar", *_RULES, "flow", "strict", "like")
+        table.allow(*keys.INSTRUMENT.keys)
         # In TOML, the header of a flow alone makes its instrument, in which orders would need no funds.
         if self._assets and [*table] == ["flow"]:
             remedy = "correct the symbol, or add base and quote, or add a tick if orders should need no funds"
@@ -199,13 +198,13 @@ class _Reader:
         if "candles" in table:
             if "speed" in table:
                 raise table.mistake("speed", "candles follow the clock; set test = true and clock_speed in [venue]")
-            table.allow("candles", "past", "align")
+            table.allow(*keys.CANDLE_FLOW.keys)
             return CandleFlow(table.file("candles"), _seconds(table, "past"), _seconds(table, "align"))
         if "file" in table:
-            table.allow("file", "format", "speed")
+            table.allow(*keys.RECORDED_FLOW.keys)
             form = table.choice("format", get_args(RecordingFormat), "csv")
             return RecordedFlow(table.file("file"), form, table.real("speed", 0.001, 1_000_000, 1))
-        table.allow("price", "volatility", "rate", "seed", "past", "depth", "size", "file", "candles")
+        table.allow(*keys.SIMULATED_FLOW.keys, "file", "candles")
         with table.checking("price", f"; the tick is {tick}"):
             price = self._exchange.price(symbol, table.decimal("price", "100"))
         if (past_s := _seconds(table, "past")) > _MAX_PAST_DAYS * 86_400:
@@ -218,7 +217,7 @@ class _Reader:
     # --- accounts ----------------------------------------------------------------------------
 
     def _account(self, table: TomlTable) -> None:
-        table.allow("number", "count", "roster", "funds", "limits", "key", "fix")
+        table.allow(*keys.ACCOUNT.keys)
         count = table.whole("count", 1, MAX_ACCOUNTS, 1)
         # It has no default: one that followed from the order of the tables would move accounts to other people.
         first = table.whole("number", 0, FIRST_FLOW_ACCOUNT - count)
@@ -252,14 +251,14 @@ class _Reader:
             yield asset, amount
 
     def _limits(self, table: TomlTable) -> dict[str, dict[str, Any]]:
-        for key in _LIMITS_IN_ONE:
+        for key in keys.LIMITS_IN_ONE.keys:
             if key in table:
                 raise table.mistake(key, f"this holds for one instrument; write SYMBOL.{key}")
-        table.allow("blocked", *_COUNTS, *self._instruments)
+        table.allow(*keys.LIMITS.keys, *self._instruments)
         limits: dict[str, dict[str, Any]] = {}
         for key in table:
             if key in self._instruments:
-                (in_one := table.table(key)).allow(*_LIMITS_IN_ONE)
+                (in_one := table.table(key)).allow(*keys.LIMITS_IN_ONE.keys)
                 instrument = self._instruments[key]
                 with in_one.checking("", f"; the tick is {instrument.tick}, and the lot {instrument.lot}"):
                     limits[key] = {name: self._exchange.set_limit(key, name, in_one.decimal(name)) for name in in_one}
@@ -270,7 +269,7 @@ class _Reader:
         return limits
 
     def _operator(self, table: TomlTable) -> None:
-        table.allow("key")
+        table.allow(*keys.OPERATOR.keys)
         with table.checking():
             Identity(AccessRole.TRADER, table.name)
         # Keys are handed out by name.
@@ -282,7 +281,7 @@ class _Reader:
         if not owner.is_wanted("key", is_usual=is_usual):
             return
         table = owner.options("key")
-        table.allow("api_key", "secret", "public_key")
+        table.allow(*keys.API_KEY.keys)
         if "secret" in table and "public_key" in table:
             raise table.mistake("secret", "a key has a secret or a public_key; keep one of the two")
         public_key = ""
@@ -375,7 +374,7 @@ def _test_settings(table: TomlTable, nodes: int, engine: ClusterEngine) -> tuple
 
 
 def _up_settings(table: TomlTable, path: Path, assets: Collection[str], strict: StrictRules | None) -> UpSettings:
-    table.allow(*UpSettings.__struct_fields__)
+    table.allow(*keys.VENUE.keys)
     is_test = table.flag("test", False)
     if (nodes := table.whole("nodes", 1, 3, 1 if is_test else 3)) == 2:
         raise table.wrong("nodes", "nodes survive no failure; use 1 or 3")

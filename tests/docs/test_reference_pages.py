@@ -1,0 +1,96 @@
+"""The references of the documentation site say what the program does."""
+
+from __future__ import annotations
+
+import re
+from typing import get_type_hints
+
+import pytest
+from tests.docs.page_blocks import ROOT
+
+from docs import reference_pages as pages
+from matchengine.cli.main import COMMANDS, app
+from matchengine.exchange.types import Reason
+from matchengine.gateways.fix.settings_file import SESSION_KEYS
+from matchengine.gateways.web.strict import MarketFilters
+from matchengine.tools.venue_file import keys
+from matchengine.tools.venue_file.model import UpSettings
+from matchengine.tools.venue_file.reading import read_venue
+from matchengine.venue.client.arguments import ASSET_OPTIONS, RuleArguments
+from matchengine.venue.trading_days import TradingDays
+
+
+def test_the_configuration_has_the_settings_that_a_file_may_have(capsys):
+    app("node --id a --data-dir d --profile fast --print-config", result_action="return_value")
+    printed = re.findall(r"^(\w+) = ", capsys.readouterr().out, re.MULTILINE)
+    described = re.findall(r"^\| `(\w+)` \| .+ \| [\w`].*\. \|$", pages.configuration(), re.MULTILINE)
+    assert sorted(described) == sorted(printed)
+
+
+def test_every_command_is_described():
+    text = pages.command_line()
+    assert [name for name in app if not name.startswith("-") and f"\n## matchengine {name}\n" not in text] == []
+    assert [title for title in COMMANDS if f"\n**{title}**:\n" not in text] == []
+
+
+def test_variables_have_the_names_that_the_program_reads(monkeypatch):
+    named = re.findall(r"--listen STR`.*\[env: (\w+)\]", pages.command_line())
+    assert len(named) == 1
+    monkeypatch.setenv(named[0], "nowhere")
+    with pytest.raises(ValueError, match="nowhere"):
+        app("node --id a --data-dir d --print-config", result_action="return_value", exit_on_error=False)
+
+
+def without_a_sentence(meanings):
+    return [name for name, meaning in meanings if not meaning.endswith(".")]
+
+
+def test_every_reason_has_a_meaning():
+    meanings = pages.reason_meanings()
+    assert without_a_sentence((reason.name, meanings[reason.name]) for reason in Reason) == []
+
+
+def test_every_metric_has_a_meaning():
+    """tests/monitoring/test_ops_files.py compares the list with what a node serves."""
+    metrics = [metric for part in pages.metrics_by_part().values() for metric in part]
+    assert without_a_sentence((metric.name, metric.meaning) for metric in metrics) == []
+
+
+def test_every_key_of_a_venue_file_has_a_meaning():
+    declared = [each for table in pages.key_tables() for each in table.keys.items()]
+    assert without_a_sentence((name, pages.meaning_of(name, key)) for name, key in declared) == []
+    assert set(keys.VENUE.keys) == set(UpSettings.__struct_fields__)
+    assert set(keys.INSTRUMENT.keys) >= {*ASSET_OPTIONS, *get_type_hints(RuleArguments)}
+
+
+@pytest.mark.parametrize(
+    ("text", "names"),
+    [
+        (keys.CALENDAR.text, TradingDays.FIELDS),
+        (keys.ACCOUNT.keys["fix"].meaning, SESSION_KEYS),
+        (keys.VENUE.keys["strict"].meaning, MarketFilters.__struct_fields__),
+    ],
+    ids=["calendar", "fix", "strict"],
+)
+def test_keys_that_other_files_have_too_are_on_the_linked_page(text, names):
+    (page,) = re.findall(r"\]\(([^)#]+)", text)
+    assert [name for name in names if f"`{name}`" not in (ROOT / page).read_text()] == []
+
+
+@pytest.mark.parametrize(
+    ("table", "text"),
+    [
+        (keys.VENUE, "[venue]"),
+        (keys.INSTRUMENT, "[instruments.ACME]"),
+        (keys.SIMULATED_FLOW, "[instruments.ACME.flow]"),
+        (keys.RECORDED_FLOW, '[instruments.ACME.flow]\nfile = "orders.csv"'),
+        (keys.ACCOUNT, "[accounts.alice]\nnumber = 1"),
+        (keys.OPERATOR, "[operators.teacher]"),
+    ],
+    ids=["venue", "instrument", "simulated", "recorded", "account", "operator"],
+)
+def test_writing_the_listed_defaults_changes_nothing(table, text):
+    values = {name: key.default for name, key in table.keys.items() if re.fullmatch("`[^`]+`", key.default)}
+    assert values
+    lines = "".join(f"\n{name} = {value.strip('`')}" for name, value in values.items())
+    assert read_venue("venue.toml", text + lines) == read_venue("venue.toml", text)
