@@ -17,7 +17,6 @@ WORKERS ?= $(shell getconf _NPROCESSORS_ONLN)
 SEEDS ?= 2000
 FUZZ_SECONDS ?= 2
 ATTACK_SECONDS ?= 3
-MUTANTS ?=
 CHAOS_MINUTES ?= 3
 VENUE ?=
 WEB ?= 127.0.0.1:8080
@@ -48,11 +47,11 @@ IN_PARALLEL = -n $$((2 * $(WORKERS))) --dist=worksteal
 CHAOS_RUNS := tests/tools/chaos/test_chaos_run.py
 
 .PHONY: help venv kernel up demo demo-web demo-notebook docs test test-ci test-nightly nightly sim chaos fuzz hostile \
-	mutants check check-proto format proto proto-go engine notebook screenshot bench wheel lowest install clean
+	check check-proto format proto proto-go engine notebook screenshot bench wheel lowest install clean
 
 help:
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-8s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
-	@echo "AGENTS.md lists the other targets."
+	@echo "CONTRIBUTING.md lists all targets."
 
 venv: $(COMPILED) ## Build .venv with the versions in constraints.txt
 
@@ -140,9 +139,6 @@ fuzz: $(COMPILED)
 
 hostile: $(COMPILED)
 	PYTHONPATH=tests/hostile $(BIN)/python tests/hostile/run_hostile.py --seconds $(ATTACK_SECONDS)
-
-mutants: $(COMPILED)
-	$(BIN)/python tests/mutants/run_mutants.py --workers $(WORKERS) $(MUTANTS)
 
 check: $(COMPILED) check-proto ## Check format, lint, types, imports and generated code
 	$(BIN)/ruff format --check

@@ -21,15 +21,13 @@ from matchengine.replication.raft.messages import (
     InstallSnapshot,
     Received,
     Request,
-    RequestPreVote,
     Response,
     SnapshotReceived,
     SnapshotTaken,
-    TimeoutNow,
     Unanswered,
     Written,
 )
-from matchengine.replication.raft.proposals import Command, Proposal
+from matchengine.replication.raft.proposals import Proposal
 from matchengine.replication.raft.raft import Raft, bootstrap
 from matchengine.replication.raft.ready import Ready, Write
 from matchengine.replication.raft.settings import RaftConfig, Timing
@@ -322,11 +320,7 @@ class SimServer:
 
 
 class Cluster:
-    """``size`` voters (and ``spares``, which are not members yet) on one clock.
-
-    Servers in ``old`` are like HashiCorp Raft before 1.3.7: they announce an address but no id, nothing at all in
-    TimeoutNow, and they neither ask for pre-votes nor know the question.
-    """
+    """``size`` voters (and ``spares``, which are not members yet) on one clock."""
 
     def __init__(
         self,
@@ -338,7 +332,6 @@ class Cluster:
         duplication: float = 0.0,
         disk_delay: int = 3,
         snapshot_every: int = 0,
-        old: Iterable[str] = (),
         **limits: int,
     ) -> None:
         self.rng = random.Random(seed)
@@ -346,7 +339,6 @@ class Cluster:
         self.duplication = duplication
         self.disk_delay = disk_delay
         self.snapshot_every = snapshot_every
-        self.old = frozenset(old)
         # More requests in flight than a node allows by default, to test how they interfere.
         self.limits = {"max_partial_requests": 3, **limits}
         self.now = 0
@@ -382,12 +374,12 @@ class Cluster:
             action()
         self.now = end
 
-    def run_until(self, condition: Callable[[], bool], limit: int = 8_000, step: int = TICK) -> None:
+    def run_until(self, condition: Callable[[], bool], limit: int = 8_000) -> None:
         """Let time pass, but no longer than until something is so; AssertionError when it never is."""
         end = self.now + limit
         while not condition():
             assert self.now < end, f"not within {limit} units"
-            self.run(step)
+            self.run(TICK)
 
     def _tick(self, server: SimServer) -> None:
         if server.alive and not server.clock_stands:
@@ -403,17 +395,12 @@ class Cluster:
         """One call: it comes back exactly once, answered or not."""
         open_call = [True]
 
-        def finish(response: Response | None, *, too_old: bool = False) -> None:
+        def finish(response: Response | None) -> None:
             if open_call[0]:
                 open_call[0] = False
-                event = Unanswered(to, request, too_old) if response is None else Answered(to, request, response)
+                event = Unanswered(to, request) if response is None else Answered(to, request, response)
                 sender.step(event)
 
-        if isinstance(request, RequestPreVote) and (
-            sender.id in self.old or (to in self.old and self._reach(sender, to))
-        ):
-            sender.later(self._hop(), lambda: finish(None, too_old=True))
-            return
         deadline = 400 if isinstance(request, InstallSnapshot) else DEADLINE
         sender.later(deadline, lambda: finish(None))
         copies = 2 if self.chance(self.duplication) else 1
@@ -428,18 +415,12 @@ class Cluster:
                 return
             token = next(self.tokens)
             self._calls[token] = lambda response: answer(response) if sender.epoch == epoch else None
-            self.servers[to].step(self._received(token, sender.id, request))
+            self.servers[to].step(Received(token, sender.id, f"{sender.id}:1", request))
 
         self.at(self._hop(), arrive)
 
     def _reach(self, sender: SimServer, to: str) -> bool:
         return self.servers[to].alive and frozenset((sender.id, to)) not in self.cut
-
-    def _received(self, token: int, sender: str, request: Request) -> Received:
-        address = f"{sender}:1"
-        if sender not in self.old:
-            return Received(token, sender, address, request)
-        return Received(token, "", "" if isinstance(request, TimeoutNow) else address, request)
 
     def respond(self, server: SimServer, token: int, response: Response | None) -> None:
         answer = self._calls.pop(token)
@@ -482,12 +463,6 @@ class Cluster:
         leader = self.leader()
         assert leader is not None
         return leader
-
-    def commit(self, data: bytes) -> None:
-        """Propose until all running servers have applied it."""
-        leader = self.elect()
-        leader.propose(Command(data))
-        self.run_until(lambda: all(self.has_applied(s, data) for s in self.servers.values() if s.alive))
 
     def has_applied(self, server: SimServer, data: bytes) -> bool:
         """Whether a command has reached this server's state machine (or is covered by its snapshot)."""
