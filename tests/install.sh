@@ -134,7 +134,7 @@ install() {
             ;;
         kubernetes)
             from_conda_forge kubernetes kubernetes-helm=4.2 kubernetes-server=1.34 kubernetes-client=1.34 etcd
-            .venv/bin/python tests/integration/kubernetes/control_plane.py
+            PYTHONPATH=tests .venv/bin/python tests/integration/kubernetes/control_plane.py
             ;;
         compose) from_conda_forge compose docker-compose ;;
         freqtrade) install_bot freqtrade .venv/bin/python ;;

@@ -6,12 +6,14 @@ import os
 import subprocess
 import sys
 from contextlib import AsyncExitStack, suppress
+from functools import partial
 
 import grpc
 import library_user
 import pytest
 from library_user import MACHINES, TIMEOUT_S, customer
 
+from async_waiting import until
 from git_history import RELEASES, ROOT, program_at
 from go_programs import build
 from matchengine import MatchEngineError, NodeConfig, restore
@@ -27,24 +29,15 @@ NAMES = "abc"
 PAUSE_S = 0.1
 
 
+async def insist(action, *arguments):
+    """Repeat ``action`` until it succeeds; on a busy machine, a node may be starting or an election be under way."""
+    what = f"{action.__qualname__}{arguments}"
+    await until(partial(action, *arguments), what, pause_s=PAUSE_S, despite=(MatchEngineError, grpc.RpcError))
+
+
 async def pause(event):
     with suppress(TimeoutError):
         await asyncio.wait_for(event.wait(), PAUSE_S)
-
-
-async def until(check, *arguments):
-    """Repeat ``check`` until it holds; on a busy machine, a node may be starting or an election be under way."""
-    failure = None
-    with suppress(TimeoutError):
-        async with asyncio.timeout(TIMEOUT_S):
-            while True:
-                try:
-                    if await check(*arguments):
-                        return
-                except (MatchEngineError, grpc.RpcError) as error:
-                    failure = error
-                await pause(asyncio.Event())
-    raise AssertionError(f"{check.__qualname__}{arguments} does not hold within {TIMEOUT_S} s") from failure
 
 
 class Cluster:
@@ -144,7 +137,7 @@ async def test_a_rolling_upgrade_keeps_answers_hashes_watches_and_locks(engine, 
 
     async def in_both(action, *arguments):
         for cluster in clusters.values():
-            await until(action, cluster, *arguments)
+            await insist(action, cluster, *arguments)
 
     async def write_with_release(number):
         old_client.stdin.write(b"%d\n" % number)
@@ -165,7 +158,7 @@ async def test_a_rolling_upgrade_keeps_answers_hashes_watches_and_locks(engine, 
             writers = Writers(write_with_release, write_with_today)
             await writers.write()
             for kind, cluster in clusters.items():
-                await until(cluster.back_up, tmp_path / f"{kind}.backup")
+                await insist(cluster.back_up, tmp_path / f"{kind}.backup")
             # So a starts from a snapshot of the release and the log after it, and b and c from the log alone.
             await in_both(Cluster.snapshot, "a")
             # A new node leads old ones, then an old node leads new ones.

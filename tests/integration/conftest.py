@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from page_session import PageSession
-from running_nodes import SOURCES, TIMEOUT_S, RunningNode, until  # noqa: F401 - tests import them from here
+from running_nodes import SOURCES, TIMEOUT_S, RunningNode  # noqa: F401 - tests import them from here
 
 from command_line import Finished, run_here
 from git_history import RELEASES, program_at

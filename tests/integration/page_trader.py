@@ -12,7 +12,7 @@ from contextlib import closing, contextmanager
 from itertools import count, islice
 from urllib.parse import urlencode
 
-from tests.integration.conftest import until
+from waiting import until
 
 #: Two that trade with each other, and one that rests.
 ORDERS = (("BUY", 100), ("SELL", 100), ("BUY", 1))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import signal
-import time
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -14,20 +13,10 @@ from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import NodeProcess
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
+from waiting import until
 
 SOURCES = Path(__file__).resolve().parents[2] / "src"
 TIMEOUT_S = 120
-
-
-def until(check, what):
-    """Poll ``check`` until it gives something, or fail."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while time.monotonic() < deadline:
-        found = check()
-        if found:
-            return found
-        time.sleep(0.05)
-    raise AssertionError(f"not within {TIMEOUT_S} s: {what}")
 
 
 class RunningNode(NodeProcess):

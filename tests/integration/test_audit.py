@@ -4,10 +4,10 @@ from datetime import UTC, datetime
 
 import pytest
 from tests.docs.page_blocks import run_by
-from tests.integration.conftest import until
 
 from matchengine import BUY, SELL
 from matchengine.sync import ExchangeClient, ExchangeReader
+from waiting import until
 
 pytestmark = pytest.mark.ci
 COPY = "127.0.0.1:50098"

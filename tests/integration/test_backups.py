@@ -8,12 +8,13 @@ import subprocess
 
 import pytest
 from tests.docs.page_blocks import run_by
-from tests.integration.conftest import COMMAND, ENVIRONMENT, until
+from tests.integration.conftest import COMMAND, ENVIRONMENT
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import WrongClusterError
 from matchengine.gateways.fix.reports import exec_id
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
+from waiting import until
 
 pytestmark = pytest.mark.ci
 

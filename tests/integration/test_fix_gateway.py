@@ -8,13 +8,14 @@ import time
 
 import pytest
 from fix_gateway import FixGateway, fix_gateways, fix_venue
-from running_nodes import started, until
+from running_nodes import started
 from tests.docs.page_blocks import run_by
 from tests.integration.conftest import run_process
 
 from matchengine.cluster.local import LocalCluster
 from matchengine.gateways.fix.times import format_time
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from waiting import until
 
 pytestmark = pytest.mark.ci
 

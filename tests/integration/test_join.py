@@ -8,11 +8,12 @@ import signal
 import subprocess
 
 import pytest
-from tests.integration.conftest import COMMAND, ENVIRONMENT, until
+from tests.integration.conftest import COMMAND, ENVIRONMENT
 from tests.integration.kubernetes.kubelet import get
 
 from command_line import run_here
 from matchengine.cluster.processes import free_addresses
+from waiting import until
 
 pytestmark = pytest.mark.ci
 

@@ -15,7 +15,7 @@ from urllib.request import ProxyHandler, Request, build_opener
 
 import pytest
 from fix_gateway import fix_gateways
-from running_nodes import TIMEOUT_S, started, until
+from running_nodes import TIMEOUT_S, started
 
 from command_line import run_here
 from matchengine import BUY, SELL, ExchangeClient, ExchangeReader, RefusedError, fundings, sync
@@ -36,6 +36,7 @@ from matchengine.exchange.types import CommandType, ExecType, OrdType, Side, Tim
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import subscription
 from tiers import ci
+from waiting import until
 
 #: Clients notice a leader that hangs only by their timeouts, which take seconds.
 FAULTS = ["kill", *ci(["freeze"])]

@@ -7,7 +7,9 @@ import signal
 import socket
 
 import pytest
-from tests.integration.conftest import TIMEOUT_S, until
+from tests.integration.conftest import TIMEOUT_S
+
+from waiting import until
 
 pytestmark = pytest.mark.ci
 

@@ -20,7 +20,6 @@ import pytest
 from page_machines import Machine, Network
 from page_trader import Trader, signed
 from tests.docs.page_blocks import ROOT, blocks_of, run_by
-from tests.integration.conftest import until
 
 from fix_client import FixClient
 from git_history import program_at
@@ -29,6 +28,7 @@ from kafka_broker import KAFKA
 from matchengine.tools.chaos.broker import KafkaFollower, OwnBroker
 from matchengine.tools.chaos.database import find_server
 from tiers import nightly
+from waiting import until
 
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(1800)]
 

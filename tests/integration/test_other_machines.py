@@ -5,9 +5,9 @@ import subprocess
 import sys
 
 import pytest
-from running_nodes import until
 
 from matchengine.cluster.processes import free_addresses
+from waiting import until
 
 pytestmark = pytest.mark.ci
 

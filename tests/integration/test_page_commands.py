@@ -9,9 +9,9 @@ from dataclasses import replace
 import pytest
 from page_session import FIRST
 from tests.docs.page_blocks import ROOT, blocks_of, run_by
-from tests.integration.conftest import until
 
 from matchengine.sync import ExchangeClient
+from waiting import until
 
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
 

@@ -15,8 +15,9 @@ from pathlib import Path
 
 import pytest
 from tests.docs.page_blocks import ROOT, run_by
-from tests.integration.conftest import until
 from uv import find_uv_bin
+
+from waiting import until
 
 pytestmark = pytest.mark.ci
 

@@ -12,10 +12,10 @@ import pytest
 from page_session import FIRST
 from tests.docs.page_blocks import PAGES, ROOT, Block, blocks_of
 from tests.docs.test_library_page import PAGES as LIBRARY_PAGES
-from tests.integration.conftest import until
 
 from command_line import run_here
 from fix_client import FixClient
+from waiting import until
 
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(600)]
 

@@ -13,9 +13,10 @@ from contextlib import contextmanager
 
 import pytest
 from prometheus_tools import ROOT, prometheus_tool
-from tests.integration.conftest import TIMEOUT_S, until
+from tests.integration.conftest import TIMEOUT_S
 
 from matchengine.cluster.processes import free_addresses
+from waiting import until
 
 pytestmark = pytest.mark.ci
 

@@ -11,9 +11,10 @@ import urllib.request
 from pathlib import Path
 
 import pytest
-from tests.integration.conftest import COMMAND, ENVIRONMENT, until
+from tests.integration.conftest import COMMAND, ENVIRONMENT
 
 from tiers import nightly
+from waiting import until
 
 pytestmark = pytest.mark.ci
 

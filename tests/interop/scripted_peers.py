@@ -9,6 +9,7 @@ from typing import Self
 
 import grpc
 
+from async_waiting import until
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.raft_node import RaftNode
@@ -52,15 +53,6 @@ class Tally:
     def restore(self, chunks: Iterable[bytes]) -> None:
         data = b"".join(chunks)
         self.commands = data.split(b"\n") if data else []
-
-
-async def until(check: Callable[[], object], what: str) -> None:
-    """Wait for a condition, which must come true."""
-    for _ in range(TIMEOUT_S * 200):
-        if check():
-            return
-        await asyncio.sleep(0.005)
-    raise AssertionError(f"not within {TIMEOUT_S} s: {what}")
 
 
 async def refusal(call: Awaitable[object]) -> tuple[grpc.StatusCode, str]:

@@ -7,8 +7,9 @@ from collections.abc import AsyncIterator, Callable
 
 import grpc
 import pytest
-from scripted_peers import TERM, ScriptedPeer, Victim, header, until
+from scripted_peers import TERM, ScriptedPeer, Victim, header
 
+from async_waiting import until
 from matchengine.errors import UnknownOutcomeError
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.types import Configuration, Role, Server

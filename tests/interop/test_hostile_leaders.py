@@ -7,8 +7,9 @@ import threading
 from collections.abc import AsyncIterator
 
 import pytest
-from scripted_peers import OTHER, TERM, TIMEOUT_S, Victim, header, refusal, until
+from scripted_peers import OTHER, TERM, TIMEOUT_S, Victim, header, refusal
 
+from async_waiting import until
 from matchengine.replication.raft.configuration import encode_configuration
 from matchengine.replication.raft.types import Role
 from matchengine.replication.storage.storage import Storage

@@ -7,8 +7,9 @@ from collections.abc import AsyncIterator, Callable
 
 import grpc
 import pytest
-from scripted_peers import BOSS, OTHER, TERM, Victim, header, refusal, until
+from scripted_peers import BOSS, OTHER, TERM, Victim, header, refusal
 
+from async_waiting import until
 from matchengine.replication.raft.configuration import encode_configuration
 from matchengine.replication.raft.types import Configuration, Role, Server, Suffrage
 from matchengine.wire import raft_transport_pb2 as pb

@@ -9,11 +9,12 @@ import os
 import signal
 import subprocess
 import sys
-import time
+from functools import partial
 from pathlib import Path
 
 import grpc
 
+import waiting
 from matchengine import NodeConfig
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.backends.choose import open_files
@@ -42,16 +43,8 @@ CHANNEL_OPTIONS = [
 ]
 
 
-def until(check, what, pause_s=0.05):
-    """Poll ``check`` until it gives something true, which is returned."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while True:
-        with contextlib.suppress(grpc.RpcError):
-            found = check()
-            if found:
-                return found
-        assert time.monotonic() < deadline, f"not within {TIMEOUT_S} s: {what}"
-        time.sleep(pause_s)
+#: A node that starts or has just lost its leader fails calls.
+until = partial(waiting.until, despite=grpc.RpcError)
 
 
 class OperationError(Exception):

@@ -7,8 +7,8 @@ import grpc
 import pytest
 from library_nodes import TIMEOUT_S, Cluster
 from msgspec import Struct
-from tests.store.test_store_client import until
 
+from async_waiting import until
 from matchengine import Machine, MachineClient, SessionExpiredError, StoppedError, UnknownOutcomeError, sync
 from matchengine.store import Acquire, Command, KeepAlive, Put, Store, StoreClient
 from matchengine.v1.machine_pb2 import CloseSessionRequest

@@ -7,6 +7,7 @@ from contextlib import aclosing, suppress
 import pytest
 from library_nodes import TIMEOUT_S, Cluster
 
+from async_waiting import until
 from matchengine import MachineClient, RefusedError, RejectedError, StoppedError, sync
 from matchengine.cluster.processes import free_addresses
 from matchengine.store import Holder, KeyValue, Store, StoreClient
@@ -41,12 +42,6 @@ async def test_keys_are_written_compared_and_deleted(store):
     assert await store.delete("a/1")
     assert await store.delete_prefix("a/") == 1
     assert await store.get("a/2") is None
-
-
-async def until(condition):
-    async with asyncio.timeout(TIMEOUT_S):
-        while not condition():  # noqa: ASYNC110 - the machine has no event to wait for
-            await asyncio.sleep(0.002)
 
 
 @pytest.fixture

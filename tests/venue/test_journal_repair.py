@@ -8,11 +8,12 @@ from unittest.mock import AsyncMock
 
 import grpc
 import pytest
-from backend_nodes import ALONE, leads, of_exchange, reads, until
+from backend_nodes import ALONE, leads, of_exchange, reads
 from msgspec.structs import replace
 from tests.integration.conftest import run_process
 from tests.replication.conftest import engine, nodes, on_each_backend  # noqa: F401 - fixtures
 
+from async_waiting import until
 from command_line import run_here
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import GapError, NothingNewError, StoppedError, StorageError

@@ -8,7 +8,6 @@ import secrets
 import ssl
 import subprocess
 import tempfile
-import time
 import urllib.error
 import urllib.request
 from contextlib import ExitStack
@@ -18,20 +17,13 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from matchengine.cluster.processes import free_addresses
+from waiting import until
 
 ROOT = Path(__file__).resolve().parents[3]
 PROGRAMS = ("helm", "kubectl", "kube-apiserver", "kube-controller-manager", "etcd")
 PATH = f"{ROOT / 'build/kubernetes/bin'}:{os.environ['PATH']}"
 OPERATOR = "github.com/prometheus-operator/prometheus-operator@v0.79.2"
 CONTROLLERS = "statefulset,deployment,replicaset,job,serviceaccount,garbagecollector,pvc-protection,disruption"
-
-
-def until(check, what):
-    deadline = time.monotonic() + 240
-    while not (found := check()):
-        assert time.monotonic() < deadline, f"not in time: {what}"
-        time.sleep(0.2)
-    return found
 
 
 def operator_definitions():

@@ -11,13 +11,14 @@ import threading
 import time
 from pathlib import Path
 
-from control_plane import PATH, ROOT, ControlPlane, until
+from control_plane import PATH, ROOT, ControlPlane
 from kubelet import IMAGE, Kubelet, get, sh
 from tests.docs.page_blocks import run_by
 
 from matchengine import ExchangeClient, ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from postgres_server import query
+from waiting import until
 
 BLOCKS = run_by(__file__, "docs/guides/kubernetes.md")
 SECRETS, VALUES, INSTALL, UPGRADE, SHRINK, REPLACE, RECOVER, BACK_UP, RESTORE, CONTINUE = BLOCKS

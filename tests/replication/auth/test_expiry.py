@@ -10,11 +10,12 @@ from types import SimpleNamespace
 
 import grpc
 import pytest
-from backend_nodes import until, with_order_entry
+from backend_nodes import with_order_entry
 from grpc_health.v1.health_pb2 import HealthCheckRequest
 from grpc_health.v1.health_pb2_grpc import HealthStub
 from tests.replication.conftest import on_each_backend
 
+from async_waiting import until
 from matchengine import BUY, ExchangeClient, UnknownOutcomeError
 from matchengine.exchange.layout import BATCH_HEADER, KIND_ORDERS, VERSION
 from matchengine.replication.auth import directory as directory_module

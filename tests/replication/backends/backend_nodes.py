@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-import inspect
 from collections.abc import Iterable, Iterator, Sequence
 
+from async_waiting import until
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import NotLeaderError
 from matchengine.replication.config import NodeConfig
@@ -118,18 +118,6 @@ def of_exchange(services=exchange_services, **settings):
 def with_order_entry():
     """The same with a port for binary order entry."""
     return of_exchange() | {"order_entry": free_addresses(1)[0]}
-
-
-async def until(check):
-    """Poll ``check``, which may be a coroutine function, until it returns something true."""
-    async with asyncio.timeout(TIMEOUT_S):
-        while True:
-            found = check()
-            if inspect.isawaitable(found):
-                found = await found
-            if found:
-                return found
-            await asyncio.sleep(0.01)
 
 
 async def reads(node):

@@ -7,10 +7,11 @@ from pathlib import Path
 
 import grpc
 import pytest
-from backend_nodes import Journal, leads, reads, small, until
+from backend_nodes import Journal, leads, reads, small
 from tests.integration.conftest import run_process
 from tests.replication.conftest import on_each_backend
 
+from async_waiting import until
 from command_line import run_here
 from matchengine import FAST, NodeConfig
 from matchengine.cluster.local import ClusterEngine, LocalCluster
@@ -343,11 +344,15 @@ async def test_a_directory_has_one_owner(nodes, engine):
         await nodes.make().start()
 
 
-async def test_an_address_in_use_fails_the_start_and_frees_the_directory(nodes, engine):
+async def test_an_address_in_use_fails_the_start_and_frees_the_directory(nodes, engine, capfd):
     first = await nodes.led("a")
     second = nodes.make("b", address=first.config.address)
-    with pytest.raises(Exception, match="cannot bind"):
+    capfd.readouterr()
+    with pytest.raises(OSError, match="cannot bind") as refusal:
         await second.start()
+    if engine == "matchengine":
+        assert str(refusal.value).startswith(f"address: cannot bind {first.config.address}")
+        assert capfd.readouterr().err == ""  # what gRPC writes there is not a line of the log
     await nodes.start("b")
 
 

@@ -12,8 +12,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from backend_nodes import TIMEOUT_S, Journal, small, until
+from backend_nodes import TIMEOUT_S, Journal, small
 
+from async_waiting import until
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import EngineError, MatchEngineError
 from matchengine.replication.backends.hashicorp.bridge_frames import BridgeFrameReader, FrameKind

@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from backend_nodes import Journal, small, until
+from backend_nodes import Journal, small
 
+from async_waiting import until
 from matchengine.errors import BusyError
 from matchengine.replication.backends.hashicorp import hashicorp_backend
 

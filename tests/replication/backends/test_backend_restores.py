@@ -5,9 +5,10 @@ import contextlib
 import threading
 
 import pytest
-from backend_nodes import Journal, until
+from backend_nodes import Journal
 from tests.replication.conftest import on_each_backend
 
+from async_waiting import until
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import BusyError
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership

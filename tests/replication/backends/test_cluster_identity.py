@@ -7,9 +7,10 @@ import socket
 
 import grpc
 import pytest
-from backend_nodes import Journal, until
+from backend_nodes import Journal
 from tests.replication.conftest import on_each_backend
 
+from async_waiting import until
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.replication.contracts.failures import CLUSTER_KEY

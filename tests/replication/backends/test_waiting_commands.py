@@ -1,7 +1,6 @@
 """Commands that wait for their group are not overtaken by what the node is asked next."""
 
-from backend_nodes import until
-
+from async_waiting import until
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 
 

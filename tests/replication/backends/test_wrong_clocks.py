@@ -9,9 +9,10 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
-from backend_nodes import leads, until
+from backend_nodes import leads
 from tests.replication.conftest import on_each_backend
 
+from async_waiting import until
 from matchengine.errors import NotLeaderError
 from matchengine.replication.host import clock_watch
 from matchengine.replication.server.cluster import PeerService

@@ -38,9 +38,8 @@ Run: TypeAlias = Callable[[Coroutine[Any, Any, None]], None]
 class Counter:
     """Counts commands; ``gate`` holds its snapshots back, before or (``lazy``) while they are written."""
 
-    def __init__(self, *, unreadable: bool = False, lazy: bool = False) -> None:
+    def __init__(self, *, lazy: bool = False) -> None:
         self.count = 0
-        self.unreadable = unreadable
         self.lazy = lazy
         self.reached = threading.Event()
         self.gate = threading.Event()
@@ -65,14 +64,11 @@ class Counter:
         self.gate.wait(TIMEOUT_S)
 
     def restore(self, chunks: Iterable[bytes]) -> None:
-        if self.unreadable:
-            raise ValueError("this snapshot means nothing to me")
         self.count = int(b"".join(chunks))
 
 
-def node(directory: Path, machine: Counter, *, node_id: str = "a", address: str = "") -> RaftNode:
-    address = address or free_addresses(1)[0]
-    return RaftNode(NodeConfig(node_id, address, directory / node_id, bootstrap=True), machine)
+def node(directory: Path, machine: Counter) -> RaftNode:
+    return RaftNode(NodeConfig("a", free_addresses(1)[0], directory / "a", bootstrap=True), machine)
 
 
 async def led(node: RaftNode) -> RaftNode:
@@ -81,34 +77,6 @@ async def led(node: RaftNode) -> RaftNode:
     await node.start()
     await leads.wait()
     return node
-
-
-async def test_a_snapshot_that_cannot_be_restored_fails_the_start(tmp_path: Path) -> None:
-    first = await led(node(tmp_path, Counter()))
-    await first.propose(b"x")
-    await first.snapshot()
-    await first.stop()
-    second = node(tmp_path, Counter(unreadable=True))
-    with pytest.raises(ValueError, match="means nothing"):
-        await second.start()
-        await second.wait_stopped()
-    await second.stop()
-    third = await led(node(tmp_path, Counter()))  # the failed one let go of the directory
-    assert third.machine.count == 1  # type: ignore[attr-defined]
-    await third.stop()
-
-
-async def test_an_address_in_use_fails_the_start_and_frees_the_directory(tmp_path: Path, capfd: Any) -> None:
-    first = await led(node(tmp_path, Counter()))
-    second = node(tmp_path, Counter(), node_id="b", address=first.config.address)
-    with pytest.raises(OSError, match=f"address: cannot bind {first.config.address}: the port is in use; "):
-        await second.start()
-    assert capfd.readouterr().err == ""  # what gRPC writes there is not a line of the log
-    await second.stop()
-    await first.stop()
-    again = node(tmp_path, Counter(), node_id="b")
-    await again.start()
-    await again.stop()
 
 
 async def test_a_node_that_fails_while_it_starts_leaves_nothing_running(

@@ -6,9 +6,9 @@ import sys
 import time
 
 import pytest
-from backend_nodes import until
 from library_nodes import TIMEOUT_S, Cluster, Words
 
+from async_waiting import until
 from matchengine import Client, MachineClient, query, sync
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.client import channel_pool

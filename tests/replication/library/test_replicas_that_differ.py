@@ -5,8 +5,8 @@ from __future__ import annotations
 import itertools
 
 import pytest
-from backend_nodes import until
 
+from async_waiting import until
 from matchengine import Machine
 from matchengine.replication.host import clock_watch, measurements, replica_check
 

@@ -4,9 +4,9 @@ import asyncio
 import time
 
 import pytest
-from backend_nodes import until
 from library_nodes import TIMEOUT_S
 
+from async_waiting import until
 from matchengine import Machine, MachineClient, timer
 from tiers import ci
 

@@ -5,9 +5,10 @@ from contextlib import aclosing
 from unittest.mock import AsyncMock
 
 import pytest
-from backend_nodes import Journal, until
+from backend_nodes import Journal
 from library_nodes import TIMEOUT_S, Words
 
+from async_waiting import until
 from matchengine import MachineClient, NoLeaderError, RefusedError, StoppedError, query, sync
 from matchengine.replication.client import watches as client_watches
 from matchengine.replication.client.channel_pool import Channels

@@ -9,7 +9,6 @@ import secrets
 import signal
 import subprocess
 import sys
-import threading
 from pathlib import Path
 
 import pytest
@@ -18,6 +17,7 @@ from java_libraries import libraries
 from kafka_broker import KAFKA
 from matchengine.tools.chaos.database import find_server
 from tiers import nightly
+from waiting import until
 
 ROOT = Path(__file__).resolve().parents[3]
 COMMAND = [sys.executable, "-m", "matchengine.cli.main", "chaos"]
@@ -124,17 +124,6 @@ def processes_with(text: str):
                 yield directory.name
 
 
-def wait_until(check, what) -> None:
-    deadline = threading.Event()
-    timer = threading.Timer(TIMEOUT_S, deadline.set)
-    timer.start()
-    try:
-        while not check():
-            assert not deadline.wait(0.05), what
-    finally:
-        timer.cancel()
-
-
 def test_a_cluster_that_does_not_come_back_is_judged_all_the_same(tmp_path) -> None:
     code, report, story = short_run(tmp_path, 7, "nothing is committed after a restart")
     assert code == 1, story
@@ -155,7 +144,7 @@ def test_nothing_is_left_behind(number, code, tmp_path) -> None:
         process.send_signal(number)
         process.stderr.read()
     assert process.returncode == code
-    wait_until(lambda: not list(processes_with(str(tmp_path))), "processes are left")
+    until(lambda: not list(processes_with(str(tmp_path))), "no process is left")
     assert str(tmp_path) not in Path("/proc/mounts").read_text()
     names = Path("/run/netns")
     assert not [each for each in names.iterdir() if each.name.startswith("mech-")] if names.is_dir() else True

@@ -10,6 +10,7 @@ from random import Random
 
 import pytest
 
+from async_waiting import until
 from matchengine.cluster.processes import PROGRAM, ChildProcess, free_addresses, node_command
 from matchengine.gateways.web import order_session
 from matchengine.gateways.web.gateway import Settings
@@ -40,11 +41,6 @@ PriceLevelChanges._is_far_behind = lambda _self, _engine, _number, reports: repo
 sys.exit(main(sys.argv[1:]))
 """
 with_and_without_the_bug = pytest.mark.parametrize("has_bug", [False, True], ids=["sound", "planted"])
-
-
-async def until(check):
-    while not check():  # noqa: ASYNC110 - a bot sets no event
-        await asyncio.sleep(0.02)
 
 
 class Wire:

@@ -16,7 +16,6 @@ from pathlib import Path
 import pytest
 from running_gateway import ENVIRONMENT
 from tests.docs.page_blocks import ROOT, run_by
-from tests.integration.conftest import until
 
 from command_line import run_here
 from fix_client import FixClient
@@ -29,6 +28,7 @@ from matchengine.tools.up.directory import settle_addresses
 from matchengine.tools.up.embedded import embed_venue
 from matchengine.tools.venue_file.reading import EXAMPLES, read_venue
 from missing import require_packages
+from waiting import until
 
 MAKE_UP, BOT, CLASS = run_by(__file__, "README.md")
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from contextlib import aclosing, asynccontextmanager
+from functools import partial
 from itertools import islice
 
 import grpc
 import pytest
 from feed_market import Market, feeds_service, order, take
 
+import async_waiting
 from matchengine.exchange.types import Side
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
@@ -202,10 +204,8 @@ class Gateway:
         self._node.stop_companions()
 
 
-async def until(check):
-    """Let the event loop turn until ``check()`` is true; the test's time limit bounds it."""
-    while not check():  # noqa: ASYNC110 - the stream has no event for tests
-        await asyncio.sleep(0)
+#: Looks after each turn of the event loop.
+until = partial(async_waiting.until, pause_s=0, timeout_s=None)
 
 
 async def test_a_quiet_stream_costs_one_read_for_all_accounts(make_node, monkeypatch):

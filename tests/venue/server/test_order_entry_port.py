@@ -7,9 +7,11 @@ import logging
 import socket
 import struct
 from contextlib import asynccontextmanager
+from functools import partial
 
 import pytest
 
+import async_waiting
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import BusyError, NotLeaderError, RefusedError, StoppedError, UnknownOutcomeError
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
@@ -94,10 +96,8 @@ def one(sequence, **fields):
     return Orders(sequence, sequence - 1, 0, batch(order(sequence, **fields)))
 
 
-async def until(check):
-    """Let the event loop turn until ``check()`` is true; the test's time limit bounds it."""
-    while not check():  # noqa: ASYNC110 - the port has no event for tests
-        await asyncio.sleep(0)
+#: Looks after each turn of the event loop.
+until = partial(async_waiting.until, pause_s=0, timeout_s=None)
 
 
 class Desk:
