@@ -12,6 +12,8 @@ html_show_sphinx = False
 html_copy_source = False
 # Links name headings as on the page of a repository.
 myst_heading_anchors = 5
+# A block without a language is output or a worked example, and not Python.
+highlight_language = "none"
 # Diagrams are fenced blocks, which GitHub renders too.
 myst_fence_as_directive = ["mermaid"]
 autodoc_member_order = "bysource"

@@ -157,7 +157,8 @@ def reason_meanings() -> dict[str, str]:
 METRICS = """# Metrics
 
 [Monitoring](docs/guides/monitoring.md) shows how to collect these metrics. Apart from the usual `process_` metrics,
-all names begin with `matchengine_`, which the tables omit. Gateways serve health probes, but no metrics.
+all names begin with `matchengine_`, which the tables omit. Below each name are its type and its labels. Gateways serve
+health probes, but no metrics.
 """
 #: The calls that declare a metric.  Their arguments are its name, its help text, its value and its labels.
 DECLARING_CALLS = ("_family", "_counters", "_durations", "add_metric")
@@ -176,9 +177,15 @@ def metrics() -> str:
     """Every metric, by the part of the program that serves it."""
     parts = [METRICS]
     for heading, found in metrics_by_part().items():
-        rows = [(f"`{each.name}`", each.kind, ", ".join(each.labels), each.meaning) for each in sorted(found)]
-        parts += [f"## {heading}\n", table(("name", "type", "labels", "meaning"), rows)]
+        parts += [f"## {heading}\n", table(("metric", "meaning"), map(metric_row, sorted(found)))]
     return "\n".join(parts)
+
+
+def metric_row(metric: Metric) -> tuple[str, str]:
+    """The type and the labels stand below the name, because more columns would leave no room for the meaning."""
+    labels = ", ".join(f"`{label}`" for label in metric.labels)
+    kind = f"{metric.kind} by {labels}" if labels else metric.kind
+    return f"`{metric.name}`<br>{kind}", metric.meaning
 
 
 def metrics_by_part() -> dict[str, list[Metric]]:
@@ -231,7 +238,7 @@ def kind_of(called: str, name: str) -> str:
 
 def python_names() -> str:
     """The public names with their docstrings, which are in reStructuredText; each where it comes first."""
-    parts = ["Python\n======"]
+    parts = ["Python\n======", ".. highlight:: python"]
     shown: list[object] = []
     for module in map(import_module, PUBLIC_MODULES):
         known = [name for name in module.__all__ if any(getattr(module, name) is earlier for earlier in shown)]

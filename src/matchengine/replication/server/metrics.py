@@ -195,7 +195,7 @@ def _of_time(node: RaftNode) -> Iterator[Metric]:
     yield _family("clock_offset_seconds", text, {} if offset_ns is None else offset_ns / 1e9)
     own = current(node.tls)
     ends = {} if own is None else {"node": own.ends_at, "authority": own.authority_ends_at}
-    text = "When this node's certificate and that of its authority expire."
+    text = "When a certificate expires; the label is node or authority."
     yield _family("certificate_expiry_timestamp_seconds", text, ends, "certificate")
 
 

@@ -46,7 +46,7 @@ def _rule(kind: str, meaning: str = "", default: str = "") -> Key:
 
 def _rule_of(name: str, hint: type) -> Key:
     if name.endswith("_at"):
-        return _rule(_TEXT, "A [daily time](docs/reference/auctions.md#phases) in UTC, without a calendar.")
+        return _rule(_TEXT, "[Daily times](docs/reference/auctions.md#phases) are in UTC, and exclude a calendar.")
     return _rule(_KINDS.get(hint, _TEXT))
 
 
