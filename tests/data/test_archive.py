@@ -461,7 +461,7 @@ def test_the_rest_of_a_delisted_instrument_is_written():
 def test_another_exchange_is_noticed():
     fs = SimulatedFileSystem()
     ArchiveFiles(fs, ROOT, FEED, "trade_id").add(trades(1, 3), 5000)
-    with pytest.raises(RefusedError, match="up to sequence 5000, but the exchange only to 100"):
+    with pytest.raises(RefusedError, match=r"sequence 5000\b.* 100\b"):
         archive(fs, RecordedFeed())
 
 
@@ -469,7 +469,7 @@ def test_a_restored_cluster_is_refused_also_when_it_has_come_further():
     fs, restored = SimulatedFileSystem(), RecordedFeed()
     archive(fs, EndedFeed(0))
     restored.cluster = "b" * 16
-    with pytest.raises(RefusedError, match=r"of cluster a{16}, .* cluster b{16}; .* use another directory"):
+    with pytest.raises(RefusedError, match=r"cluster a{16}.* cluster b{16}"):
         archive(fs, restored)
     assert ids(fs) == []
 
@@ -491,7 +491,7 @@ def test_an_archive_of_a_newer_format_is_refused_and_left_alone(directory):
     path = archive_with(directory, '{"format":2,"sequence":"of another type"}')
     unfinished = path.with_name(f".{path.name}")
     unfinished.touch()
-    with pytest.raises(DataDirError, match=r"001\.parquet: format version 2, but this version reads archives up to 1"):
+    with pytest.raises(DataDirError, match=r"001\.parquet: format version 2\b.* 1\b"):
         files_in(directory)
     assert unfinished.exists()
 

@@ -179,7 +179,7 @@ def test_an_archive_without_an_identity_tells_a_restore_from_an_upgrade(tmp_path
             assert exchange.call("cluster upgrade").code == 0
         trade(4)
         for done in map(exchange.call, lines):
-            assert (done.code, "lacks the last row" in done.err) == (is_restored, is_restored), done.err
+            assert (done.code, "last row" in done.err) == (is_restored, is_restored), done.err
 
 
 def test_an_archive_that_is_far_behind_gets_every_change_and_outlives_its_instrument(tmp_path):

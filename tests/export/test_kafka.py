@@ -305,7 +305,7 @@ def test_each_event_arrives_once_through_kills_and_with_two_exporters(exchange, 
     load(exchange)
     exchange.until(lambda: "waiting for the broker" in (exchange.directory / "log").read_text(), last)
     broker.start()
-    exchange.until(lambda: "the export goes on" in (exchange.directory / "log").read_text(), last)
+    exchange.until(lambda: "resumed" in (exchange.directory / "log").read_text(), last)
     fenced.send_signal(signal.SIGCONT)
     exchange.node.kill()
     exchange.node.wait()
@@ -345,7 +345,7 @@ def test_a_gap_and_a_restored_cluster_wait_for_the_operator(exchange, topics):
     must(exchange.call("backup night.backup"))
     trade(exchange, 30)
     done = topics.export(exchange)
-    assert done.code == 1 and "the broker lacks them" in done.err
+    assert done.code == 1 and f"--accept-gap {index}" in done.err
     last = must(topics.export(exchange, f"--accept-gap {index}")).last["index"]
     restore_backup(exchange)
     trade(exchange, 40)
@@ -369,7 +369,7 @@ def test_a_running_exporter_outlives_a_refused_one_and_a_deleted_topic(exchange,
     running = topics.start(exchange)
     exchange.until(topics.trades, running)
     done = topics.export(market)
-    assert done.code == 1 and "that the nodes lack" in done.err
+    assert done.code == 1 and "--accept-cluster" in done.err
     assert len({claim["run"] for claim in topics.read("position")["exporter"]}) == 1
     topics.delete("executions")
     trade(exchange, 20)
@@ -388,7 +388,7 @@ def test_a_topic_that_was_replaced_is_filled_again_unless_it_has_records(market,
             with Producer(topics.client) as producer:
                 producer.produce(name, "{}", "ACME")
             done = topics.export(market)
-            assert done.code == 1 and "delete it once more" in done.err
+            assert done.code == 1 and name in done.err and "recreated" in done.err
     assert f"{name} has retention.ms=604800000" in must(topics.export(market)).err
     assert_equal_to_journal(market, topics)
 

@@ -206,7 +206,7 @@ def test_a_gap_stops_the_export_until_the_operator_accepts_that_one(exchange, se
     assert trades(url) == [(1, 1, 10), (1, 3, 30)]
     assert query(url, "SELECT kind, after_index FROM matchengine.export_breaks") == [("gap", int(index))]
     late = server.new_database()
-    assert "the export begins behind them" in must(export(exchange, late)).err
+    assert "log entries 1 to" in must(export(exchange, late)).err
     assert (trades(late), query(late, "SELECT kind FROM matchengine.export_breaks")) == ([(1, 3, 30)], [("start",)])
 
     query(url, "CREATE TABLE saved AS SELECT * FROM matchengine.executions; DROP TABLE matchengine.trades")
@@ -232,7 +232,7 @@ def test_a_restored_cluster_is_refused_until_the_operator_accepts_it(tmp_path, u
         restore_backup(exchange)
         trade(exchange, 31, 32, 33, 34)
         done = export(exchange, url, f"--accept-cluster {'0' * 16}")
-        assert done.code == 1 and "that the nodes lack" in done.err
+        assert done.code == 1 and "--accept-cluster" in done.err
         assert len(trades(url)) == 3
         must(export(exchange, url, done.err[done.err.index("--accept-cluster") :]))
         must(export(exchange, url))
@@ -342,7 +342,7 @@ def test_rows_that_a_table_has_lost_are_written_again(exchange, url):
     assert must(export(exchange, url)).last["trades"] == 0, "old rows may be deleted"
     query(url, "DROP TABLE matchengine.export_position")
     done = export(exchange, url)
-    assert done.code == 3 and "rows could come twice" in done.err
+    assert done.code == 3 and "matchengine.export_position" in done.err and "--schema" in done.err
 
 
 def test_a_running_exporter_waits_for_its_database_and_refills_a_table(exchange, url):

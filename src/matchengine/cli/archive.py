@@ -85,7 +85,7 @@ def archive(
     run(work())
     if is_complete or allow_gaps:
         return Exit.OK
-    complain("the archive is incomplete; to accept that, run it with --allow-gaps")
+    complain("the archive is incomplete; to accept its gaps, run the command with --allow-gaps")
     return Exit.FAILED
 
 
@@ -102,9 +102,20 @@ def _print(progress: ArchiveProgress, *, json: bool) -> None:
     elif progress.file is not None:
         announce(f"{what}: {progress.rows:,} rows into {progress.file}")
     else:
-        begin = f"after position {progress.sequence - progress.missing} and " if progress.missing else ""
-        state = "has a gap" if progress.missing else "begins late"
-        lost = no_longer_kept(f"what came {begin}up to position {progress.sequence}", progress.complete_since)
-        file = f"; {progress.lost_file} had these rows" if progress.lost_file else ""
-        remedy = ", so restore it from a backup" if file and progress.missing else ""
-        complain(f"{what}: the archive {state}; {lost}{file}{remedy}")
+        complain(f"{what}: {_missing_rows(progress)}")
+
+
+def _missing_rows(progress: ArchiveProgress) -> str:
+    """Describe a gap in the archive, or the rows that are older than its start."""
+    if progress.missing:
+        state = "the archive has a gap"
+        rows = f"rows after position {progress.sequence - progress.missing} and up to position {progress.sequence}"
+    else:
+        state = "the archive starts later than the feed"
+        rows = f"rows up to position {progress.sequence}"
+    text = f"{state}; {no_longer_kept(rows, progress.complete_since)}"
+    if progress.lost_file:
+        text += f"; these rows were in {progress.lost_file}"
+        if progress.missing:
+            text += ", so restore that file from a backup"
+    return text

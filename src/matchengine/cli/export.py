@@ -44,9 +44,11 @@ class _Options:
         Maximum seconds to wait while the target or the nodes are unreachable, or a table is locked. The default is no
         limit, or 60 with `--once`.
     accept_gap
-        Continue past the gap that starts after this log index, and record the gap.
+        Skip the gap in the journal that starts after this log index, and record the gap. The error message about a gap
+        gives the index.
     accept_cluster
-        Continue with the cluster that has this identity, for example after a restore, and record the change.
+        Continue with the cluster that has this identity, for example after a restore, and record the change. The error
+        message about a different cluster gives the identity.
 
     """
 
@@ -137,9 +139,9 @@ def _export(target: ExportTarget, options: _Options) -> int:
     if timeout is None:
         timeout = _ONCE_TIMEOUT_S if options.once else math.inf
     if not timeout >= 0:
-        raise ValueError(f"--timeout {timeout:g} is not a number of seconds, 0 or more")
+        raise ValueError(f"--timeout {timeout:g} is not 0 or more seconds")
     if not re.fullmatch(f"|{NO_IDENTITY}|[0-9a-f]{{16}}", accept_cluster):
-        raise ValueError(f"--accept-cluster {accept_cluster[:40]!r} is not an identity, 16 hexadecimal digits")
+        raise ValueError(f"--accept-cluster {accept_cluster[:40]!r} is not an identity of 16 hexadecimal digits")
     lines = _ProgressLines(json=options.json)
     settings = ExportSettings(options.once, timeout, options.accept_gap, accept_cluster)
     monitor = ExportMonitor()

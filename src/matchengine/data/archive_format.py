@@ -170,7 +170,7 @@ def _decoded(path: Path, text: bytes, kind: type[T], remedy: str) -> T:
         version = msgspec.json.decode(text, type=_Format).format
         if version > FORMAT_VERSION:
             raise DataDirError(
-                f"{path}: format version {version}, but this version reads archives up to {FORMAT_VERSION}; "
+                f"{path}: format version {version}, but this matchengine reads only up to version {FORMAT_VERSION}; "
                 "use a newer matchengine, or another directory"
             )
         return msgspec.json.decode(text, type=kind)

@@ -99,7 +99,7 @@ class Exporter:
                     await self._export(writer, addresses, tls)
             except PositionMovedError:
                 self._away_since_s = None
-                self._tell("another exporter writes as well; each row arrives once, but one exporter is enough")
+                self._tell("another exporter is writing to the same target; no row is duplicated, but one is enough")
             except HistoryChangedError:
                 pass  # the next round compares the stored position, and names the remedy if written rows are affected
             except NoLeaderError as error:
@@ -149,11 +149,11 @@ class Exporter:
         first = min(writer.refills.values())
         kinds = sorted(kind for kind, end in writer.refills.items() if end == first)
         names = " and ".join(kinds)
-        self._tell(f"{self._target.name} has lost its {names} after log index {first.log_index}; writing them again")
+        self._tell(f"{self._target.name} is missing the {names} after log index {first.log_index}; writing them again")
         self._report(ExportPosition(writer.position.cluster, first.log_index))
         if first.generation < writer.generation:
             earlier = LogEntries(first.log_index, await writer.generation_start(), [], {})
-            lost = GapError(f"{names} before generation {writer.generation}: they came from another cluster")
+            lost = GapError(f"{names} before generation {writer.generation}: only the previous cluster had them")
             await self._pass_lost_rows(kinds, earlier, lost, writer)
             return
         position = RowsEnd(writer.generation, writer.position.index)
@@ -173,22 +173,24 @@ class Exporter:
     async def _pass_lost_rows(self, kinds: list[str], gap: LogEntries, lost: GapError, writer: ExportWriter) -> None:
         self._require_acceptance(gap, lost)
         await writer.refill(kinds, gap, is_gap=True)
-        self._tell(f"{lost}; the export goes on without them, see {self._target.breaks}")
+        self._tell(f"{lost}; the export continues without them, and records the gap in {self._target.breaks}")
 
     async def _pass_gap(self, gap: LogEntries, cluster: str, writer: ExportWriter) -> None:
         lost = no_longer_kept(f"log entries {gap.after + 1} to {gap.index}", gap.complete_since)
         is_start = not gap.after and writer.generation == 1
         if not is_start:
             self._require_acceptance(gap, lost)
-        behind = ExportPosition(cluster, gap.index, writer.position.time)
-        await writer.skip("start" if is_start else "gap", behind, gap.complete_since)
-        self._tell(f"{lost}; the export {'begins' if is_start else 'goes on'} behind them, see {self._target.breaks}")
+        after_gap = ExportPosition(cluster, gap.index, writer.position.time)
+        await writer.skip("start" if is_start else "gap", after_gap, gap.complete_since)
+        verb = "starts" if is_start else "continues"
+        self._tell(f"{lost}; the export {verb} after them, and records that in {self._target.breaks}")
 
     def _require_acceptance(self, gap: LogEntries, lost: GapError) -> None:
         if gap.after != self._settings.accept_gap:
-            remedy = "Give --addresses a node that has them, or go" if gap.complete_since else "Go"
+            other_node = "If another node still has them, add it to --addresses. " if gap.complete_since else ""
             raise GapError(
-                f"{lost}; {self._target.name} lacks them. {remedy} on without them: --accept-gap {gap.after}",
+                f"{lost}; they are missing from {self._target.name}. {other_node}"
+                f"To continue without them, run the export with --accept-gap {gap.after}",
                 gap.complete_since,
             )
 
@@ -196,12 +198,15 @@ class Exporter:
         old, found = writer.position, reader.cluster.id
         if self._settings.accept_cluster != (found or NO_IDENTITY):
             raise RefusedError(
-                f"{self._target.name} has rows of {cluster_name(old.cluster)} that the nodes lack; they answer for "
-                f"{cluster_name(found)}. Correct --addresses, or use another {self._target.option}. If the cluster "
-                f"was restored or recovered, go on with it: --accept-cluster {found or NO_IDENTITY}"
+                f"{self._target.name} has rows from {cluster_name(old.cluster)} that the nodes do not have; the nodes "
+                f"belong to {cluster_name(found)}. Correct --addresses, or use another {self._target.option}. If the "
+                f"cluster was restored or recovered, continue the export with --accept-cluster {found or NO_IDENTITY}"
             )
         await writer.skip("cluster", ExportPosition(found, await index_behind(reader, old)))
-        self._tell(f"generation {writer.generation} begins with {cluster_name(found)}, see {self._target.breaks}")
+        self._tell(
+            f"the export continues with {cluster_name(found)} as generation {writer.generation}, "
+            f"and records the change in {self._target.breaks}"
+        )
 
     def _report(self, position: ExportPosition) -> None:
         written = {kind: self._written[kind] for kind in self._target.kinds}
@@ -218,7 +223,7 @@ class Exporter:
     def _end_wait(self) -> None:
         if self._away_since_s is not None:
             self._away_since_s = None
-            self._tell("the export goes on")
+            self._tell("the export has resumed")
 
     def _tell(self, text: str) -> None:
         if text != self._reason:

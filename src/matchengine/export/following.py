@@ -108,7 +108,7 @@ async def has_history_of(reader: ExchangeReader, position: ExportPosition) -> bo
 
 async def _landmark_of(reader: ExchangeReader, position: ExportPosition) -> Landmark | None:
     """The landmark of a position, of which targets store only a time; HistoryChangedError if the log differs."""
-    changed = HistoryChangedError(f"the nodes lack what was exported up to log index {position.index}")
+    changed = HistoryChangedError(f"the nodes do not have the entries exported up to log index {position.index}")
     if await last_index(reader) < position.index:
         raise changed
     landmark: Landmark | None = Landmark(position.index)

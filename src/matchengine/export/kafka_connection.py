@@ -198,7 +198,7 @@ class KafkaConnection:
                 reason = min(reasons, key=lambda error: (error.code() not in LOGIN_ERRORS, error.str()))
                 raise KafkaException(KafkaError(reason.code(), _DURATION.sub("", reason.str())))
             if is_late:
-                raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"no answer for {_TIMEOUT_S:g} s"))
+                raise KafkaException(KafkaError(KafkaError._TIMED_OUT, f"no response for {_TIMEOUT_S:g} s"))
 
 
 def _attempt(step: Callable[[float], T]) -> T:

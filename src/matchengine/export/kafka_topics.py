@@ -104,7 +104,7 @@ class KafkaTopics(ExportWriter):
         for topic in self._topics.values():
             if await self._connection.was_written(topic):
                 raise DataDirError(
-                    f"{topic} has records, but {self._positions} has no position, so events could come twice; "
+                    f"{topic} has records, but {self._positions} has no position, so events could be duplicated; "
                     "delete all topics of this export, or use another --prefix"
                 )
         await self._create_topics()
@@ -157,10 +157,11 @@ class KafkaTopics(ExportWriter):
         if topic == self._positions:
             await self._require_policy(topic, "compact", "the position would expire")
             return
-        settings = await self._require_policy(topic, "delete", "only the last event of each key would stay")
+        settings = await self._require_policy(topic, "delete", "only the last event of each key would be kept")
         limits = [f"{name}={settings[name]}" for name, keep in _KEEP_EVENTS.items() if settings.get(name, keep) != keep]
         if limits:
-            self._on_notice(f"{topic} has {' and '.join(limits)}, so Kafka deletes older events; -1 keeps them all")
+            found = " and ".join(limits)
+            self._on_notice(f"{topic} has {found}, so Kafka deletes older events; use -1 to keep all events")
 
     async def _require_policy(self, topic: str, policy: str, otherwise: str) -> dict[str, str]:
         """Returns all settings of the topic."""
@@ -191,8 +192,8 @@ class KafkaTopics(ExportWriter):
                 continue
             if await self._connection.was_written(topic):
                 raise RefusedError(
-                    f"{topic} was deleted and created again, and has records that {self._positions} does not account "
-                    "for; delete it once more, and the next run writes its events again"
+                    f"{topic} was deleted and recreated, and now has records that {self._positions} does not account "
+                    "for; delete the topic again, and the next run will rewrite its events"
                 )
             if (self.generation, self.position.index) > NO_ROWS:
                 self.refills[kind] = NO_ROWS
@@ -205,7 +206,7 @@ class KafkaTopics(ExportWriter):
         if not self._has_taken_over and await self._take_over() != self._stored:
             raise PositionMovedError
         if changed := sorted((await self._identities()).items() ^ self._ids.items()):
-            raise TargetAwayError(f"Kafka: {changed[0][0]} was deleted or created meanwhile")
+            raise TargetAwayError(f"Kafka: {changed[0][0]} was deleted or created while the export was running")
         if self._has_new_topics:
             await self._create_topics()
             self._has_new_topics = False
@@ -239,7 +240,7 @@ class KafkaTopics(ExportWriter):
             if last and last != claim.value:
                 raise RefusedError(
                     f"another exporter has taken over {self._positions}: {last.decode(errors='replace')[:200]}. "
-                    "Run only one for each --prefix"
+                    "Run only one exporter for each --prefix"
                 )
         await self._connection.fence()
         claim.offset = await self._connection.commit(self._positions, "exporter", claim.value)
@@ -262,7 +263,7 @@ class KafkaTopics(ExportWriter):
                 return stored
         raise DataDirError(
             f"{self._positions} has the position {value.decode(errors='replace')[:200]}, but this matchengine writes "
-            f"schema version {SCHEMA_VERSION}; use the matchengine that has written it, or another --prefix"
+            f"schema version {SCHEMA_VERSION}; use the version of matchengine that wrote it, or another --prefix"
         )
 
     async def _move(self, to: ExportPosition) -> None:

@@ -101,7 +101,7 @@ class ExportMonitor(Collector):
         if self._index is None:
             return "the export has not found its position yet"
         if self._stalled_s > _MAX_STALLED_S:
-            return f"the export has been at log index {self._index} for {self._stalled_s:.0f} s; its output says why"
+            return f"the export has been stuck at log index {self._index} for {self._stalled_s:.0f} s; see its output"
         return ""
 
     async def _keep_polling(self, nodes: str | Sequence[str], tls: str) -> None:

@@ -119,8 +119,8 @@ def _parse_url(url: str) -> str:
         given = None
     if given is None:
         raise ValueError(
-            "URL is not of the form postgresql://user@host:5432/database, with %40 for @ and %2F for / in its parts; "
-            "it is not shown, because it may have a password"
+            "URL is not of the form postgresql://user@host:5432/database; in a name or password, write %40 for @ and "
+            "%2F for /. The URL is not shown, because it may contain a password"
         )
     return make_conninfo("", **{**_CONNECTION, **given})
 

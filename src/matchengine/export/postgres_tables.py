@@ -166,7 +166,7 @@ class PostgresTables(ExportWriter):
             if present := sorted(_KEYS.keys() - await self._absent(_KEYS)):
                 raise DataDirError(
                     f"{self._schema}.{present[0]} exists, but {self._schema}.export_position does not, so rows could "
-                    "come twice; restore that table, drop the others too, or use another --schema"
+                    "be duplicated; restore export_position, drop the export's other tables, or use another --schema"
                 )
             await self._execute("".join(map(_definition, _KEYS)) + _POSITION)
         for version, upgrade in enumerate((_definition("movements") + _FROM_VERSION_1, _FROM_VERSION_2), 1):
@@ -249,11 +249,16 @@ class PostgresTables(ExportWriter):
     async def _lock_position(self) -> dict[str, Any]:
         # The other columns may be different ones in another version.
         row: dict[str, Any] = await self._value("SELECT to_json(p) FROM export_position p FOR UPDATE") or {}
-        if (version := row.get("schema_version")) != SCHEMA_VERSION:
-            state = "is empty" if version is None else f"has schema version {version}"
+        table = f"{self._schema}.export_position"
+        version = row.get("schema_version")
+        if version is None:
             raise DataDirError(
-                f"{self._schema}.export_position {state}, but this matchengine writes version {SCHEMA_VERSION}; "
-                "use the matchengine that has written it, or another --schema"
+                f"{table} is empty, so the export's position is unknown; restore that table, or use another --schema"
+            )
+        if version != SCHEMA_VERSION:
+            raise DataDirError(
+                f"{table} has schema version {version}, but this matchengine writes version {SCHEMA_VERSION}; "
+                "use the version of matchengine that wrote it, or another --schema"
             )
         return row
 

@@ -35,7 +35,7 @@ NO_ROWS: Final = RowsEnd(1, 0)
 
 
 class ExportWriter(Protocol):
-    """A connection to a target.  Each method stores its rows and the position behind them together, or neither."""
+    """A connection to a target.  Each method stores its rows and the position after them together, or neither."""
 
     position: ExportPosition
     #: Counts the clusters whose rows the target has, because a restored cluster gives ids a second time.
