@@ -51,7 +51,7 @@ def archive(
     symbols
         Archive the trades of these instruments instead of everything.
     dir
-        Directory for the files; see docs/guides/data.md.
+        Directory for the archive's Parquet files; see docs/guides/data.md.
     account
         Archive the reports and movements of this account instead of everything. Can be repeated.
     books
@@ -61,7 +61,7 @@ def archive(
     once
         Exit when everything up to now has been archived.
     every
-        Seconds between writes to a file.
+        Seconds between two writes of new rows, from 0 to 3600.
 
     """
     with needs_extra("data"):

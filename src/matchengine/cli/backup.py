@@ -94,9 +94,9 @@ def backup(
         The file to create, or `-` for standard output. A backup contains the ids of open sessions, so only the file's
         owner may read it.
     journal
-        Also save the journal (all past orders, executions and trades) up to the same log entry. The exit code is 4 if
-        some entries are on no reachable node and their loss has not been accepted. The backup is still written and can
-        be restored.
+        Also save the journal (all past orders, executions and trades) up to the same log entry. If no reachable node
+        has some of the entries, the backup is still written and can be restored, but the exit code is 4 unless
+        `matchengine cluster accept-loss` has accepted their loss.
 
     """
     known, cluster = parse_addresses(addresses), ClusterIdentity()
@@ -220,8 +220,9 @@ def restore(
     and trades are restored only if the backup was made with `--journal`. The new cluster has a new identity, so clients
     of the old cluster receive an error and must be restarted.
 
-    A store's locks are released, and its revisions and fencing tokens continue above those of the old cluster. Start
-    its node with your own program. For a backup of your own machine, call `matchengine.restore` in Python.
+    When a key-value store is restored, its locks are released, and its revisions and fencing tokens continue above
+    those of the old cluster. Start the store's node with your own program. To restore a backup of your own state
+    machine, call `matchengine.restore` in Python.
 
     Parameters
     ----------

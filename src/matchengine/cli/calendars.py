@@ -72,9 +72,9 @@ def set_(
     holidays
         Dates without trading, such as `2027-12-25`. A trading day is identified by the date on which it ends.
     half_days
-        Dates on which `--half-day-phases` applies.
+        Dates with shortened trading hours, such as `2027-11-26`, on which `--half-day-phases` applies.
     half_day_phases
-        The phases on half days.
+        The phases on the dates in `--half-days`, in the same format as `--phases`.
 
     """
     lists = dict(zip(TradingDays.FIELDS[1:], (phases, weekdays, holidays, half_days, half_day_phases), strict=True))

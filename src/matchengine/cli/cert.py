@@ -48,7 +48,8 @@ def ca(*, renew: Flag = False, retire: Flag = False, dir: Directory = _DIRECTORY
     Parameters
     ----------
     renew
-        Replace the authority. Certificates signed by the previous authority stay valid until you run `--retire`.
+        Replace the authority with a new one. Certificates signed by the previous authority stay valid until you run
+        `--retire`.
     retire
         Stop trusting previous authorities.
 
@@ -77,7 +78,8 @@ def node(id: str, /, *hosts: str, dir: Directory = _DIRECTORY, days: Days = 365)
     id
         The node's id.
     hosts
-        The node's host names and addresses, for other programs that verify them. matchengine itself does not.
+        Host names and IP addresses to put in the certificate, for programs that verify them. matchengine itself does
+        not verify them.
 
     """
     return _issue(Identity(AccessRole.NODE, id), hosts, dir, days)
@@ -101,7 +103,8 @@ def client(
     name
         The client's name.
     hosts
-        For a gateway, the host names and addresses at which it listens.
+        Host names and IP addresses to put in the certificate. Only a gateway needs them, for the addresses at which it
+        listens.
     role
         What the client may do: `viewer` reads market data, `trader` also trades, `funder` moves money and busts trades,
         and `admin` does all of that and also changes instruments and members.
@@ -136,6 +139,12 @@ def show(directory: Path = _DIRECTORY, /, *, json: Json = False) -> int:
     Example: `matchengine cert show certs/nodeA`
 
     With `--json`, the command prints one object per line. The exit code is 1 if any certificate is unusable.
+
+    Parameters
+    ----------
+    directory
+        The directory of one certificate, or of a certificate authority.
+
     """
     directories = [directory] if (directory / CERTIFICATE).exists() else issued_directories(directory)
     if not directories:

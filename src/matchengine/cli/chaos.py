@@ -61,7 +61,7 @@ def chaos(
     Parameters
     ----------
     minutes
-        How long to inject faults. The run ends early if a check fails.
+        How long to inject faults, in minutes. The run ends early if a check fails.
     seed
         Random seed for the faults and orders; 0 chooses a seed and prints it.
     nodes
@@ -80,7 +80,7 @@ def chaos(
     json
         Print one JSON object as the last line.
     work_dir
-        Directory for the nodes' temporary disks; must be on a disk.
+        Directory for the nodes' temporary disk images. It must be on a disk, not in memory (tmpfs).
     history
         Write every call with its times and its result to this file, one JSON array per line.
     postgres

@@ -55,13 +55,14 @@ def demo(
     Parameters
     ----------
     seconds
-        How long to send orders.
+        How long to send orders, in seconds.
     seed
         Random seed for the orders.
     rate
-        Commands per second.
+        Number of commands, such as new orders and cancellations, per second.
     work_dir
-        Directory for the nodes' temporary data; must be on a disk.
+        Directory for the nodes' temporary data. It must be on a disk, not in memory (tmpfs). The default is the
+        system's temporary directory if that is on a disk, and the current directory otherwise.
     engine
         Raft backend of the nodes: matchengine, hashicorp, or mixed for both in one cluster.
     web

@@ -39,8 +39,8 @@ def ranking(
 
     Example: `matchengine ranking 1-30 --csv`
 
-    Deposits and transfers do not count as profit. The command reports any markets that it excludes. See
-    docs/guides/page.md.
+    Deposits and transfers do not count as profit. If an instrument has to be left out of the ranking, the command says
+    why. See docs/guides/page.md.
 
     Parameters
     ----------
@@ -51,7 +51,8 @@ def ranking(
     quote
         The quote asset to assume for an instrument that has no assets and whose symbol names none, such as `ACME`.
     keys
-        The web gateway's key file. Names from a roster or from the page are read from the same directory.
+        The web gateway's key file. The accounts' names, which come from a roster or were entered on the trading page,
+        are read from the same directory.
 
     """
     require_one_format(json=json, csv=csv)

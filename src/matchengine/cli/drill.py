@@ -84,7 +84,8 @@ def drill(
     grace
         Seconds that the bot has to clean up after SIGINT.
     work_dir
-        Directory for the nodes' temporary data; must be on a disk.
+        Directory for the nodes' temporary data. It must be on a disk, not in memory (tmpfs). The default is the
+        system's temporary directory if that is on a disk, and the current directory otherwise.
 
     """
     with needs_extra("web"):

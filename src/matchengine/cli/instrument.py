@@ -62,7 +62,7 @@ def add(
     symbol
         The instrument's name: up to 32 printable ASCII characters.
     tick
-        The tick size. All prices have as many decimals as this value.
+        The tick size, which is the smallest price step. All prices have as many decimals as this value.
     lot
         The lot size, which is the smallest quantity step. All quantities have as many decimals as this value.
 
@@ -101,8 +101,8 @@ def change(
     Example: `matchengine instrument change ACME --tick 0.005`
 
     The instrument must have no open orders; `matchengine instrument set ACME --phase halted --cancel-orders` cancels
-    them. The instrument is assigned a new number. It keeps its positions, limits and rules, so these must be
-    representable in the new sizes.
+    them. The instrument keeps its symbol, but gets a new number in `matchengine instrument list`. It also keeps its
+    positions, limits and rules, so these must be representable in the new tick size and lot size.
 
     Parameters
     ----------

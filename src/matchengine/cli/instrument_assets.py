@@ -11,20 +11,24 @@ from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.exchange.types import WHOLE_RATE
 from matchengine.venue.client.arguments import ASSET_OPTIONS
 
-BaseAsset: TypeAlias = Annotated[str | None, Parameter(help="The asset that is traded. Orders then need funds.")]
+BaseAsset: TypeAlias = Annotated[
+    str | None, Parameter(help="The base asset, which is bought and sold. With assets, every order needs funds.")
+]
 QuoteAsset: TypeAlias = Annotated[
-    str | None, Parameter(help="The asset that prices are in. Neither asset can be changed later.")
+    str | None, Parameter(help="The quote asset, in which prices are stated. Neither asset can be changed later.")
 ]
 FeeMode: TypeAlias = Annotated[
     Literal["quote", "received"] | None,
-    Parameter(help="Charge fees in the quote asset (the initial mode), or in the asset that each side receives."),
+    Parameter(
+        help="Charge fees in the quote asset (`quote`, the initial mode), or in the asset that each side receives."
+    ),
 ]
 MaxFee: TypeAlias = Annotated[
     int | None,
     whole(0, WHOLE_RATE),
     Parameter(
         help="The maximum fee rate that may be charged in the quote asset, in millionths; initially 0. "
-        "A buy order locks enough funds to pay it."
+        "A buy order locks enough funds to pay a fee at this rate."
     ),
 ]
 FeeAccount: TypeAlias = Annotated[

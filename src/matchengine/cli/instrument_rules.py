@@ -74,8 +74,8 @@ def set_(
 
     Example: `matchengine instrument set ACME --phase opening-auction`
 
-    To remove a rule, set a limit to `""` or a time to `never`. Times are in UTC. See docs/reference/risk.md and
-    docs/reference/auctions.md.
+    Rules that you do not specify stay unchanged. To remove a rule, set a limit to `""` or a time to `never`. Times are
+    in UTC. See docs/reference/risk.md and docs/reference/auctions.md.
 
     The assets, `--fee-mode` and `--max-fee` are applied before the other options, and require an empty book. See
     docs/reference/money.md.
@@ -85,29 +85,30 @@ def set_(
     symbol
         The instrument.
     phase
-        Switch to this phase now.
+        Switch the instrument to this trading phase now.
     auction_time
         Duration of a volatility auction in seconds. With 0, the auction lasts until a command ends it.
     maker_fee
-        Fee for the resting order of a trade, in millionths of the notional. A negative fee is a rebate. Fees require
-        assets or `--positions`.
+        Fee for the resting order of a trade, in millionths of the notional: 1000 is 0.1%. A negative fee is a rebate.
+        Fees require assets or `--positions`.
     taker_fee
         Fee for the incoming order of a trade, in millionths of the notional.
     price_digits
-        Maximum number of significant digits in a price, counted in ticks. Higher prices then have larger steps.
+        Maximum number of significant digits in a price, so that higher prices move in larger steps. Digits are counted
+        in ticks: with 3 digits and a tick size of 0.01, the step is 0.01 up to 10, and 0.10 from there up to 100.
     refresh_seed
-        Randomize the quantity that an iceberg order displays when it refreshes. Use any number above 0. The seed is
-        never shown.
+        A random seed, any number above 0, that makes iceberg orders display a varying quantity each time they refresh.
+        The seed is never shown.
     continuous_at
         When continuous trading begins every day, such as 09:30.
     pre_open_at
-        When the pre-open phase begins, in which orders are collected but not matched.
+        When the pre-open phase begins every day. In this phase, orders are collected but not matched.
     opening_auction_at
-        When the opening auction begins.
+        When the opening auction begins every day.
     closing_auction_at
-        When the closing auction begins.
+        When the closing auction begins every day.
     closed_at
-        When the trading day ends.
+        When the market closes every day, which ends the trading day.
     cancel_orders
         After applying the other options, cancel the open orders of all accounts in the instrument.
 

@@ -39,6 +39,7 @@ def market(
     cancel their orders, and the command shows each trader's profit or loss before fees.
 
     If the instrument has assets, the command deposits funds for the traders at the start and whenever one runs short.
+    The exit code is 1 if no trade took place.
 
     Parameters
     ----------
@@ -49,13 +50,13 @@ def market(
     rate
         Orders, amendments and cancellations per second.
     seconds
-        How long to trade.
+        How long to trade, in seconds.
     seed
         Random seed for the traders.
     price
         The starting price.
     account
-        The first of the traders' five accounts.
+        The first of the five consecutive account numbers that the traders use.
 
     """
     for name, value, low, high in (("volatility", volatility, 0, 10), ("seconds", seconds, 1, 86_400)):

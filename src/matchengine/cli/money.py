@@ -25,12 +25,17 @@ T = TypeVar("T")
 _Source: TypeAlias = Annotated[
     str,
     Parameter(
-        help="Name of the instruction's sender, such as a bank; up to 16 characters. "
-        "Repeating an instruction with the same source and `--number` moves no funds."
+        help="Name of the system that requests this movement of funds, such as `bank`; up to 16 characters. "
+        "With `--source` and `--number`, the command is safe to repeat: the funds move only once."
     ),
 ]
 _Number: TypeAlias = Annotated[
-    int | None, whole(1, 2**63 - 1), Parameter(help="The instruction's sequence number within its source: 1, 2, 3, ...")
+    int | None,
+    whole(1, 2**63 - 1),
+    Parameter(
+        help="This request's sequence number at `--source`, counting up from 1. "
+        "`matchengine asset status` shows the next number."
+    ),
 ]
 _Holder: TypeAlias = Annotated[int, whole(0, LAST_ACCOUNT, "ACCOUNT")]
 _Reservation: TypeAlias = Annotated[int, whole(1, 2**63 - 1, "NUMBER")]
@@ -108,7 +113,7 @@ def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json
 
 @assets.command
 def status(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json = False) -> int:
-    """Show the total of each asset, the next number of each source, open withdrawals and frozen accounts.
+    """Show each asset's total, each funding source's next sequence number, open withdrawals and frozen accounts.
 
     Example: `matchengine asset status`
     """
@@ -145,7 +150,8 @@ def balances(
     Parameters
     ----------
     all_accounts
-        Show the balances of every account. They are read in pages, and funds may move between two pages.
+        Show the balances of every account. The balances are read in several requests, so they may not all be from the
+        same moment.
 
     """
 
@@ -189,7 +195,8 @@ def deposit(
     Parameters
     ----------
     account
-        The account number, or a range such as 1-30. A range uses one sequence number of the source per account.
+        The account number, or a range such as 1-30. For a range, each account uses one sequence number, starting at
+        `--number`.
     asset
         The asset's symbol.
     amount
@@ -217,7 +224,7 @@ def transfer(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Move free funds from one account to another.
+    """Move funds from one account to another. Locked funds cannot be moved.
 
     Example: `matchengine transfer 7 8 USD 250`
 
@@ -254,7 +261,7 @@ def withdraw(
     tls: Tls = "",
     json: Json = False,
 ) -> int:
-    """Lock free funds for a withdrawal, until it is posted or voided.
+    """Start a withdrawal, which locks its funds until it is posted or voided.
 
     Example: `matchengine withdraw 7 USD 100 --source bank --number 2`, and then `matchengine withdraw post bank 2`
 
@@ -285,7 +292,7 @@ def post(
     Parameters
     ----------
     source
-        The source that the withdrawal was made with.
+        The withdrawal's source, as shown by `matchengine asset status`.
     number
         The withdrawal's sequence number within that source.
 
@@ -304,7 +311,7 @@ def void(
     Parameters
     ----------
     source
-        The source that the withdrawal was made with.
+        The withdrawal's source, as shown by `matchengine asset status`.
     number
         The withdrawal's sequence number within that source.
 
@@ -371,7 +378,7 @@ def bust(
     trade_id
         The trade id, as shown in the trade's fills.
     covering_account
-        An account that takes over, at the trade's price, the lots that a party cannot return.
+        If a party cannot return everything that it received, this account makes up the shortfall at the trade's price.
 
     """
     _send(addresses, tls, lambda client: client.bust(trade_id, covering_account=covering_account))

@@ -175,14 +175,14 @@ def node(
     members
         Create a new cluster with these voters: `nodeA=host:port,nodeB=host:port,...`. Pass the same list to each voter.
     join
-        The voters' addresses, separated by commas. The node joins the cluster automatically. If it has lost its
-        `data_dir`, it replaces its own previous membership; a suffix is added to `id` to tell the two apart. Run
-        `matchengine cluster init` once to create such a cluster.
+        The voters' addresses, separated by commas. The node joins the cluster automatically. If it has lost its data
+        directory, it joins as a new member and removes its old entry from the cluster; the member's id is therefore
+        `--id` with a suffix. Run `matchengine cluster init` once to create such a cluster.
     nonvoter
         With `--join`, join as a non-voter.
     profile
-        Raft timeouts: `fast` (the default), or `hashicorp`, whose timeouts are five times as long. Use `hashicorp` for
-        slow links and for clusters that include Go programs.
+        Raft timeouts: `fast` (the default), or `hashicorp`, whose timeouts are five times as long. Use `hashicorp` on
+        slow networks, and if other members are Go programs that use HashiCorp Raft.
     engine
         The Raft backend: `matchengine`, or `hashicorp` for HashiCorp Raft.
     feature_level
@@ -198,7 +198,7 @@ def node(
     insecure
         Allow a non-loopback address without `--tls`. Anyone who can reach the node can then trade.
     connections
-        Maximum number of connections. Above this limit, the node closes the connections that have sent the least.
+        Maximum number of connections. Above this limit, the node closes the connections that have sent the least data.
     client_orders
         Maximum orders per second from one client, so that it does not slow down the others; 0 for no limit.
     journal
@@ -210,7 +210,7 @@ def node(
     feed_memory
         MiB of the newest journal entries to keep in memory. With `--journal off`, the node keeps no other history.
     feed_batches
-        Has no effect.
+        Has no effect. It is accepted so that existing configurations keep working.
     client_calls
         Maximum gRPC calls per second from one client; 0 for no limit.
     client_open_calls
@@ -226,9 +226,9 @@ def node(
     request_memory
         Maximum MiB of requests in flight across all clients; 0 for no limit.
     memory
-        Memory use of the whole node in MiB, above which it closes client connections; 0 for no limit.
+        Memory limit of the whole node in MiB. Above this limit, the node closes client connections; 0 for no limit.
     quiet_share
-        Has no effect.
+        Has no effect. It is accepted so that existing configurations keep working.
     trailing_entries
         Number of entries to keep in the log after a snapshot, so that a node that was briefly offline can catch up
         without a snapshot.

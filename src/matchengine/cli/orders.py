@@ -116,25 +116,26 @@ def submit(
         The client order id: a number, or a string of up to 36 characters. It must be unique among the account's open
         orders. The default is the current time in nanoseconds.
     tif
-        Time in force: good till cancelled, immediate or cancel, fill or kill, the trading day, the opening auction or
-        the closing auction. For a market order without a stop price, `gtc` means `ioc`. To enter a market order in an
-        auction, use `day`, `opening` or `close`.
+        Time in force: `gtc` (good till cancelled), `ioc` (immediate or cancel), `fok` (fill or kill), `day` (until the
+        trading day ends), `opening` (for the opening auction) or `close` (for the closing auction). For a market order
+        without a stop price, `gtc` means `ioc`. To enter a market order in an auction, use `day`, `opening` or `close`.
     until
-        Cancel the order at this time, for example `2026-12-24T16:00`, in UTC.
+        Let the order expire at this time (good till date), for example `2026-12-24T16:00`, in UTC.
     stop
         The stop price. The order waits until the last trade price reaches it.
     take_profit
-        Trigger when the price moves in the order's favour. For example, a sell waits until the price rises to `--stop`.
+        Make the stop a take-profit order, which triggers when the price moves in the order's favour. For example, a
+        sell waits until the price rises to `--stop`.
     trail
         Use a trailing stop instead of `--stop`. The stop price follows the last trade price at this distance, such as
         `0.50` or `1.5%`.
     activation
-        Start trailing once a trade reaches this price.
+        With `--trail`, start trailing only once a trade reaches this price.
     peg
         Peg the order to the best price on its own side (`primary`), the best price on the other side (`market`), or the
         midpoint. `--price` is then the limit.
     offset
-        Add this to the pegged price, such as `-0.05`.
+        With `--peg`, an offset to add to the pegged price, such as `-0.05`.
     floating
         Keep repricing the pegged order as the book changes. A floating order is hidden and cannot be `--post-only`.
     display
@@ -144,7 +145,9 @@ def submit(
     post_only
         Reject the order if it would trade immediately.
     self_trade
-        What to do when the order would match another order of the same account or account group.
+        Self-trade prevention: what to do when the order would match another order of the same account or account group.
+        `cancel-newest` cancels the incoming order, `cancel-oldest` the resting order, and `cancel-both` both.
+        `decrement` reduces both by the quantity that would have traded.
     partner
         The client order id of an open order to link with this one, so that one cancels the other (OCO).
 
@@ -254,11 +257,11 @@ def cancel_all(
     Parameters
     ----------
     symbol
-        The instrument.
+        Cancel only the orders in this instrument. The default is all instruments.
     side
-        `buy`, `sell` or `both`.
+        Cancel only the orders on this side.
     after
-        Delay in seconds; 0 turns off a scheduled cancellation.
+        Cancel the orders after this many seconds instead of now; 0 turns off a scheduled cancellation.
 
     """
     if after is not None and (symbol or side != "both"):
@@ -342,8 +345,7 @@ def replace(
     post_only
         Reject the change if the order would trade immediately. `--no-post-only` allows a post-only order to trade.
     self_trade
-        What to do when the changed order would match another order of the same account. `allowed` turns self-trade
-        prevention off.
+        The new self-trade prevention, as for `matchengine submit`. `allowed` turns it off.
 
     """
     if not (quantity or price or stop):

@@ -51,15 +51,15 @@ From: TypeAlias = Annotated[
 ]
 To: TypeAlias = Annotated[OptionalTime, Parameter(help="Stop before this time, in the same format as `--from`.")]
 Last: TypeAlias = Annotated[
-    int | None, whole(1, MAX_PAGE_ROWS), Parameter(help="Print only this many rows, the most recent ones.")
+    int | None, whole(1, MAX_PAGE_ROWS), Parameter(help="Print only this number of the most recent rows.")
 ]
-Symbol: TypeAlias = Annotated[str, Parameter(help="Only in this instrument.", show_default=False)]
+Symbol: TypeAlias = Annotated[str, Parameter(help="Show only this instrument.", show_default=False)]
 ClientId: TypeAlias = Annotated[
     OptionalOrderName,
-    Parameter(name="--id", help="Only the newest order with this client order id.", show_default=False),
+    Parameter(name="--id", help="Show only the newest order with this client order id.", show_default=False),
 ]
 OrderId: TypeAlias = Annotated[
-    int, whole(0, 2**64 - 1), Parameter(help="Only the order with this exchange order id.", show_default=False)
+    int, whole(0, 2**64 - 1), Parameter(help="Show only the order with this exchange order id.", show_default=False)
 ]
 AllAccounts: TypeAlias = Annotated[
     Flag,
@@ -68,7 +68,7 @@ AllAccounts: TypeAlias = Annotated[
 ClusterId: TypeAlias = Annotated[
     str,
     Parameter(
-        help="Fail unless the cluster has this identity. "
+        help="Fail unless the cluster has this identity, as shown by `matchengine cluster status`. "
         "This guards against reading from a restored cluster, whose sequence numbers differ.",
         show_default=False,
     ),

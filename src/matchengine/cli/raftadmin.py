@@ -41,7 +41,9 @@ def raftadmin(
 
     Example: `matchengine raftadmin --leader multi:///127.0.0.1:50051,127.0.0.1:50052 add_voter nodeB 127.0.0.1:50052 0`
 
-    Omit the command to list all commands. Omit a command's arguments to see which arguments it takes.
+    The service administers a Raft cluster, for example its members and its leader. The command works with matchengine
+    nodes and with HashiCorp Raft nodes that offer the service. Omit `<command>` to list all commands. Omit a command's
+    arguments to see which arguments it takes.
 
     Parameters
     ----------

@@ -50,7 +50,8 @@ def replay(
         flash, a `.bin` file. For lobster, a directory with one day's message and orderbook files, or with
         `commands.csv`, `trades.csv` and `book.csv`.
     format
-        Format of the recording.
+        Format of the recording: `csv` for a table of orders, `flash` for a workload of the flash1-dev matching engine
+        benchmark, or `lobster` for LOBSTER market data.
     nodes
         Number of nodes: 0 to match in this process without a log, 1 for a single durable node, or 3 for a cluster.
     batch
@@ -59,13 +60,14 @@ def replay(
         When to kill the leader, as fractions of the recording separated by commas. Once that fraction of the messages
         is acknowledged, the leader is killed with SIGKILL and restarted.
     expect_sha256
-        Expected SHA-256 of the report stream (flash).
+        For the flash format, the SHA-256 that the stream of execution reports must have.
     reports
-        Write the report stream (flash) or the fills (csv, lobster) to this file.
+        Write the results to this file: the stream of execution reports for flash, and the fills for csv and lobster.
     json
         Print one JSON object as the last line.
     work_dir
-        Directory for the nodes' temporary data; must be on a disk.
+        Directory for the nodes' temporary data. It must be on a disk, not in memory (tmpfs). The default is the
+        system's temporary directory if that is on a disk, and the current directory otherwise.
     window
         Maximum number of batches in flight.
     engine

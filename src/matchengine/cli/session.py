@@ -35,7 +35,7 @@ def list_(
     Parameters
     ----------
     name
-        Only sessions of clients with this name.
+        Show only the sessions of clients with this name.
 
     """
     found = run(at_leader(addresses, tls, lambda admin, leader: admin.sessions(leader, client_name=name)))

@@ -55,13 +55,15 @@ def simulate(
     nodes
         Number of voters at the start; 0 lets the seed decide.
     faults
-        Kinds of faults, separated by commas, or `none`; by default all.
+        Kinds of faults, separated by commas, such as `power,partition,pause`, or `none`. The default is every kind that
+        a cluster must survive.
     keep
-        Numbers of the scheduled faults to inject, separated by commas; by default all.
+        Inject only some of the faults that the seed schedules, given by their numbers and separated by commas. The
+        default is all of them.
     trace
-        Print the whole trace.
+        Print the whole trace of the run. Requires `--seed`.
     seconds
-        How long to run random seeds.
+        How long to run random seeds, in seconds.
     seeds
         Number of seeds to run, with no time limit. With `--seed`, the seeds are consecutive and start at that seed.
     workers

@@ -32,7 +32,7 @@ def trace(
     Parameters
     ----------
     count
-        Number of entries to measure. With `--json`, each entry is printed on its own line.
+        Number of log entries to measure. With `--json`, each entry is printed on its own line.
 
     """
 

@@ -72,11 +72,11 @@ def web(
     insecure
         Allow a non-loopback address without `--https`. Logging in on the page then requires an HTTPS proxy.
     max_client_weight
-        Maximum request weight per second for one account or IP address, counted per minute; 0 for no limit. An order
-        has a weight of 1.
+        Rate limit for one account or IP address, in request weight per second; 0 for no limit. It is enforced per
+        minute, as 60 times this value. An order has a weight of 1.
     max_requests
-        Maximum number of requests in flight. Clients without a key may use half of this limit between them, and any
-        single client an eighth.
+        Maximum number of requests in flight. All clients without a key together may use half of this limit, and any
+        single client may use an eighth.
     max_client_connections
         Maximum number of connections from one IP address.
     until_eof
