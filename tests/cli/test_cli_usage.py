@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from matchengine.cli.main import COMMANDS, app, main
+from matchengine.cli.main import COMMANDS, app, import_commands, main
 
 
 @pytest.fixture
@@ -145,6 +145,25 @@ def help_by_group(capsys):
 def test_the_help_begins_with_what_a_newcomer_needs(capsys):
     first, *_ = help_by_group(capsys).values()
     assert first == ["up", "demo", "init"]
+
+
+def commands_below(parent, words=("matchengine",)):
+    """Each command that can be run, with the words that run it."""
+    for name in parent:
+        if not name.startswith("-"):
+            if parent[name].default_command:
+                yield " ".join((*words, name)), parent[name]
+            yield from commands_below(parent[name], (*words, name))
+
+
+def test_the_help_of_every_command_has_an_example_and_explains_every_option():
+    import_commands()
+    commands = dict(commands_below(app))
+    assert {"matchengine node", "matchengine withdraw", "matchengine withdraw post"} <= commands.keys()
+    for words, command in commands.items():
+        assert f"Example: `{words}" in command.default_command.__doc__, words
+        arguments = command.assemble_argument_collection(parse_docstring=True)
+        assert [each.name for each in arguments if each.show and not each.parameter.help] == [], words
 
 
 def test_the_help_has_every_command_in_its_group(capsys):

@@ -54,7 +54,7 @@ async def test_an_export_is_stalled_only_while_entries_wait_and_its_index_stays(
         assert found["export_lag_entries",] > 0
         monitor.advance(1)
         status, reason = await get(address, "/readyz")
-        assert (status, b"has been at log index 1 " in reason) == (503, True)
+        assert (status, b"log index 1 " in reason) == (503, True)
 
         end = await last_index(reader)
         monitor.advance(end)

@@ -9,6 +9,7 @@ from typing import Annotated
 from cyclopts import App
 from rich.table import Table
 
+from matchengine.cli.calls import with_client, with_reader
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import (
@@ -31,7 +32,7 @@ from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line, printable
 from matchengine.util.user_files import read_text
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.exchange import ExchangeClient
 
 app = App(
     name="access",
@@ -87,7 +88,8 @@ def revoke(
 
     """
     ranges = _ranges(accounts)
-    had = [each for found in run(_grants(addresses, tls, trader)).traders for each in found.accounts]
+    grants = with_reader(addresses, tls, lambda reader: reader.grants(trader))
+    had = [each for found in grants.traders for each in found.accounts]
     _change(addresses, tls, lambda client: client.revoke(trader, ranges))
     shared = ((max(each.first, first), min(each.last, last)) for each in had for first, last in ranges)
     if revoked := [(first, last) for first, last in shared if first <= last]:
@@ -188,7 +190,7 @@ def list_(trader: str = "", /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls:
         Show only this trader.
 
     """
-    found = run(_grants(addresses, tls, trader))
+    found = with_reader(addresses, tls, lambda reader: reader.grants(trader))
     if json:
         print(to_json(found))
         return Exit.OK
@@ -214,21 +216,11 @@ def _row(key: ApiKey) -> dict[str, object]:
     return row | {name: value for name, value in more.items() if value}
 
 
-async def _grants(addresses: str, tls: str, trader: str) -> pb.GrantsResponse:
-    async with ExchangeReader(addresses, tls=tls) as reader:
-        return await reader.grants(trader)
-
-
 def _change(addresses: str, tls: str, change: Callable[[ExchangeClient], Awaitable[None]]) -> None:
     """Change grants, and warn if they do not hold on every route of this cluster."""
-
-    async def send() -> int:
-        async with ExchangeClient(addresses, tls=tls, name="access") as client:
-            await change(client)
-        status = await at_leader(addresses, tls, lambda admin, leader: admin.status(leader))
-        return status.active_levels.machine
-
-    if run(send()) < EVERY_ROUTE_LEVEL:
+    with_client(addresses, tls, change, name="access")
+    status = run(at_leader(addresses, tls, lambda admin, leader: admin.status(leader)))
+    if status.active_levels.machine < EVERY_ROUTE_LEVEL:
         complain(
             f"below machine level {EVERY_ROUTE_LEVEL}, grants are not enforced for clients of gateways, and responses "
             "include other accounts' reports; `matchengine cluster upgrade` raises the level"

@@ -9,9 +9,9 @@ from typing import Annotated, cast
 from cyclopts import App, Parameter
 from rich.table import Table
 
+from matchengine.cli.calls import with_client, with_reader
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.limits_file import check_limits, read_limits
-from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, parse_accounts, whole
 from matchengine.cli.show import console, to_json
 from matchengine.util.printable import json_line
@@ -88,19 +88,17 @@ def set_(
         complain("give at least one limit, for example --blocked")
         return Exit.USAGE
 
-    async def send() -> None:
-        async with ExchangeClient(addresses, tls=tls, name="account") as client:
-            # Older nodes have only this call.
-            if len(accounts) == 1:
-                await client.set_limits(accounts[0], symbol, **cast("LimitArguments", limits))
-            else:
-                changes = ({"account": each, "symbol": symbol, **limits} for each in accounts)
-                await client.set_many_limits(cast("Iterable[LimitsChange]", changes))
-        if max_position:
-            async with ExchangeReader(addresses, tls=tls) as reader:
-                await _warn_unless_booked(reader, symbol)
+    async def send(client: ExchangeClient) -> None:
+        # Older nodes have only this call.
+        if len(accounts) == 1:
+            await client.set_limits(accounts[0], symbol, **cast("LimitArguments", limits))
+        else:
+            changes = ({"account": each, "symbol": symbol, **limits} for each in accounts)
+            await client.set_many_limits(cast("Iterable[LimitsChange]", changes))
 
-    run(send())
+    with_client(addresses, tls, send, name="account")
+    if max_position:
+        with_reader(addresses, tls, lambda reader: _warn_unless_booked(reader, symbol))
     return Exit.OK
 
 
@@ -140,16 +138,15 @@ def import_(
     """
     changes = read_limits(file, ignore_column)
 
-    async def send() -> None:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            listed = (each for each in (await reader.instruments()).instruments if not each.delisted)
-            check_limits(file, changes, {each.symbol: instrument_of(each) for each in listed})
-            async with ExchangeClient(addresses, tls=tls, name="account") as client:
-                await client.set_many_limits(changes.values())
-            for symbol in sorted({each["symbol"] for each in changes.values() if each.get("max_position")}):
-                await _warn_unless_booked(reader, symbol)
+    async def send(reader: ExchangeReader) -> None:
+        listed = (each for each in (await reader.instruments()).instruments if not each.delisted)
+        check_limits(file, changes, {each.symbol: instrument_of(each) for each in listed})
+        async with ExchangeClient(addresses, tls=tls, name="account") as client:
+            await client.set_many_limits(changes.values())
+        for symbol in sorted({each["symbol"] for each in changes.values() if each.get("max_position")}):
+            await _warn_unless_booked(reader, symbol)
 
-    run(send())
+    with_reader(addresses, tls, send)
     rows, accounts = len(changes), len({each["account"] for each in changes.values()})
     print(
         json_line({"rows": rows, "accounts": accounts}) if json else f"limits set; rows: {rows}, accounts: {accounts}"
@@ -172,14 +169,9 @@ def freeze(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls
         The account number.
 
     """
-
-    async def send() -> pb.FundingStatusResponse:
-        async with ExchangeClient(addresses, tls=tls, name="account") as client:
-            await client.freeze(account)
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            return await reader.funding_status()
-
-    withdrawals = [each for each in run(send()).withdrawals if each.account == account]
+    with_client(addresses, tls, lambda client: client.freeze(account), name="account")
+    funding = with_reader(addresses, tls, ExchangeReader.funding_status)
+    withdrawals = [each for each in funding.withdrawals if each.account == account]
     if json:
         open_ones = [{"source": each.source, "number": str(each.number)} for each in withdrawals]
         print(json_line({"account": account, "frozen": True, "open_withdrawals": open_ones}))
@@ -207,12 +199,7 @@ def unfreeze(
         The account number.
 
     """
-
-    async def send() -> None:
-        async with ExchangeClient(addresses, tls=tls, name="account") as client:
-            await client.unfreeze(account)
-
-    run(send())
+    with_client(addresses, tls, lambda client: client.unfreeze(account), name="account")
     print(json_line({"account": account, "frozen": False}) if json else f"account {account} is not frozen")
     return Exit.OK
 
@@ -232,12 +219,7 @@ def show(account: _Number, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: 
         The account number.
 
     """
-
-    async def read() -> pb.AccountResponse:
-        async with ExchangeReader(addresses, tls=tls, account=account) as reader:
-            return await reader.account_status()
-
-    found = run(read())
+    found = with_reader(addresses, tls, ExchangeReader.account_status, account=account)
     if json:
         print(to_json(found))
         return Exit.OK

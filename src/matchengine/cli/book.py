@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
+from matchengine.cli.calls import with_reader
 from matchengine.cli.exits import Exit, complain
-from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console, ladder, moment, phase_name, to_json
 from matchengine.errors import RefusedError
@@ -36,11 +36,10 @@ def book(
 
     """
 
-    async def read() -> tuple[pb.DepthResponse, str]:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            return await reader.depth(symbol, levels), "" if json else await unusual_phase(reader, symbol)
+    async def read(reader: ExchangeReader) -> tuple[pb.DepthResponse, str]:
+        return await reader.depth(symbol, levels), "" if json else await unusual_phase(reader, symbol)
 
-    depth, phase = run(read())
+    depth, phase = with_reader(addresses, tls, read)
     if json:
         print(to_json(depth))
     else:
@@ -92,12 +91,11 @@ def quote(
 
     """
 
-    async def read() -> tuple[pb.QuoteResponse, str]:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            quoted = await reader.quote(symbol, BUY if side == "buy" else SELL, quantity)
-            return quoted, await unusual_phase(reader, symbol)
+    async def read(reader: ExchangeReader) -> tuple[pb.QuoteResponse, str]:
+        quoted = await reader.quote(symbol, BUY if side == "buy" else SELL, quantity)
+        return quoted, await unusual_phase(reader, symbol)
 
-    found, phase = run(read())
+    found, phase = with_reader(addresses, tls, read)
     if json:
         print(to_json(found))
     else:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated, Any, Final
@@ -11,13 +11,13 @@ from zoneinfo import ZoneInfo
 from cyclopts import App
 from rich.table import Table
 
+from matchengine.cli.calls import with_client, with_reader
 from matchengine.cli.exits import Exit
-from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import console, to_json
 from matchengine.tools.venue_file.tables import read_source
 from matchengine.v1 import trading_time_pb2 as pb
-from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.trading_days import TradingDays, is_special
 
 app = App(name="calendar", help="Manage the calendars that set trading hours.", result_action="return_value")
@@ -91,7 +91,7 @@ def set_(
         if symbols:
             await client.assign_calendar(name, symbols)
 
-    _change(addresses, tls, change)
+    with_client(addresses, tls, change, name="calendar")
     return show(name, count=_FEW, addresses=addresses, tls=tls, json=json)
 
 
@@ -124,7 +124,7 @@ def assign(
     """
     if not name:
         raise ValueError("NAME is empty; `matchengine calendar release` removes instruments from their calendars")
-    _change(addresses, tls, lambda client: client.assign_calendar(name, (symbol, *symbols)))
+    with_client(addresses, tls, lambda client: client.assign_calendar(name, (symbol, *symbols)), name="calendar")
     return show(name, count=_FEW, addresses=addresses, tls=tls, json=json)
 
 
@@ -147,7 +147,7 @@ def release(
         More instruments.
 
     """
-    _change(addresses, tls, lambda client: client.assign_calendar("", (symbol, *symbols)))
+    with_client(addresses, tls, lambda client: client.assign_calendar("", (symbol, *symbols)), name="calendar")
     return list_(addresses=addresses, tls=tls, json=json)
 
 
@@ -163,8 +163,8 @@ def remove(name: str, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls =
         The calendar.
 
     """
-    _read(addresses, tls, name)  # so that a wrong name is an error
-    _change(addresses, tls, lambda client: client.remove_calendar(name))
+    with_reader(addresses, tls, lambda reader: reader.calendars(name))  # so that a wrong name is an error
+    with_client(addresses, tls, lambda client: client.remove_calendar(name), name="calendar")
     return list_(addresses=addresses, tls=tls, json=json)
 
 
@@ -174,7 +174,7 @@ def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json
 
     Example: `matchengine calendar list`
     """
-    found = _read(addresses, tls, "")
+    found = with_reader(addresses, tls, lambda reader: reader.calendars(""))
     if json:
         print(to_json(found))
         return Exit.OK
@@ -210,7 +210,7 @@ def show(
     """
     if not name:
         raise ValueError("NAME is empty; `matchengine calendar list` shows all calendars")
-    (calendar,) = _read(addresses, tls, name).calendars
+    (calendar,) = with_reader(addresses, tls, lambda reader: reader.calendars(name)).calendars
     del calendar.instants[count:]
     if json:
         print(to_json(calendar))
@@ -248,19 +248,3 @@ def _summary(calendar: pb.Calendar) -> Iterator[tuple[str, str]]:
 def _local(calendar: pb.Calendar, time_ns: int) -> str:
     zone = ZoneInfo(calendar.definition.time_zone or "UTC")
     return f"{datetime.fromtimestamp(time_ns // 10**9, zone):%a %Y-%m-%d %H:%M:%S %Z}"
-
-
-def _change(addresses: str, tls: str, call: Callable[[ExchangeClient], Awaitable[None]]) -> None:
-    async def change() -> None:
-        async with ExchangeClient(addresses, tls=tls, name="calendar") as client:
-            await call(client)
-
-    run(change())
-
-
-def _read(addresses: str, tls: str, name: str) -> pb.CalendarsResponse:
-    async def read() -> pb.CalendarsResponse:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            return await reader.calendars(name)
-
-    return run(read())

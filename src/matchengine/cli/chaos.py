@@ -80,7 +80,8 @@ def chaos(
     json
         Print one JSON object as the last line.
     work_dir
-        Directory for the nodes' temporary disk images. It must be on a disk, not in memory (tmpfs).
+        Directory for the nodes' temporary disk images. It must be on a disk, not in memory (tmpfs). The default is the
+        system's temporary directory if that is on a disk, and the current directory otherwise.
     history
         Write every call with its times and its result to this file, one JSON array per line.
     postgres

@@ -6,13 +6,13 @@ from contextlib import aclosing
 from datetime import datetime
 from typing import Final
 
+from matchengine.cli.calls import with_reader
 from matchengine.cli.exits import Exit, complain, csv_output
-from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Json, Tls, WebKeys
 from matchengine.cli.past import Csv, From, To, paging, require_one_format, row_printer
 from matchengine.cli.rows import TableRows
 from matchengine.errors import GapError
-from matchengine.gateways.web.profit import Contest, Ranking
+from matchengine.gateways.web.profit import Contest
 from matchengine.util.printable import json_line
 from matchengine.venue.client.actions import Action, actions_in
 from matchengine.venue.client.arguments import ranked_accounts, time_ns
@@ -57,12 +57,7 @@ def ranking(
     """
     require_one_format(json=json, csv=csv)
     ranked = ranked_accounts("ACCOUNTS", accounts)
-
-    async def read() -> Ranking:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            return await Contest(reader, ranked, asset, quote, keys).ranking()
-
-    found = run(read())
+    found = with_reader(addresses, tls, lambda reader: Contest(reader, ranked, asset, quote, keys).ranking())
     if json:
         print(json_line(found))
     elif csv:
@@ -97,21 +92,22 @@ def actions(
     print_rows = row_printer(_ACTIONS, _ACTIONS, json=json, csv=csv, as_json=json_line)
     since_ns, until_ns = time_ns("--from", from_) if from_ else 0, time_ns("--to", to) if to else NEVER
 
-    async def read() -> Exit:
-        found, complete_since = list[Action](), 0
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            after, until = await _index_before(reader, from_), (await reader.instruments()).index
-            # It reads to the end, because time can fall again after a repair.
-            async with aclosing(reader.drop_copy(after=after, until=until, commands=True, gaps=True)) as stream:
-                async for entries in stream:
-                    complete_since = max(complete_since, entries.complete_since)
-                    found += (each for each in actions_in(entries) if since_ns <= each.time < until_ns)
+    async def read(reader: ExchangeReader) -> Exit:
+        found = list[Action]()
+        complete_since = 0
+        after = await _index_before(reader, from_)
+        until = (await reader.instruments()).index
+        # It reads to the end, because time can fall again after a repair.
+        async with aclosing(reader.drop_copy(after=after, until=until, commands=True, gaps=True)) as stream:
+            async for entries in stream:
+                complete_since = max(complete_since, entries.complete_since)
+                found += (each for each in actions_in(entries) if since_ns <= each.time < until_ns)
         print_rows(found)
         if complete_since > since_ns:
             complain(no_longer_kept("older actions", complete_since))
         return Exit.FAILED if complete_since > since_ns else Exit.OK
 
-    return run(read())
+    return with_reader(addresses, tls, read)
 
 
 async def _index_before(reader: ExchangeReader, time: datetime | None) -> int:

@@ -6,11 +6,10 @@ from datetime import UTC, datetime, timedelta
 
 from cyclopts import App
 
+from matchengine.cli.calls import with_client, with_reader
 from matchengine.cli.exits import Exit
-from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import to_json
-from matchengine.v1 import trading_time_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 app = App(name="time", help="Show or repair the exchange's time.", result_action="return_value")
@@ -25,12 +24,7 @@ def show(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json 
     The exit code is 1 if it is more than a second ahead. The time of an idle exchange lags behind the clocks, which is
     harmless.
     """
-
-    async def read() -> pb.ExchangeTimeResponse:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            return await reader.exchange_time()
-
-    found = run(read())
+    found = with_reader(addresses, tls, ExchangeReader.exchange_time)
     if json:
         print(to_json(found))
     else:
@@ -49,12 +43,7 @@ def repair(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Jso
     Correct the nodes' clocks first. Expired orders stay expired, and reports keep their timestamps. If the exchange's
     time is not ahead, nothing changes.
     """
-
-    async def change() -> int:
-        async with ExchangeClient(addresses, tls=tls, name="time") as client:
-            return await client.repair_time()
-
-    set_back = run(change())
+    set_back = with_client(addresses, tls, ExchangeClient.repair_time, name="time")
     if json:
         print(f'{{"set_back": {set_back}}}')
     elif set_back:

@@ -14,8 +14,8 @@ from rich.live import Live
 from rich.table import Table
 
 from matchengine.cli.book import unusual_phase
+from matchengine.cli.calls import with_reader
 from matchengine.cli.exits import Exit, complain
-from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Account, Addresses, Flag, Json, Tls, whole
 from matchengine.cli.past import (
     AllAccounts,
@@ -82,15 +82,14 @@ def watch(
 
     """
 
-    async def follow() -> None:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            if not json and (phase := await unusual_phase(reader, symbol)):
-                complain(phase)
-            with _shown(json=json) as show:
-                async for book in reader.follow_by_order(symbol) if by_order else reader.follow(symbol):
-                    show(book, levels)
+    async def follow(reader: ExchangeReader) -> None:
+        if not json and (phase := await unusual_phase(reader, symbol)):
+            complain(phase)
+        with _shown(json=json) as show:
+            async for book in reader.follow_by_order(symbol) if by_order else reader.follow(symbol):
+                show(book, levels)
 
-    run(follow())
+    with_reader(addresses, tls, follow)
     return Exit.OK
 
 
@@ -187,19 +186,18 @@ def trades(
     columns = (CANDLE_TABLE, CANDLE_CSV) if candles else (TRADE_TABLE, TRADE_CSV)
     print_rows = row_printer(*columns, json=json, csv=csv)
 
-    async def read() -> Exit:
-        async with ExchangeReader(addresses, tls=tls, cluster=identity(cluster)) as reader:
-            what = f"older trades of {symbol}"
-            if interval is not None:
-                with_candles = reader.pages(reader.candles, symbol, interval, origin=origin, **bounds)
-                return await print_pages(with_candles, lambda each: print_rows(list(each.candles)), what)
-            if is_past:
-                with_trades = reader.pages(reader.past_trades, symbol, **bounds)
-                return await print_pages(with_trades, lambda each: print_rows(list(each.trades)), what)
-            await _follow_trades(reader, symbol, after, json=json)
-            return Exit.OK
+    async def read(reader: ExchangeReader) -> Exit:
+        what = f"older trades of {symbol}"
+        if interval is not None:
+            with_candles = reader.pages(reader.candles, symbol, interval, origin=origin, **bounds)
+            return await print_pages(with_candles, lambda each: print_rows(list(each.candles)), what)
+        if is_past:
+            with_trades = reader.pages(reader.past_trades, symbol, **bounds)
+            return await print_pages(with_trades, lambda each: print_rows(list(each.trades)), what)
+        await _follow_trades(reader, symbol, after, json=json)
+        return Exit.OK
 
-    return run(read())
+    return with_reader(addresses, tls, read, cluster=identity(cluster))
 
 
 async def _follow_trades(reader: ExchangeReader, symbol: str, after: int | None, *, json: bool) -> None:
@@ -254,31 +252,30 @@ def orders(
     bounds = paging(from_, to, last)
     print_rows = row_printer(ORDER_TABLE, REPORT_CSV, json=json, csv=csv)
 
-    async def read() -> Exit:
-        async with ExchangeReader(addresses, tls=tls, account=account) as reader:
-            if is_past:
-                pages = reader.pages(
-                    reader.past_orders,
-                    symbol=symbol,
-                    cl_ord_id=id_,
-                    order_id=order_id,
-                    all_accounts=all_accounts,
-                    **bounds,
-                )
-                return await print_pages(pages, lambda page: print_rows(list(page.reports)), "older orders")
-            if csv:
-                print_rows([report_of(order) for order in await reader.open_orders()])
-            elif once:
-                for order in await reader.open_orders():
-                    _print_order(order, json=json)
-            elif json or not console().is_terminal:
-                async for order in reader.follow_orders():
-                    _print_order(order, json=json)
-            else:
-                await _follow_in_place(reader)
-            return Exit.OK
+    async def read(reader: ExchangeReader) -> Exit:
+        if is_past:
+            pages = reader.pages(
+                reader.past_orders,
+                symbol=symbol,
+                cl_ord_id=id_,
+                order_id=order_id,
+                all_accounts=all_accounts,
+                **bounds,
+            )
+            return await print_pages(pages, lambda page: print_rows(list(page.reports)), "older orders")
+        if csv:
+            print_rows([report_of(order) for order in await reader.open_orders()])
+        elif once:
+            for order in await reader.open_orders():
+                _print_order(order, json=json)
+        elif json or not console().is_terminal:
+            async for order in reader.follow_orders():
+                _print_order(order, json=json)
+        else:
+            await _follow_in_place(reader)
+        return Exit.OK
 
-    return run(read())
+    return with_reader(addresses, tls, read, account=account)
 
 
 def _print_order(order: pb.OrderResponse, *, json: bool) -> None:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from cyclopts import App
 from rich.table import Column, Table
 
+from matchengine.cli.calls import with_client, with_reader
 from matchengine.cli.exits import Exit, complain
-from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console, to_json
 from matchengine.gateways.fix.session_log import MUST_RESET
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
+from matchengine.venue.client.exchange import ExchangeReader
 
 app = App(name="fix-session", help="List and forget the sessions of FIX clients.", result_action="return_value")
 
@@ -24,7 +24,7 @@ def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json
 
     Example: `matchengine fix-session list`
     """
-    found = run(_read(addresses, tls))
+    found = with_reader(addresses, tls, ExchangeReader.gateway_sessions)
     if json:
         print(to_json(found))
         return Exit.OK
@@ -51,19 +51,10 @@ def forget(name: str, /, *, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls =
         The session's name, as shown by `matchengine fix-session list`.
 
     """
-    if all(session.name != name for session in run(_read(addresses, tls)).sessions):
+    found = with_reader(addresses, tls, ExchangeReader.gateway_sessions)
+    if all(session.name != name for session in found.sessions):
         complain(f"there is no session {name!r}")
         return Exit.FAILED
-    run(_forget(name, addresses, tls))
-    return Exit.OK
-
-
-async def _read(addresses: str, tls: str) -> pb.GatewaySessionsResponse:
-    async with ExchangeReader(addresses, tls=tls) as reader:
-        return await reader.gateway_sessions()
-
-
-async def _forget(name: str, addresses: str, tls: str) -> None:
     change = pb.GatewaySessionChange(action=pb.SESSION_ACTION_FORGET, session=pb.GatewaySession(name=name))
-    async with ExchangeClient(addresses, tls=tls, name="fix-session") as client:
-        await client.change_gateway_sessions([change])
+    with_client(addresses, tls, lambda client: client.change_gateway_sessions([change]), name="fix-session")
+    return Exit.OK

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable
 from cyclopts import App
 from rich.table import Table
 
+from matchengine.cli.calls import with_client, with_reader
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.instrument_assets import (
     BaseAsset,
@@ -18,7 +19,6 @@ from matchengine.cli.instrument_assets import (
     require_both,
 )
 from matchengine.cli.instrument_rules import set_, status
-from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls
 from matchengine.cli.show import console, to_json
 from matchengine.errors import RefusedError
@@ -151,13 +151,12 @@ def _define(
 ) -> int:
     """Make the call, and print what the exchange has answered; returns the exit code."""
 
-    async def ask() -> tuple[pb.AddInstrumentResponse, pb.InstrumentsResponse]:
-        async with ExchangeClient(addresses, tls=tls, name="instrument") as client:
-            async with ExchangeReader(addresses, tls=tls) as reader:
-                listed = await reader.instruments()
-            return await call(client), listed
+    async def ask(client: ExchangeClient) -> tuple[pb.AddInstrumentResponse, pb.InstrumentsResponse]:
+        async with ExchangeReader(addresses, tls=tls) as reader:
+            listed = await reader.instruments()
+        return await call(client), listed
 
-    answer, before = run(ask())
+    answer, before = with_client(addresses, tls, ask, name="instrument")
     if json:
         print(to_json(answer))
     elif answer.instrument:
@@ -178,12 +177,7 @@ def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json
 
     Example: `matchengine instrument list`
     """
-
-    async def read() -> pb.InstrumentsResponse:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            return await reader.instruments()
-
-    found = run(read())
+    found = with_reader(addresses, tls, ExchangeReader.instruments)
     if json:
         print(to_json(found))
         return Exit.OK

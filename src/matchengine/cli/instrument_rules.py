@@ -8,6 +8,7 @@ from typing import Annotated, Any, Final, TypeAlias, cast
 from cyclopts import Parameter
 from rich.table import Table
 
+from matchengine.cli.calls import with_client, with_reader
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.instrument_assets import (
     BaseAsset,
@@ -18,7 +19,6 @@ from matchengine.cli.instrument_assets import (
     given_assets,
     require_both,
 )
-from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Json, Tls, whole
 from matchengine.cli.show import clock, console, moment, phase_name, to_json
 from matchengine.v1 import exchange_pb2 as pb
@@ -126,17 +126,16 @@ def set_(
         complain("give at least one rule, for example --phase halted")
         return Exit.USAGE
 
-    async def send() -> None:
-        async with ExchangeClient(addresses, tls=tls, name="instrument") as client:
-            if assets:
-                async with ExchangeReader(addresses, tls=tls) as reader:
-                    wanted = assets_of((await reader.instrument_status(symbol)).instrument) | assets
-                require_both(symbol, wanted)
-                await client.set_assets(symbol, **wanted)
-            if rules or cancel_orders:
-                await client.set_rules(symbol, cancel_orders=cancel_orders, **cast("RuleArguments", rules))
+    async def send(client: ExchangeClient) -> None:
+        if assets:
+            async with ExchangeReader(addresses, tls=tls) as reader:
+                wanted = assets_of((await reader.instrument_status(symbol)).instrument) | assets
+            require_both(symbol, wanted)
+            await client.set_assets(symbol, **wanted)
+        if rules or cancel_orders:
+            await client.set_rules(symbol, cancel_orders=cancel_orders, **cast("RuleArguments", rules))
 
-    run(send())
+    with_client(addresses, tls, send, name="instrument")
     return Exit.OK
 
 
@@ -162,18 +161,17 @@ def status(
 
     """
 
-    async def read() -> None:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            if not follow:
-                _show(await reader.instrument_status(symbol), json=json)
-                return
-            known: pb.InstrumentStatusResponse | None = None
-            async for found in reader.follow_status(symbol):
-                if known is None or found.gap or found.phase_changes or _facts(found) != _facts(known):
-                    _show(found, json=json)
-                known = found
+    async def read(reader: ExchangeReader) -> None:
+        if not follow:
+            _show(await reader.instrument_status(symbol), json=json)
+            return
+        known: pb.InstrumentStatusResponse | None = None
+        async for found in reader.follow_status(symbol):
+            if known is None or found.gap or found.phase_changes or _facts(found) != _facts(known):
+                _show(found, json=json)
+            known = found
 
-    run(read())
+    with_reader(addresses, tls, read)
     return Exit.OK
 
 

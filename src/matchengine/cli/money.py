@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
-from typing import Annotated, TypeAlias, TypeVar
+from collections.abc import Sequence
+from typing import Annotated, TypeAlias
 
 from cyclopts import App, Parameter
 from rich.table import Column, Table
 
+from matchengine.cli.calls import with_client, with_reader
 from matchengine.cli.exits import Exit, complain
-from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Account, Addresses, Flag, Json, Tls, parse_accounts, whole
 from matchengine.cli.show import console, to_json
 from matchengine.errors import FundingError
@@ -18,9 +18,7 @@ from matchengine.exchange.layout import MAX_DECIMALS
 from matchengine.util.printable import json_line, printable
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import fundings
-from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
-
-T = TypeVar("T")
+from matchengine.venue.client.exchange import ExchangeReader
 
 _Source: TypeAlias = Annotated[
     str,
@@ -42,22 +40,6 @@ _Reservation: TypeAlias = Annotated[int, whole(1, 2**63 - 1, "NUMBER")]
 
 assets = App(name="asset", help="Create and list assets, and show their totals.", result_action="return_value")
 withdrawals = App(name="withdraw", result_action="return_value")
-
-
-def _send(addresses: str, tls: str, call: Callable[[ExchangeClient], Awaitable[T]]) -> T:
-    async def in_session() -> T:
-        async with ExchangeClient(addresses, tls=tls, name="money") as client:
-            return await call(client)
-
-    return run(in_session())
-
-
-def _read(addresses: str, tls: str, call: Callable[[ExchangeReader], Awaitable[T]], account: int = 1) -> T:
-    async def read() -> T:
-        async with ExchangeReader(addresses, tls=tls, account=account) as reader:
-            return await call(reader)
-
-    return run(read())
 
 
 def _table(*headers: str) -> Table:
@@ -89,7 +71,7 @@ def add(
         Number of decimal places in the asset's amounts, from 0 to 18. It cannot be changed later.
 
     """
-    _send(addresses, tls, lambda client: client.add_asset(symbol, decimals))
+    with_client(addresses, tls, lambda client: client.add_asset(symbol, decimals), name="money")
     print(json_line({"symbol": symbol, "decimals": decimals}) if json else f"{symbol} has {decimals} decimals")
     return Exit.OK
 
@@ -100,7 +82,7 @@ def list_(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Json
 
     Example: `matchengine asset list`
     """
-    found = _read(addresses, tls, ExchangeReader.assets)
+    found = with_reader(addresses, tls, ExchangeReader.assets)
     if json:
         print(json_line({"assets": [{"symbol": each.symbol, "decimals": each.decimals} for each in found]}))
         return Exit.OK
@@ -117,7 +99,7 @@ def status(*, addresses: Addresses = DEFAULT_ADDRESSES, tls: Tls = "", json: Jso
 
     Example: `matchengine asset status`
     """
-    found = _read(addresses, tls, ExchangeReader.funding_status)
+    found = with_reader(addresses, tls, ExchangeReader.funding_status)
     if json:
         print(to_json(found))
         return Exit.OK
@@ -158,7 +140,7 @@ def balances(
     async def read(reader: ExchangeReader) -> Sequence[pb.Balance]:
         return [each async for each in reader.all_balances()] if all_accounts else (await reader.balances()).balances
 
-    found = _read(addresses, tls, read, account)
+    found = with_reader(addresses, tls, read, account=account)
     if json:
         for each in found:
             print(to_json(each))
@@ -329,7 +311,9 @@ def _checked_number(source: str, number: int | None) -> int:
 def _fund(addresses: str, tls: str, instructions: list[pb.Funding], *, json: bool) -> Exit:
     """Send the instructions, and print a line for each."""
     try:
-        outcomes: Sequence[pb.FundingOutcome] = _send(addresses, tls, lambda client: client.fund(instructions))
+        outcomes: Sequence[pb.FundingOutcome] = with_client(
+            addresses, tls, lambda client: client.fund(instructions), name="money"
+        )
     except FundingError as error:
         outcomes = error.outcomes
     for instruction, outcome in zip(instructions, outcomes, strict=True):
@@ -381,6 +365,6 @@ def bust(
         If a party cannot return everything that it received, this account makes up the shortfall at the trade's price.
 
     """
-    _send(addresses, tls, lambda client: client.bust(trade_id, covering_account=covering_account))
+    with_client(addresses, tls, lambda client: client.bust(trade_id, covering_account=covering_account), name="money")
     print(json_line({"busted": str(trade_id)}) if json else f"trade {trade_id} is busted")
     return Exit.OK

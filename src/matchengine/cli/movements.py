@@ -7,8 +7,8 @@ from typing import Annotated, Final, TypeAlias
 
 from cyclopts import Parameter
 
+from matchengine.cli.calls import with_reader
 from matchengine.cli.exits import Exit
-from matchengine.cli.loop import run
 from matchengine.cli.options import DEFAULT_ADDRESSES, Account, Addresses, Flag, Json, Tls
 from matchengine.cli.past import (
     AllAccounts,
@@ -63,17 +63,16 @@ def movements(
         raise ValueError("--follow begins now, so it cannot be combined with --from, --to or --last")
     bounds, print_rows = paging(from_, to, last), row_printer(_MOVEMENTS, _MOVEMENTS, json=json, csv=csv)
 
-    async def read() -> Exit:
-        async with ExchangeReader(addresses, tls=tls, account=account, cluster=identity(cluster)) as reader:
-            if not follow:
-                pages = reader.pages(reader.past_movements, asset=asset, all_accounts=all_accounts, **bounds)
-                return await print_pages(pages, lambda page: print_rows(list(page.movements)), "older movements")
-            async for row in reader.movements(asset=asset, all_accounts=all_accounts):
-                print_rows([row])
-                sys.stdout.flush()
-            return Exit.OK
+    async def read(reader: ExchangeReader) -> Exit:
+        if not follow:
+            pages = reader.pages(reader.past_movements, asset=asset, all_accounts=all_accounts, **bounds)
+            return await print_pages(pages, lambda page: print_rows(list(page.movements)), "older movements")
+        async for row in reader.movements(asset=asset, all_accounts=all_accounts):
+            print_rows([row])
+            sys.stdout.flush()
+        return Exit.OK
 
-    return run(read())
+    return with_reader(addresses, tls, read, account=account, cluster=identity(cluster))
 
 
 def statement(
@@ -98,9 +97,8 @@ def statement(
     paging(from_, to, None)
     print_rows = row_printer(_STATEMENT, _STATEMENT, json=json, csv=csv, as_json=json_line)
 
-    async def read() -> None:
-        async with ExchangeReader(addresses, tls=tls, account=account, cluster=identity(cluster)) as reader:
-            print_rows(await reader.statement(since=from_, until=to, asset=asset))
+    async def read(reader: ExchangeReader) -> None:
+        print_rows(await reader.statement(since=from_, until=to, asset=asset))
 
-    run(read())
+    with_reader(addresses, tls, read, account=account, cluster=identity(cluster))
     return Exit.OK

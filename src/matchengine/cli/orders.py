@@ -10,6 +10,7 @@ from typing import Annotated, Final, Literal, TypeAlias
 from cyclopts import Parameter
 
 from matchengine import compat
+from matchengine.cli.calls import with_client
 from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run
 from matchengine.cli.options import (
@@ -215,16 +216,15 @@ def cancel(
 
     """
 
-    async def send() -> list[pb.Report]:
-        async with ExchangeClient(addresses, tls=tls, account=account, name="cancel") as client:
-            reports = await client.cancel(id)
+    async def send(client: ExchangeClient) -> list[pb.Report]:
+        reports = await client.cancel(id)
         # The exchange knows only the number of a text that no order has.
         for report in reports:
             if isinstance(id, str) and report.orig_cl_ord_id == number_of(id):
                 report.orig_text_id = id
         return reports
 
-    reports = run(send())
+    reports = with_client(addresses, tls, send, name="cancel", account=account)
     if show_reports(reports, as_json=json):
         return Exit.OK
     if reports[0].reason == "UNKNOWN_ORDER":

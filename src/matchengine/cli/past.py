@@ -14,8 +14,8 @@ from typing import Annotated, Any, TypeAlias
 
 from cyclopts import Parameter
 
+from matchengine.cli.calls import with_reader
 from matchengine.cli.exits import Exit, complain
-from matchengine.cli.loop import run
 from matchengine.cli.options import (
     DEFAULT_ADDRESSES,
     Account,
@@ -125,24 +125,23 @@ def executions(
         else:
             print_reports(list(page.reports))
 
-    async def read() -> Exit:
-        async with ExchangeReader(addresses, tls=tls, account=account, cluster=identity(cluster)) as reader:
-            # Nodes without a journal lack most of the columns.
-            if is_selected or (csv and first == 1):
-                pages = reader.pages(
-                    reader.past_reports,
-                    executions=not all_,
-                    symbol=symbol,
-                    cl_ord_id=id_,
-                    order_id=order_id,
-                    all_accounts=all_accounts,
-                    **bounds,
-                )
-                return await print_pages(pages, print_page, "older reports")
-            await _print_by_sequence(reader, first, print_page, all_reports=all_)
-            return Exit.OK
+    async def read(reader: ExchangeReader) -> Exit:
+        # Nodes without a journal lack most of the columns.
+        if is_selected or (csv and first == 1):
+            pages = reader.pages(
+                reader.past_reports,
+                executions=not all_,
+                symbol=symbol,
+                cl_ord_id=id_,
+                order_id=order_id,
+                all_accounts=all_accounts,
+                **bounds,
+            )
+            return await print_pages(pages, print_page, "older reports")
+        await _print_by_sequence(reader, first, print_page, all_reports=all_)
+        return Exit.OK
 
-    return run(read())
+    return with_reader(addresses, tls, read, account=account, cluster=identity(cluster))
 
 
 async def _print_by_sequence(
@@ -187,19 +186,18 @@ def parties(
 
     """
 
-    async def read() -> None:
-        async with ExchangeReader(addresses, tls=tls) as reader:
-            found = await reader.parties(trade_id)
-            if json:
-                print(to_json(found))
-            else:
-                _print_lines(found.reports, has_accounts=True)
-            if found.complete_since and not found.reports:
-                raise no_longer_kept(f"trade {trade_id}", found.complete_since)
-            if not found.reports:
-                raise RefusedError(f"trade {trade_id} does not exist{await _doubt(reader)}")
+    async def read(reader: ExchangeReader) -> None:
+        found = await reader.parties(trade_id)
+        if json:
+            print(to_json(found))
+        else:
+            _print_lines(found.reports, has_accounts=True)
+        if found.complete_since and not found.reports:
+            raise no_longer_kept(f"trade {trade_id}", found.complete_since)
+        if not found.reports:
+            raise RefusedError(f"trade {trade_id} does not exist{await _doubt(reader)}")
 
-    run(read())
+    with_reader(addresses, tls, read)
     return Exit.OK
 
 
