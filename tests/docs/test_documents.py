@@ -146,6 +146,22 @@ def test_every_target_of_make_exists(page):
     assert all(f"\n{target}:" in makefile for target in shown), shown
 
 
+def test_contributors_find_every_target_of_make():
+    targets = set(re.findall(r"^([a-z][a-z -]*):(?!=)", (ROOT / "Makefile").read_text(), re.MULTILINE))
+    table = (ROOT / "CONTRIBUTING.md").read_text().partition("\n## Targets\n")[2]
+    commands = " ".join(re.findall(r"^\| (.*?) \|", table, re.MULTILINE))
+    assert set(re.findall(r"`make ([a-z-]+)`", commands)) == set(" ".join(targets).split())
+
+
+def test_the_places_for_contributors_exist():
+    """A name may be the end of a path, because the page gives a directory once for several files."""
+    section = (ROOT / "CONTRIBUTING.md").read_text().partition("\n## Where things go\n")[2].partition("\n## ")[0]
+    named = set(re.findall(r"`([\w/]+\.(?:py|pxd|proto))`", section))
+    files = [path.as_posix() for top in ("proto", "src", "tests") for path in (ROOT / top).rglob("*.p*")]
+    assert len(named) > 50
+    assert [name for name in named if not any(file.endswith(f"/{name}") for file in files)] == []
+
+
 def test_the_packed_layout_is_the_documented_one():
     text = (ROOT / "docs/specifications/layout.md").read_text()
     sizes = {"Command": layout.COMMAND, "Instrument": layout.INSTRUMENT, "Report": layout.REPORT}

@@ -64,7 +64,7 @@ def test_modules_that_pages_name_are_public():
         "reference/machines.md",
         "guides/library.md",
         "guides/feeds.md",
-        "internals/testing.md",
+        "internals/simulator.md",
     )
     text = "".join((ROOT / "docs" / page).read_text() for page in pages)
     named = set(re.findall(r"`(matchengine\.[a-z_.]*[a-z])", text))

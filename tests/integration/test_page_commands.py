@@ -59,8 +59,9 @@ def test_the_word_tracker_takes_the_words_of_the_hammer(run_blocks):
 
 
 def block_with(text):
-    """The one block of the page about tests that has this text."""
-    (block,) = (block for block in run_by(__file__, "docs/internals/testing.md") if text in block.text)
+    """The one block of the pages about tests that has this text."""
+    blocks = [*run_by(__file__, "docs/internals/testing.md"), *run_by(__file__, "docs/guides/fault-tests.md")]
+    (block,) = (block for block in blocks if text in block.text)
     return block
 
 

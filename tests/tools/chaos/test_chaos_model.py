@@ -140,7 +140,7 @@ def test_every_call_of_traders_has_the_result_that_the_model_gives(seed, monkeyp
     assert {reason for _, reason in reported} >= {"FOK_UNFILLED", "PARTNER_DONE", "SELF_TRADE_PREVENTED"}
 
 
-#: Rules that no command sets, that hold from the start, or that are left to the simulation (docs/internals/testing.md).
+#: Rules that no command sets, that hold from the start, or that are left to the simulation (docs/internals/chaos.md).
 NOT_CHANGED = {
     *(Rule.AUCTION_END, Rule.DUE, Rule.TOP_BID, Rule.TOP_ASK, Rule.POSITIONS, Rule.AUCTION_TIME),
     *(Rule.CONTINUOUS_AT, Rule.PRE_OPEN_AT, Rule.OPENING_AUCTION_AT, Rule.CLOSING_AUCTION_AT, Rule.CLOSED_AT),
