@@ -1,7 +1,7 @@
 """A bot that passes `matchengine drill -- python examples/careful_bot.py`.
 
 Every second it buys a little at market, and renews a bid for more below.  After Ctrl-C it leaves nothing behind.
-It requires `pip install ccxt websockets`.
+It requires the packages matchengine, ccxt and websockets.
 """
 
 import contextlib
@@ -16,12 +16,12 @@ import ccxt
 from websockets.exceptions import WebSocketException
 from websockets.sync.client import connect
 
+from matchengine.testing import redirect_ccxt
+
 SYMBOL, BASE, QUANTITY = "BTC/USDT", "BTC", 0.0005
 
 exchange = ccxt.binance({"apiKey": os.environ["MATCHENGINE_API_KEY"], "secret": os.environ["MATCHENGINE_SECRET"]})
-for name, url in exchange.urls["api"].items():
-    if isinstance(url, str):
-        exchange.urls["api"][name] = os.environ["MATCHENGINE_URL"] + "/" + url.split("/", 3)[3]
+redirect_ccxt(exchange, os.environ["MATCHENGINE_URL"])
 exchange.options["recvWindow"] = 5000
 
 

@@ -8,12 +8,12 @@ import time
 
 import ccxt
 
+from matchengine.testing import redirect_ccxt
+
 SYMBOL, QUANTITY = "BTC/USDT", 0.0005
 
 exchange = ccxt.binance({"apiKey": os.environ["MATCHENGINE_API_KEY"], "secret": os.environ["MATCHENGINE_SECRET"]})
-for name, url in exchange.urls["api"].items():
-    if isinstance(url, str):
-        exchange.urls["api"][name] = os.environ["MATCHENGINE_URL"] + "/" + url.split("/", 3)[3]
+redirect_ccxt(exchange, os.environ["MATCHENGINE_URL"])
 
 
 def retry(call, *arguments):

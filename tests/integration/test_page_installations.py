@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from tests.docs.page_blocks import ROOT, run_by
+from tests.docs.page_blocks import ROOT, blocks_of, run_by
 from uv import find_uv_bin
 
 from waiting import until
@@ -60,23 +60,22 @@ def content_of(address):
 
 
 def test_the_demonstration_runs(reader):
-    demo, shown, _ = run_by(__file__, "README.md")
+    demo, shown, *_ = run_by(__file__, "README.md")
     lines = printed(reader, demo.text)
     assert set(re.findall("[a-z]+", shown.text)) <= set(re.findall("[a-z]+", lines))
     assert lines.splitlines()[-1] == shown.text.splitlines()[-1]
 
 
-def test_an_installation_from_git_starts_an_exchange_in_an_empty_folder(reader, tmp_path):
-    *_, install = run_by(__file__, "README.md")
+def test_an_installation_from_git_starts_an_exchange_at_which_the_bot_buys(reader, tmp_path):
+    *_, install, run_bot = run_by(__file__, "README.md")
+    (bot,) = [block for block in blocks_of(ROOT / "README.md") if "import ccxt" in block.text]
     checkout = reader["cwd"]
     printed(reader, "git init -q && git add . && git -c user.name=reader -c user.email=reader@example.org commit -qm x")
     # The example's ports may be in use here, and its past would take long without the kernel.
-    smaller = "matchengine init class v.toml && sed -i '/^past/d; s/:8080/:0/; /^.venue.$/a port = 0' v.toml"
-    changes = {
-        "https://HOST/matchengine.git": checkout.as_uri(),
-        "--python 3.13": f"--python {sys.executable}",
-        "matchengine up": f"{smaller}\nexec matchengine up v.toml --json",
-    }
+    edits = 's/^past.*/past = "1m"/; s/:8080/:0/; s/:9878/:0/; /^.venue.$/a port = 0'
+    smaller = f"matchengine init crypto crypto.toml && sed -i '{edits}' crypto.toml"
+    sources = {"https://HOST/matchengine.git": checkout.as_uri(), "--python 3.13": f"--python {sys.executable}"}
+    changes = sources | {"matchengine up": f"{smaller}\nexec matchengine up crypto.toml --json"}
     tools = tmp_path / "tools"
     tools.mkdir()
     (tools / "uv").symlink_to(find_uv_bin())
@@ -89,7 +88,8 @@ def test_an_installation_from_git_starts_an_exchange_in_an_empty_folder(reader, 
     with subprocess.Popen(["bash", "-euc", install.changed(changes).text], **elsewhere, stdout=subprocess.PIPE) as up:
         try:
             ready = json.loads(next(line for line in up.stdout if line.startswith("{")))
-            assert content_of(f"http://{ready['web']}/api/v3/ping") == b"{}"
+            (tmp_path / "bot.py").write_text(bot.changed({"127.0.0.1:8080": ready["web"]}).text)
+            assert printed(elsewhere, run_bot.changed(sources).text).startswith("bought 0.01 BTC at ")
         finally:
             up.terminate()
     assert up.returncode == 0

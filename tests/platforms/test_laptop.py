@@ -55,13 +55,12 @@ show(app, [])
 DRILLED_BOT = """
 import os, signal, threading, time
 import ccxt
+from matchengine.testing import redirect_ccxt
 
 stop = threading.Event()
 signal.signal(signal.SIGINT, lambda *_: stop.set())
 exchange = ccxt.binance({"apiKey": os.environ["MATCHENGINE_API_KEY"], "secret": os.environ["MATCHENGINE_SECRET"]})
-for name, url in exchange.urls["api"].items():
-    if isinstance(url, str):
-        exchange.urls["api"][name] = os.environ["MATCHENGINE_URL"] + "/" + url.split("/", 3)[3]
+redirect_ccxt(exchange, os.environ["MATCHENGINE_URL"])
 while not stop.is_set():
     try:
         exchange.create_order("BTC/USDT", "limit", "buy", 0.001, 30000, {"timeInForce": "IOC"})

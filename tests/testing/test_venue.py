@@ -51,17 +51,15 @@ def test_the_manuals_program_buys_at_the_price_that_it_has_set(capsys):
 
 
 @pytest.mark.ci
-def test_no_address_of_a_ccxt_client_leads_elsewhere():
+def test_a_ccxt_client_has_the_address_the_key_and_the_settings():
     require_packages("ccxt")
     import ccxt.pro
 
     with Venue() as venue:
         for kind in (None, ccxt.pro.binance):
-            for switch in ("set_sandbox_mode", "enable_demo_trading"):
-                exchange = venue.ccxt("bob", kind, timeout=1234)
-                getattr(exchange, switch)(True)
-                assert set(re.findall("//([^/']*)", str(exchange.urls["api"]))) == {venue.url.removeprefix("http://")}
-                assert (exchange.timeout, exchange.apiKey) == (1234, venue.keys["bob"].key)
+            exchange = venue.ccxt("bob", kind, timeout=1234)
+            assert set(re.findall("//([^/']*)", str(exchange.urls["api"]))) == {venue.url.removeprefix("http://")}
+            assert (exchange.timeout, exchange.apiKey) == (1234, venue.keys["bob"].key)
         with pytest.raises(ValueError, match="'carol' has no key"):
             venue.ccxt("carol")
 

@@ -18,13 +18,13 @@ from decimal import Decimal
 from importlib import import_module
 from pathlib import Path
 from typing import Any, Final, Self, TypeAlias, TypeVar
-from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
 from matchengine import sync
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.signatures import ApiKey
+from matchengine.testing.ccxt_addresses import redirect_ccxt
 from matchengine.testing.records import Balance, Fill, OpenOrder
 from matchengine.testing.waiting import Wait
 from matchengine.tools.up.controls import ResumedPhase
@@ -195,21 +195,10 @@ class Venue:
         # ccxt's own limit would make a test sleep between its requests.
         settings = {"apiKey": key.key, "secret": key.secret, "enableRateLimit": False, **config}
         exchange = (kind or import_module("ccxt").binance)(settings)
-        # Also those of the testnet and the demo, to which a bot may switch.
-        for network in {"api", "test", "demo"} & exchange.urls.keys():
-            exchange.urls[network] = self._redirected(exchange.urls[network])
+        redirect_ccxt(exchange, self.url)
         if kind is None:
             self._clients.callback(exchange.close)
         return exchange
-
-    def _redirected(self, urls: Any) -> Any:
-        if isinstance(urls, dict):
-            return {name: self._redirected(url) for name, url in urls.items()}
-        scheme, _, path, *_ = urlsplit(urls)
-        if scheme.startswith("http"):
-            return self.url + path
-        # ccxt takes an address for that of a spot market only if "/stream" is in it.
-        return self.ws_url + ("/stream/ws" if urls.startswith(("wss://stream.", "wss://demo-stream.")) else path)
 
     # --- controls --------------------------------------------------------------------------
 

@@ -7,14 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from urllib.parse import urlsplit
 
 import ccxt.pro as ccxt
 
-
-def at(base: str, urls: dict) -> dict:
-    """Binance's addresses with another host."""
-    return {name: at(base, url) if isinstance(url, dict) else base + urlsplit(url).path for name, url in urls.items()}
+from matchengine.testing import redirect_ccxt
 
 
 class Binance(ccxt.binance):
@@ -25,14 +21,6 @@ class Binance(ccxt.binance):
     def handle_subscription_status(self, client, message):
         self.confirmed.release()
         return super().handle_subscription_status(client, message)
-
-
-def client(base: str, key: str, secret: str) -> Binance:
-    exchange = Binance({"apiKey": key, "secret": secret, "enableRateLimit": False})
-    sockets = exchange.urls["api"].pop("ws")
-    exchange.urls["api"] = {**at(base, exchange.urls["api"]), "ws": at(base.replace("http", "ws", 1), sockets)}
-    exchange.urls["api"]["ws"]["spot"] = base.replace("http", "ws", 1) + "/stream/ws"
-    return exchange
 
 
 async def trade(exchange: ccxt.binance, accident, book_stream) -> None:
@@ -103,7 +91,7 @@ async def spend(exchange: ccxt.binance, balance_stream) -> None:
 
 
 async def main(base: str, key: str, secret: str) -> None:
-    exchange = client(base, key, secret)
+    exchange = redirect_ccxt(Binance({"apiKey": key, "secret": secret, "enableRateLimit": False}), base)
 
     async def accident() -> None:
         print("kill the leader", flush=True)

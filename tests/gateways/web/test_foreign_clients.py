@@ -31,14 +31,16 @@ async def begin(script, gateway, account):
 
 
 async def buy_as_the_page_shows(cluster, gateway):
-    """The program of docs/guides/connect-a-bot.md prints its fill."""
+    """Each program of docs/guides/connect-a-bot.md buys once, and prints the account's fills."""
     async with ExchangeClient(cluster.addresses, account=9) as seller:
         await seller.new_order("BTCUSDT", SELL, "1", "60000", cl_ord_id=1)
-    key, (block,) = gateway.key(1), run_by(__file__, "docs/guides/connect-a-bot.md")
-    program = block.changed({"127.0.0.1:8080": gateway.address, "API_KEY": key.key, "SECRET": key.secret}).text
-    process = await asyncio.create_subprocess_exec(sys.executable, "-c", program, stdout=asyncio.subprocess.PIPE)
-    printed, _ = await process.communicate()
-    assert printed.count(b"'price': '60000.00000000', 'qty': '0.01000000'") == 1, printed
+    key = gateway.key(1)
+    changes = {"127.0.0.1:8080": gateway.address, "API_KEY": key.key, "SECRET": key.secret}
+    for fills, block in enumerate(run_by(__file__, "docs/guides/connect-a-bot.md"), 1):
+        program = block.changed(changes).text
+        process = await asyncio.create_subprocess_exec(sys.executable, "-c", program, stdout=asyncio.subprocess.PIPE)
+        printed, _ = await process.communicate()
+        assert printed.count(b"'price': '60000.00000000', 'qty': '0.01000000'") == fills, printed
 
 
 @pytest.mark.ci
