@@ -46,7 +46,9 @@ async def test_the_rejection_is_that_of_the_manual(venue):
         with delayed():
             here.alice.order("late", 1, "0.1", "1.00")
         rejection = await here.until("8")
-        assert [rejection.get(58)] == [block.text.strip() for block in run_by(__file__, "docs/guides/fix.md")]
+        assert [rejection.get(58)] == [
+            block.text.strip() for block in run_by(__file__, "docs/specifications/fix-messages.md")
+        ]
         assert rejection.get(103) == "8"
 
 

@@ -18,7 +18,8 @@ from matchengine.cluster.processes import PROGRAM
 from matchengine.testing import Venue
 from matchengine.tools.up.controls import CONTROLS
 
-FILE, COMMANDS, WITH_CURL = run_by(__file__, "docs/guides/test-clock.md")
+FILE, COMMANDS = run_by(__file__, "docs/guides/test-clock.md")
+(WITH_CURL,) = run_by(__file__, "docs/specifications/test-controls.md")
 
 
 @pytest.fixture
