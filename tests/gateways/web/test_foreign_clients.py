@@ -1,6 +1,7 @@
 """Packages that many bots use trade through the death of the leader, and find what they expect of Binance."""
 
 import asyncio
+import subprocess
 import sys
 from pathlib import Path
 
@@ -8,7 +9,8 @@ import pytest
 from running_gateway import ENVIRONMENT, kill_leader, list_funded_market, running_market
 from tests.docs.page_blocks import run_by
 
-from matchengine.venue.client.exchange import SELL, ExchangeClient
+from matchengine.testing import Venue
+from matchengine.venue.client.exchange import ExchangeClient
 from missing import require_packages
 
 DAYS = {"ccxt_day.py": 7, "binance_day.py": 8}
@@ -30,17 +32,16 @@ async def begin(script, gateway, account):
     )
 
 
-async def buy_as_the_page_shows(cluster, gateway):
-    """Each program of docs/guides/connect-a-bot.md buys once, and prints the account's fills."""
-    async with ExchangeClient(cluster.addresses, account=9) as seller:
-        await seller.new_order("BTCUSDT", SELL, "1", "60000", cl_ord_id=1)
-    key = gateway.key(1)
-    changes = {"127.0.0.1:8080": gateway.address, "API_KEY": key.key, "SECRET": key.secret}
-    for fills, block in enumerate(run_by(__file__, "docs/guides/connect-a-bot.md"), 1):
-        program = block.changed(changes).text
-        process = await asyncio.create_subprocess_exec(sys.executable, "-c", program, stdout=asyncio.subprocess.PIPE)
-        printed, _ = await process.communicate()
-        assert printed.count(b"'price': '60000.00000000', 'qty': '0.01000000'") == fills, printed
+@pytest.mark.ci
+@pytest.mark.parametrize("block", run_by(__file__, "docs/guides/connect-a-bot.md"), ids=["ccxt", "python-binance"])
+def test_the_first_order_of_the_guide_prints_its_fill(block):
+    require_packages("ccxt", "binance")
+    with Venue() as venue:
+        venue.set_book("BTCUSDT", asks=[("60000", "1")])
+        key = venue.keys["alice"]
+        program = block.changed({"http://127.0.0.1:8080": venue.url, "API_KEY": key.key, "SECRET": key.secret}).text
+        printed = subprocess.check_output([sys.executable, "-c", program], env=ENVIRONMENT, text=True)
+    assert printed.count("'price': '60000.00000000', 'qty': '0.01000000'") == 1, printed
 
 
 @pytest.mark.ci
@@ -49,14 +50,12 @@ async def test_ccxt_and_python_binance_trade_for_a_day(tmp_path):
     async with running_market(tmp_path) as (cluster, gateway), asyncio.timeout(TIMEOUT_S):
         async with ExchangeClient(cluster.addresses, account=10) as seller:
             await list_funded_market(seller)
-            await seller.add_instrument("BTCUSDT", "0.01", "0.00001")
         days = [await begin(script, gateway, account) for script, account in DAYS.items()]
         calls = [await day.stdout.readline() for day in days]
         if calls == [b"kill the leader\n"] * len(days):
             victim = await kill_leader(cluster)
         ends = await asyncio.gather(*(day.communicate(b"\n") for day in days))
         assert [day.returncode for day in days] == [0] * len(days), "\n".join(errors.decode() for _, errors in ends)
-        await buy_as_the_page_shows(cluster, gateway)
 
         victim.start()
         await cluster.caught_up(victim)
