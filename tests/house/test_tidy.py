@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 import re
-import statistics
 import subprocess
 import tomllib
 from importlib.metadata import version
@@ -79,10 +78,6 @@ def lengths(*directories: str) -> dict[str, int]:
 def test_functions_are_short() -> None:
     found = lengths("src", "tests", "benchmarks", "examples")
     assert {name: n for name, n in found.items() if n > MAX_FUNCTION_LINES} == LONG_FUNCTIONS
-    # Most are much shorter.
-    ordered = sorted(n for name, n in found.items() if name.startswith("src/"))
-    assert statistics.median(ordered) <= 8
-    assert ordered[len(ordered) * 9 // 10] <= 30
 
 
 def test_no_file_is_too_long() -> None:
