@@ -298,7 +298,7 @@ async def test_a_withdrawal_is_locked_until_it_is_posted_or_voided(venue):
 
 
 async def test_an_invalid_instruction_does_not_hide_the_refusals_before_it(venue, monkeypatch):
-    monkeypatch.setattr("matchengine.venue.client.exchange.MAX_FUNDINGS", 1)
+    monkeypatch.setattr("matchengine.venue.client.administration.MAX_FUNDINGS", 1)
     async with venue() as (_, client, _, _):
         with pytest.raises(RefusedError, match=r"amount: 'x' .* except for INSUFFICIENT_FUNDS: account 7 needs"):
             await client.fund([fundings.withdraw(7, "USD", "1"), fundings.deposit(7, "USD", "x")])

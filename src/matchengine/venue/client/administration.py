@@ -1,0 +1,375 @@
+"""The client's commands that are not orders: instruments, limits, grants, money and calendars.
+
+Rules of this file.  Orders share a stream to the leader.  Each of these commands is a call of its own, which takes a
+sequence number of the same session.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import date
+from typing import Any, Final, Literal, Unpack
+
+import grpc
+
+from matchengine.errors import FundingError, RefusedError, UnknownOutcomeError
+from matchengine.exchange.grants import LAST_ACCOUNT, AccountRange
+from matchengine.exchange.layout import MAX_COMMANDS
+from matchengine.exchange.types import Reason
+from matchengine.replication.client.session import SessionClient
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1 import trading_time_pb2
+from matchengine.v1.exchange_pb2_grpc import MarketDataStub, OrderEntryStub
+from matchengine.v1.trading_time_pb2_grpc import TradingTimeStub
+from matchengine.venue.client import fundings
+from matchengine.venue.client.arguments import LimitArguments, LimitsChange, RuleArguments, decimal_text, whole_number
+from matchengine.venue.client.order_wire import Batch
+
+#: In one request.
+MAX_FUNDINGS: Final = 1000
+#: Each of a trade's two orders can end once while a bust is in flight.
+_BUST_ATTEMPTS: Final = 3
+_FEE_MODES: Final = {"quote": pb.FEE_MODE_QUOTE, "received": pb.FEE_MODE_RECEIVED}
+
+
+class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
+    """The base class of :class:`matchengine.ExchangeClient`, which adds orders."""
+
+    # --- instruments -----------------------------------------------------------------------
+
+    async def add_instrument(self, symbol: str, tick_size: str, lot_size: str) -> pb.AddInstrumentResponse:
+        """Create an instrument and return the response, whose ``reason`` is set if the exchange refused."""
+        return await self._define("AddInstrument", _definition(symbol, tick_size, lot_size))
+
+    async def change_instrument(self, symbol: str, tick_size: str = "", lot_size: str = "") -> pb.AddInstrumentResponse:
+        """Change the tick size, lot size or both of an instrument without open orders.
+
+        The instrument gets a new number, and keeps its positions, limits and rules.  Returns the response, whose
+        ``reason`` is set if the exchange refused.
+        """
+        return await self._define("ChangeInstrument", _definition(symbol, tick_size, lot_size))
+
+    async def delist_instrument(self, symbol: str) -> pb.AddInstrumentResponse:
+        """Delist an instrument without open orders, and return the response, whose ``reason`` is set if refused."""
+        return await self._define("DelistInstrument", pb.DelistInstrumentRequest(symbol=symbol))
+
+    async def _define(
+        self, method: str, request: pb.AddInstrumentRequest | pb.DelistInstrumentRequest
+    ) -> pb.AddInstrumentResponse:
+        response: pb.AddInstrumentResponse = await self._unary_call(
+            method, request, f"this may still happen to {request.symbol}"
+        )
+        return response
+
+    async def set_rules(self, symbol: str, *, cancel_orders: bool = False, **rules: Unpack[RuleArguments]) -> None:
+        """Set an instrument's rules; an empty string or 0 removes a rule.
+
+        A new phase begins after the other rules are set.  ``cancel_orders`` then cancels every account's open orders in
+        the instrument.  Raises RefusedError for an invalid value.
+        """
+        fields: dict[str, Any] = dict(rules)
+        if (rules.get("maker_fee") or 0) < 0:
+            fields["maker_rebate"] = -fields.pop("maker_fee")
+        request = pb.SetRulesRequest(symbol=symbol, rules=pb.InstrumentRules(**fields), cancel_orders=cancel_orders)
+        await self._set("SetRules", request, f"rules of {symbol}")
+
+    async def set_limits(self, account: int, symbol: str = "", **limits: Unpack[LimitArguments]) -> None:
+        """Set an account's limits in one instrument or in all; an empty string, 0 or False removes a limit.
+
+        Raises RefusedError for an invalid value.
+        """
+        request = pb.SetLimitsRequest(account=account, symbol=symbol, limits=pb.AccountLimits(**limits))
+        await self._set("SetLimits", request, f"limits of account {account}")
+
+    async def _set(self, method: str, request: Any, what: str) -> None:
+        response = await self._unary_call(method, request, f"the {what} may still be set")
+        if response.reason:
+            raise RefusedError(f"{what}: {response.reason}")
+
+    async def set_many_limits(self, changes: Iterable[LimitsChange]) -> None:
+        """Apply changes such as ``{"account": 7, "symbol": "ACME", "max_position": "500"}`` in order.
+
+        Each change works like :meth:`set_limits` and is safe to repeat.  One round trip carries MAX_COMMANDS limits.
+        Raises RefusedError, which names the first invalid change and the number of changes made.
+        """
+        made = 0
+        # All of them first, so that none is made if one has a wrong name or type.
+        for request in [*_limit_requests(changes)]:
+            try:
+                response = await self._unary_call("SetManyLimits", request, "any of the limits may be set")
+            except RefusedError as error:
+                raise type(error)(f"{error}; {made} changes were made") from None
+            made += len(request.changes) - len(response.reasons)
+            if response.reasons:
+                first, reason = min(response.reasons.items())
+                account = request.changes[first].account
+                raise RefusedError(f"limits of account {account}: {reason}; {made} changes were made")
+
+    async def grant(self, trader: str, accounts: Iterable[AccountRange]) -> None:
+        """Grant a trader more accounts, given as (first, last) ranges; raises RefusedError for an invalid value."""
+        await self._set_grants(trader, accounts, revoke=False)
+
+    async def revoke(self, trader: str, accounts: Iterable[AccountRange] = ((0, LAST_ACCOUNT),)) -> None:
+        """Revoke a trader's accounts, by default all of them; every node refuses the trader's later orders for them."""
+        await self._set_grants(trader, accounts, revoke=True)
+
+    async def _set_grants(self, trader: str, accounts: Iterable[AccountRange], *, revoke: bool) -> None:
+        ranges = [pb.AccountRange(first=first, last=last) for first, last in accounts]
+        request = pb.SetGrantsRequest(trader=trader, accounts=ranges, revoke=revoke)
+        await self._set("SetGrants", request, f"accounts of trader {trader}")
+
+    async def change_gateway_sessions(self, changes: Sequence[pb.GatewaySessionChange]) -> list[pb.GatewaySession]:
+        """Change sessions between gateways and their clients, and return each session's state after its change.
+
+        Raises RefusedError if the cluster's feature level is too low.
+        """
+        request = pb.ChangeGatewaySessionsRequest(changes=changes)
+        response = await self._unary_call("ChangeGatewaySessions", request, "sessions of gateways may still change")
+        return list(response.sessions)
+
+    # --- money -----------------------------------------------------------------------------
+
+    async def add_asset(self, symbol: str, decimals: int) -> None:
+        """Create an asset with 0 to 18 decimals.  Safe to repeat; raises RefusedError for an invalid value."""
+        request = pb.AddAssetRequest(symbol=symbol, decimals=whole_number("decimals", decimals))
+        _require_done(await self._unary_call("AddAsset", request, f"the asset {symbol} may still be added"))
+
+    async def set_assets(
+        self,
+        symbol: str,
+        base: str,
+        quote: str,
+        *,
+        fee_account: int = 0,
+        fee_mode: Literal["quote", "received"] = "quote",
+        max_fee: int = 0,
+    ) -> None:
+        """Set an instrument's ``base`` and ``quote`` assets, so that its orders need funds and its trades move them.
+
+        Fees go to ``fee_account``.  ``fee_mode`` selects whether they are paid in the quote asset, at rates of up to
+        ``max_fee`` millionths, or in the asset received.  Raises RefusedError for an invalid value, or if the
+        instrument has open orders.
+        """
+        if fee_mode not in _FEE_MODES:
+            raise ValueError(f"fee_mode: {fee_mode!r} is neither 'quote' nor 'received'")
+        assets = pb.InstrumentAssets(
+            base=base,
+            quote=quote,
+            fee_mode=_FEE_MODES[fee_mode],
+            max_fee=whole_number("max_fee", max_fee),
+            fee_account=whole_number("fee_account", fee_account),
+        )
+        request = pb.SetAssetsRequest(symbol=symbol, assets=assets)
+        _require_done(await self._unary_call("SetAssets", request, f"the assets of {symbol} may still be set"))
+
+    async def deposit(
+        self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0
+    ) -> pb.FundingOutcome:
+        """Credit an account and return the outcome; raises FundingError if the exchange refuses.
+
+        Give a ``source`` and a ``number`` (counted from 1 for each source) to make the instruction idempotent: it
+        executes once, however often any program sends it.  Without them, each call executes once, even across a
+        failover, but must not be repeated after an UnknownOutcomeError.
+        """
+        return await self._fund_one(fundings.deposit(account, asset, amount, source=source, number=number))
+
+    async def transfer(
+        self, account: int, to_account: int, asset: str, amount: str, *, source: str = "", number: int = 0
+    ) -> pb.FundingOutcome:
+        """Move free funds to another account.  Returns and raises like :meth:`deposit`."""
+        return await self._fund_one(fundings.transfer(account, to_account, asset, amount, source=source, number=number))
+
+    async def withdraw(
+        self, account: int, asset: str, amount: str, *, source: str = "", number: int = 0
+    ) -> pb.FundingOutcome:
+        """Lock free funds until the withdrawal is posted or voided.  Returns and raises like :meth:`deposit`."""
+        return await self._fund_one(fundings.withdraw(account, asset, amount, source=source, number=number))
+
+    async def post_withdrawal(self, source: str, number: int) -> pb.FundingOutcome:
+        """Complete a withdrawal: its funds leave the exchange.  Returns and raises like :meth:`deposit`."""
+        return await self._fund_one(fundings.post_withdrawal(source, number))
+
+    async def void_withdrawal(self, source: str, number: int) -> pb.FundingOutcome:
+        """Cancel a withdrawal, which unlocks its funds.  Returns and raises like :meth:`deposit`."""
+        return await self._fund_one(fundings.void_withdrawal(source, number))
+
+    async def fund(self, instructions: Iterable[pb.Funding]) -> list[pb.FundingOutcome]:
+        """Execute instructions built with ``matchengine.fundings``, in order and once each; return their outcomes.
+
+        They are sent in batches of 1,000.  If the exchange refuses some, it still executes the others, and the call
+        raises FundingError with all outcomes.  A malformed instruction raises RefusedError; neither its batch nor later
+        batches are executed.
+        """
+        waiting = list(instructions)
+        outcomes: list[pb.FundingOutcome] = []
+        for start in range(0, len(waiting), MAX_FUNDINGS):
+            request = pb.FundRequest(fundings=waiting[start : start + MAX_FUNDINGS])
+            try:
+                outcomes += (await self._unary_call("Fund", request, _timeout_hint_for(request))).outcomes
+            except RefusedError as error:
+                if not start:
+                    raise
+                before = "those before were executed"
+                if any(each.reason for each in outcomes):
+                    before += f", except for {FundingError(outcomes)}"
+                raise type(error)(f"{error} (counted from {start}; {before})") from None
+        if any(each.reason for each in outcomes):
+            raise FundingError(outcomes)
+        return outcomes
+
+    async def _fund_one(self, instruction: pb.Funding) -> pb.FundingOutcome:
+        return (await self.fund([instruction]))[0]
+
+    async def bust(self, trade_id: int, *, covering_account: int | None = None) -> None:
+        """Reverse a trade, including its fees, without changing the last price.
+
+        Orders that lock funds which a party must return are cancelled, newest first.  ``covering_account`` takes over
+        the lots that the party still cannot return.  Raises RefusedError if that account is needed but is missing or
+        lacks the funds, or if the trade is already busted.
+        """
+        request = pb.BustRequest(trade_id=whole_number("trade_id", trade_id, bits=64))
+        if covering_account is not None:
+            request.covering_account = whole_number("covering_account", covering_account)
+        for _ in range(_BUST_ATTEMPTS):
+            response = await self._unary_call("Bust", request, f"trade {trade_id} may still be busted")
+            if response.reason != Reason.ORDER_HAS_ENDED.name:
+                break
+        _require_done(response)
+
+    async def freeze(self, account: int) -> None:
+        """Block an account's withdrawals and outgoing transfers until :meth:`unfreeze` is called.
+
+        The account can still trade unless :meth:`set_limits` blocks it, and its open withdrawals can still be posted or
+        voided.  Raises RefusedError if the exchange refuses.
+        """
+        await self._set_frozen(account, is_frozen=True)
+
+    async def unfreeze(self, account: int) -> None:
+        """Allow an account's withdrawals and transfers again.  With certificates, this requires an administrator."""
+        await self._set_frozen(account, is_frozen=False)
+
+    async def _set_frozen(self, account: int, *, is_frozen: bool) -> None:
+        request = pb.SetFrozenRequest(account=whole_number("account", account), frozen=is_frozen)
+        timeout_hint = f"account {account} may still be {'frozen' if is_frozen else 'unfrozen'}"
+        _require_done(await self._unary_call("SetFrozen", request, timeout_hint))
+
+    # --- time ------------------------------------------------------------------------------
+
+    async def set_calendar(
+        self,
+        name: str,
+        *,
+        phases: Sequence[str],
+        time_zone: str = "UTC",
+        weekdays: Sequence[str] = (),
+        holidays: Sequence[date | str] = (),
+        half_days: Sequence[date | str] = (),
+        half_day_phases: Sequence[str] = (),
+    ) -> None:
+        """Add a calendar or replace its definition (``docs/reference/calendars.md``).
+
+        An identical definition has no effect.
+
+        ``phases`` is a list like ``["09:30 continuous", "16:00 closed"]``.  Raises RefusedError for an invalid value.
+        """
+        definition = trading_time_pb2.CalendarDefinition(
+            time_zone=time_zone,
+            phases=_texts("phases", phases),
+            weekdays=_texts("weekdays", weekdays),
+            holidays=_texts("holidays", holidays),
+            half_days=_texts("half_days", half_days),
+            half_day_phases=_texts("half_day_phases", half_day_phases),
+        )
+        await self._change_calendar(
+            "SetCalendar", trading_time_pb2.SetCalendarRequest(name=name, definition=definition)
+        )
+
+    async def assign_calendar(self, name: str, symbols: Sequence[str]) -> None:
+        """Assign a calendar to instruments, or none if ``name`` is empty; raises RefusedError for an unknown name."""
+        request = trading_time_pb2.AssignCalendarRequest(name=name, symbols=_texts("symbols", symbols))
+        await self._change_calendar("AssignCalendar", request)
+
+    async def remove_calendar(self, name: str) -> None:
+        """Remove a calendar if it exists; raises RefusedError if it is still assigned to an instrument."""
+        await self._change_calendar("RemoveCalendar", trading_time_pb2.RemoveCalendarRequest(name=name))
+
+    async def _change_calendar(self, method: str, request: Any) -> None:
+        response = await self._unary_call(method, request, "the calendars may still change", TradingTimeStub)
+        if response.refusal:
+            raise RefusedError(f"calendar {request.name!r}: {response.refusal}")
+
+    async def repair_time(self) -> int:
+        """Set the exchange's time back if it is ahead of the nodes' clocks; return the correction in nanoseconds."""
+        request = trading_time_pb2.RepairTimeRequest()
+        response = await self._unary_call("RepairTime", request, "time may still be set back", TradingTimeStub)
+        return int(response.set_back)
+
+    async def _unary_call(self, method: str, request: Any, timeout_hint: str, stub: Any = OrderEntryStub) -> Any:
+        """The response to a command that is not part of the stream.
+
+        ``request`` is complete but for its numbers: an error while it is made must not cost the session one.
+        """
+
+        async def call(channel: grpc.aio.Channel, session_id: int, sequence: int, acknowledged: int) -> Any:
+            request.session_id, request.sequence, request.acknowledged = session_id, sequence, acknowledged
+            try:
+                if isinstance(request, pb.SetRulesRequest) and request.rules.maker_rebate:
+                    # A leader that knows no assets would ignore the rebate, and set the other rules.
+                    await MarketDataStub(channel).Assets(pb.AssetsRequest())
+                return await getattr(stub(channel), method)(request)
+            except grpc.aio.AioRpcError as error:
+                if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
+                    raise
+                # Still an error of gRPC, by which the session judges whether it can use the sequence again.
+                text = f"{method}: the leader is too old for this call, or is not an exchange; upgrade the nodes"
+                raise grpc.aio.AioRpcError(error.code(), grpc.aio.Metadata(), grpc.aio.Metadata(), text) from error
+
+        try:
+            async with asyncio.timeout(self.timeout_s):
+                return await self.session.alone(call)
+        except TimeoutError:
+            raise UnknownOutcomeError(f"no answer within {self.timeout_s:g} s; {timeout_hint}") from None
+
+
+def _timeout_hint_for(request: pb.FundRequest) -> str:
+    if all(each.source for each in request.fundings):
+        return "the money may still move; send the same sources and numbers again to learn whether it has"
+    return "the money may still move; without a source and a number, a retry may move it twice"
+
+
+def _require_done(response: pb.AssetsChangeResponse | pb.BustResponse) -> None:
+    if response.reason:
+        raise RefusedError(f"{response.reason}: {response.text}")
+
+
+def _texts(field: str, values: Sequence[object]) -> list[str]:
+    if isinstance(values, str):
+        raise TypeError(f"{field}: {values!r:.60} is a single string; pass a list")
+    return [*map(str, values)]
+
+
+def _definition(symbol: str, tick_size: str, lot_size: str) -> pb.AddInstrumentRequest:
+    return pb.AddInstrumentRequest(
+        symbol=symbol, tick_size=decimal_text("tick_size", tick_size), lot_size=decimal_text("lot_size", lot_size)
+    )
+
+
+def _limit_requests(changes: Iterable[LimitsChange]) -> Iterator[pb.SetManyLimitsRequest]:
+    """The changes in as few requests as hold them."""
+    request, room = pb.SetManyLimitsRequest(), MAX_COMMANDS
+    for position, change in enumerate(changes):
+        limits: dict[str, Any] = dict(change)
+        account, symbol = limits.pop("account", None), limits.pop("symbol", "")
+        if account is None:
+            raise ValueError(f"changes: change {position} has no account")
+        if len(limits) > room and request.changes:
+            yield request
+            request, room = pb.SetManyLimitsRequest(), MAX_COMMANDS
+        try:
+            request.changes.add(account=account, symbol=symbol, limits=pb.AccountLimits(**limits))
+        except (TypeError, ValueError) as error:
+            raise type(error)(f"changes: {change!r:.200}: {error}") from None
+        room -= len(limits)
+    if request.changes:
+        yield request
