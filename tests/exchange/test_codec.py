@@ -94,7 +94,7 @@ def test_malformed_bytes_are_refused(function, data, message):
 
 
 def test_only_codecs_and_engines_use_the_layout_of_records():
-    records = {"BATCH_HEADER", "ANSWER_HEADER", "COMMAND", "TERMS", "REPORT", "COMMAND_WORDS", "REPORT_WORDS"}
+    records = {"BATCH_HEADER", "ANSWER_HEADER", "COMMAND", "TERMS", "REPORT"}
     users = {
         path.name
         for path in PACKAGE.rglob("*.py")

@@ -21,7 +21,9 @@ from matchengine.exchange.types import WHOLE_RATE, ExecType, OrderFlag, OrdStatu
 #: size, parts, order type, time in force, flags, liquidity
 HEAD: Final = struct.Struct("<QQqqqHBBBBBx")
 #: Offsets of the fields by which a reader finds its way.
-SEQUENCE_AT, INDEX_AT, TIME_AT, ENTRY_TIME_AT, SIZE_AT = 88, 96, 104, 120, 128
+SEQUENCE_AT: Final = 88
+INDEX_AT: Final = 96
+SIZE_AT: Final = 128
 #: What reports are searched by: exec_type, instrument, account, order_id, cl_ord_id, trade_id, sequence, index, time
 SEARCH_FIELDS: Final = struct.Struct("<B7xIIqQ8xq40xqqq")
 MIN_FULL_BYTES: Final = REPORT.size + HEAD.size

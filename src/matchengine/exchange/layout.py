@@ -114,13 +114,6 @@ BOOK_UPDATE: Final = Struct("<BBHIqqqq")
 #: A trade as everyone may see it, in the feed of trades.  It names no order and no account.
 TRADE: Final = Struct("<QqqQqB7x")
 
-#: The same bytes as :data:`COMMAND`, read as words: type | side << 8 | how << 16 | flags << 24,
-#: instrument, account, invalid, cl_ord_id, orig_cl_ord_id, price, quantity.
-COMMAND_WORDS: Final = Struct("<IIIIQQqq")
-#: The same bytes as :data:`REPORT`, written as words: exec_type | ord_status << 8 | side << 16 | reason << 24,
-#: command, instrument, account, then as there.
-REPORT_WORDS: Final = Struct("<IIIIQQQQqqqqq")
-
 #: Largest batch that fits a log entry beside its session envelope.
 MAX_BATCH_BYTES: Final = 60 * 1024 - 64
 MAX_COMMANDS: Final = (MAX_BATCH_BYTES - BATCH_HEADER.size) // COMMAND.size
