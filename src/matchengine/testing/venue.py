@@ -23,6 +23,7 @@ from msgspec.structs import replace
 
 from matchengine import sync
 from matchengine.errors import RefusedError
+from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.testing.ccxt_addresses import redirect_ccxt
 from matchengine.testing.records import Balance, Fill, OpenOrder
@@ -305,9 +306,8 @@ class Venue:
             pages = reader.pages(reader.past_reports, executions=True)
             return [report async for page in pages for report in page.reports]
 
-        return [
-            Fill.from_report(each) for each in self._read(account, read) if each.exec_type == "F" and not each.busted
-        ]
+        trades = [each for each in self._read(account, read) if each.exec_type == ReportType.TRADE]
+        return [Fill.from_report(each) for each in trades if not each.busted]
 
     def open_orders(self, account: str | int) -> list[OpenOrder]:
         """Return the account's open orders, oldest first."""

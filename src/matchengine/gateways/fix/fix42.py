@@ -14,6 +14,7 @@ from matchengine.gateways.fix.tags import Tag
 FIX_42: Final = "FIX.4.2"
 TYPES_42: Final = frozenset("0123456789ABCDEFGHJKLMNPQRSTVWXYZabcdefghijklm")
 _LAST_TAG: Final = 446
+_EXECUTION_REPORT: Final = "8"
 
 #: The values of 4.4 that the gateway sends and 4.2 lacks, by tag; with "" the field is left out.
 _NEAREST: Final = {
@@ -38,6 +39,8 @@ _DAY: Final = "0"
 
 #: ExecTransType (20).
 _NEW, _CANCEL, _STATUS = "0", "1", "3"
+#: The values of ExecType (150) that 4.2 lacks.
+_TRADE, _TRADE_CANCEL, _ORDER_STATUS = "F", "H", "I"
 #: ExecType (150) and OrdStatus (39), which have the same values in 4.2.
 _ACCEPTED, _PARTLY_FILLED, _FILLED, _REPLACED = "0", "1", "2", "5"
 
@@ -52,7 +55,7 @@ def from_42(message: Message) -> None:
 def to_42(kind: str, body: str) -> str:
     """The packed fields of a message to a client, of those of 4.4."""
     fields = [(int(tag), value) for tag, _, value in (field.partition("=") for field in body.split("\x01")[:-1])]
-    if kind == "8":
+    if kind == _EXECUTION_REPORT:
         fields = [*_execution_report(dict(fields)).items()]
     nearest = ((tag, _NEAREST[tag].get(value, value) if tag in _NEAREST else value) for tag, value in fields)
     return pack((tag, value) for tag, value in nearest if value and tag <= _LAST_TAG)
@@ -60,10 +63,10 @@ def to_42(kind: str, body: str) -> str:
 
 def _execution_report(values: dict[int, str]) -> dict[int, str]:
     exec_type, status = values[150], values[39]
-    values[20] = {"H": _CANCEL, "I": _STATUS}.get(exec_type, _NEW)
-    if exec_type in ("F", "H"):
+    values[20] = {_TRADE_CANCEL: _CANCEL, _ORDER_STATUS: _STATUS}.get(exec_type, _NEW)
+    if exec_type in (_TRADE, _TRADE_CANCEL):
         values[150] = _FILLED if status == _FILLED else _PARTLY_FILLED
-    elif exec_type == "I":
+    elif exec_type == _ORDER_STATUS:
         values[150] = status
     elif (exec_type, status) == (_REPLACED, _ACCEPTED):
         values[39] = _REPLACED

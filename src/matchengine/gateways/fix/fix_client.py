@@ -16,12 +16,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from matchengine.errors import ForbiddenError, MatchEngineError, NoLeaderError, RefusedError
+from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.fix.codec import pack
 from matchengine.gateways.fix.fix_session import SECOND, FixSession, too_low
 from matchengine.gateways.fix.logon import LogonRefusedError, check_logon
 from matchengine.gateways.fix.market_data import MarketData
 from matchengine.gateways.fix.messages import DICTIONARY, MARKET_DATA
-from matchengine.gateways.fix.reports import news
+from matchengine.gateways.fix.reports import CANCEL_REJECT, news
 from matchengine.gateways.fix.session_log import MUST_RESET, SessionLog, SessionLostError
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.trader import OUTLIVED_S, FixTrader
@@ -442,7 +443,7 @@ def lost_exchange(error: BaseException) -> str:
 
 def _is_rejection(kind: str, body: str) -> bool:
     """Whether a message rejects an order, or a change of one."""
-    return kind == "9" or "\x01150=8\x01" in f"\x01{body}"
+    return kind == CANCEL_REJECT or f"\x01150={ReportType.REJECTED}\x01" in f"\x01{body}"
 
 
 class Seat(NamedTuple):

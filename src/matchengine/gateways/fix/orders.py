@@ -28,6 +28,8 @@ NO_ORDER: Final = "NONE"
 #: Side (54).  The exchange does not distinguish a short sale from another one.
 SIDES: Final = {"1": pb.SIDE_BUY, "2": pb.SIDE_SELL, "5": pb.SIDE_SELL, "6": pb.SIDE_SELL}
 SHORT_SIDES: Final = ("5", "6")
+#: MassCancelRequestType (530).
+_FOR_SYMBOL: Final = "1"
 #: OrdType (40).
 ORD_TYPES: Final = {
     "1": pb.ORD_TYPE_MARKET,
@@ -288,7 +290,7 @@ def _replacement(message: Message) -> _Fields:
 
 
 def _mass_cancel(message: Message) -> pb.CancelAll:
-    is_for_symbol = message.get(Tag.MassCancelRequestType) == "1"
+    is_for_symbol = message.get(Tag.MassCancelRequestType) == _FOR_SYMBOL
     if is_for_symbol != bool(message.get(Tag.Symbol)):
         raise ValueError("MassCancelRequestType(530) is 1 with a Symbol(55), and 7 without one")
     return pb.CancelAll(symbol=message.get(Tag.Symbol), side=SIDES.get(message.get(Tag.Side), pb.SIDE_UNSPECIFIED))

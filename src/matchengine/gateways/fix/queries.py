@@ -33,6 +33,8 @@ _SECURITY_DEFINITION: Final = "d"
 _SECURITY_LIST: Final = "y"
 _POSITIONS_ACK: Final = "AO"
 _POSITION_REPORT: Final = "AP"
+#: The values of SecurityListRequestType (559) and MassStatusReqType (585) that ask about one symbol.
+_FOR_SYMBOL: Final = {559: "0", 585: "1"}
 
 _MAX_ANSWERS: Final = 5_000
 #: Instruments in one message.
@@ -112,7 +114,8 @@ class Queries:
             check_values(request, _OFFERED)
         except ValueError as error:
             return _refusal(request, str(error))
-        if (request.get(585) == "1" or request.get(559) == "0") and not request.get(Tag.Symbol):
+        is_for_symbol = any(request.get(tag) == value for tag, value in _FOR_SYMBOL.items())
+        if is_for_symbol and not request.get(Tag.Symbol):
             return _refusal(request, "Symbol(55) is missing")
         answer = {
             "x": self._instruments,

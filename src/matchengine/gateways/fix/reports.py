@@ -23,7 +23,7 @@ from matchengine.venue.typed_records import AnyReport
 Body: TypeAlias = list[tuple[int, str | int]]
 
 EXECUTION_REPORT: Final = "8"
-_CANCEL_REJECT: Final = "9"
+CANCEL_REJECT: Final = "9"
 _MASS_CANCEL_REPORT: Final = "r"
 _NEWS: Final = "B"
 
@@ -148,7 +148,7 @@ def _answer(exec_type: str, order: AnyReport | None, account: str, body: Body) -
 
 def dated(message: OutgoingMessage, market_ns: int) -> Body:
     """The fields of a message that is not in the feed, with TransactTime if its type has one."""
-    has_time = message.kind in (EXECUTION_REPORT, _CANCEL_REJECT, _MASS_CANCEL_REPORT)
+    has_time = message.kind in (EXECUTION_REPORT, CANCEL_REJECT, _MASS_CANCEL_REPORT)
     return [*message.body, (60, format_time(market_ns))] if has_time else message.body
 
 
@@ -176,7 +176,7 @@ def rejected_change(message: Message, order: AnyReport | None, reason: str, acco
             reason = f"OrigClOrdID(41) {name} was replaced; the order is open as {client_id(order)}"
     body: Body = [(37, order.order_id), (39, order.ord_status)] if order else [(37, NO_ORDER), (39, _NO_STATUS)]
     body += [(11, message.get(11)), (41, name), (1, account), (434, 1 if message.type == CANCEL else 2)]
-    return OutgoingMessage(_CANCEL_REJECT, [*body, (102, code), (58, reason)])
+    return OutgoingMessage(CANCEL_REJECT, [*body, (102, code), (58, reason)])
 
 
 def mass_canceled(message: Message, count: int | None, reason: str = "") -> OutgoingMessage:

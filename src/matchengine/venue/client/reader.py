@@ -6,7 +6,7 @@ import copy
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing
 from types import TracebackType
-from typing import ParamSpec, Self, Unpack
+from typing import Final, ParamSpec, Self, Unpack
 
 from matchengine import compat
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
@@ -46,6 +46,9 @@ from matchengine.venue.client.packed_pages import open_rows
 from matchengine.venue.client.statements import Period, StatementLine, statement
 
 P = ParamSpec("P")
+
+#: With this status, nodes of an older program report the state in which an order has lost its client id.
+_REPLACED: Final = "5"
 
 
 class ExchangeReader:
@@ -148,8 +151,9 @@ class ExchangeReader:
         found: pb.OrderResponse = await self._reads.read_remembered(
             lambda stub: stub.Order(request, timeout=self._timeout_s), forgotten
         )
-        # Nodes of an older program report the state in which the order has lost the id, with this status.
-        return await self.order(order_id=found.order_id) if found.ord_status == "5" and not order_id else found
+        if found.ord_status == _REPLACED and not order_id:
+            return await self.order(order_id=found.order_id)
+        return found
 
     async def open_orders(self) -> list[pb.OrderResponse]:
         """Return the account's open orders, oldest first."""
