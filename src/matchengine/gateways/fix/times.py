@@ -14,16 +14,11 @@ _MS_NS: Final = 1_000_000
 
 def format_time(time_ns: int) -> str:
     """The timestamp in milliseconds, rounded down."""
-    return _format_ms(time_ns // _MS_NS)
+    seconds, milliseconds = divmod(time_ns // _MS_NS, 1_000)
+    return f"{_format_second(seconds)}.{milliseconds:03}"
 
 
-# Many messages are made in the same millisecond, and nearly all in the same few seconds.
-@lru_cache(maxsize=1024)
-def _format_ms(time_ms: int) -> str:
-    seconds, rest = divmod(time_ms, 1_000)
-    return f"{_format_second(seconds)}.{rest:03}"
-
-
+# Nearly all messages are made in the same few seconds.
 @lru_cache(maxsize=16)
 def _format_second(seconds: int) -> str:
     return f"{_EPOCH + timedelta(seconds=seconds):%Y%m%d-%H:%M:%S}"

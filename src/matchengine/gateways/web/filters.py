@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from matchengine.gateways.web.api_errors import ApiError, filter_failure
 from matchengine.gateways.web.market_tickers import AVERAGE_MINUTES
 from matchengine.gateways.web.markets import Market
-from matchengine.gateways.web.numbers import EXACT, ZERO, decimal, fixed, plain
+from matchengine.gateways.web.numbers import EXACT, ZERO, fixed, plain
 from matchengine.gateways.web.order_requests import MAX_TRAILING_DELTA, WITH_PRICE
 from matchengine.gateways.web.strict import MarketFilters, StrictRules
 from matchengine.v1 import exchange_pb2 as pb
@@ -39,15 +39,17 @@ _MAX_WITH_RULE: Final = Decimal(9 * 10**12)
 
 def of_market(status: pb.InstrumentStatusResponse, strict: StrictRules | None) -> list[Row]:
     """The filters of a market."""
-    rules, listed, lot = status.rules, status.instrument, Decimal(status.instrument.lot_size)
-    most = _text(max(min(_units(_most(rules.max_quantity), lot), _MAX_UNITS), 1), lot)
+    rules = status.rules
+    lot = Decimal(status.instrument.lot_size)
+    max_lots = _clamp(_units(_maximum(rules.max_quantity), lot), 1, _MAX_UNITS)
+    max_quantity = _text(max_lots, lot)
     found: dict[str, Row] = {
         "PRICE_FILTER": _price_filter(status),
-        "LOT_SIZE": {"minQty": fixed(rules.min_quantity or lot), "maxQty": most, "stepSize": fixed(lot)},
+        "LOT_SIZE": {"minQty": fixed(rules.min_quantity or lot), "maxQty": max_quantity, "stepSize": fixed(lot)},
         "NOTIONAL": {
             "minNotional": fixed(rules.min_amount),
             "applyMinToMarket": strict is not None,
-            "maxNotional": fixed(_most(rules.max_amount)),
+            "maxNotional": fixed(_maximum(rules.max_amount)),
             "applyMaxToMarket": bool(rules.max_amount),
             "avgPriceMins": AVERAGE_MINUTES if strict else 0,
         },
@@ -55,7 +57,7 @@ def of_market(status: pb.InstrumentStatusResponse, strict: StrictRules | None) -
         "TRAILING_DELTA": _trailing_delta(1, MAX_TRAILING_DELTA),
     }
     if strict:
-        found |= _strict_filters(strict.filters_of(listed.symbol), most)
+        found |= _strict_filters(strict.filters_of(status.instrument.symbol), max_quantity)
         # Programs find a filter by its position, so a strict gateway has Binance's order.
         found = {name: found[name] for name in sorted(found, key=_ORDER.index)}
     return [{"filterType": name, **fields} for name, fields in found.items()]
@@ -73,20 +75,30 @@ def follow_the_price(rules: pb.InstrumentRules) -> bool:
 
 def of_account(market: Market, strict: StrictRules | None, account: pb.AccountResponse) -> Row:
     """The response to ``myFilters``: the filters of a market, and the account's own limits in it."""
-    held = (each.limits for each in account.positions if each.symbol == market.symbol and not each.delisted)
-    limits, max_orders = next(held, pb.AccountLimits()), account.limits.max_orders
-    position = {"filterType": "MAX_POSITION", "maxPosition": fixed(limits.max_position)}
-    return {
-        "exchangeFilters": [{"filterType": "EXCHANGE_MAX_NUM_ORDERS", "maxNumOrders": max_orders}]
-        if max_orders
-        else [],
-        "symbolFilters": of_market(market.status, strict) + ([position] if limits.max_position else []),
-        "assetFilters": [
-            {"filterType": "MAX_ASSET", "asset": asset, "limit": fixed(limit)}
-            for asset, limit in ((market.base, limits.max_order_quantity), (market.quote, limits.max_order_amount))
-            if limit
-        ],
-    }
+    limits = _limits_in(market, account)
+    max_orders = account.limits.max_orders
+
+    exchange_filters = []
+    if max_orders:
+        exchange_filters.append({"filterType": "EXCHANGE_MAX_NUM_ORDERS", "maxNumOrders": max_orders})
+
+    symbol_filters = of_market(market.status, strict)
+    if limits.max_position:
+        symbol_filters.append({"filterType": "MAX_POSITION", "maxPosition": fixed(limits.max_position)})
+
+    asset_filters = []
+    for asset, limit in (market.base, limits.max_order_quantity), (market.quote, limits.max_order_amount):
+        if limit:
+            asset_filters.append({"filterType": "MAX_ASSET", "asset": asset, "limit": fixed(limit)})
+
+    return {"exchangeFilters": exchange_filters, "symbolFilters": symbol_filters, "assetFilters": asset_filters}
+
+
+def _limits_in(market: Market, account: pb.AccountResponse) -> pb.AccountLimits:
+    for position in account.positions:
+        if position.symbol == market.symbol and not position.delisted:
+            return position.limits
+    return pb.AccountLimits()
 
 
 def _strict_filters(given: MarketFilters, max_quantity: str) -> dict[str, Row]:
@@ -96,10 +108,11 @@ def _strict_filters(given: MarketFilters, max_quantity: str) -> dict[str, Row]:
         "MAX_NUM_ALGO_ORDERS": {"maxNumAlgoOrders": given.max_num_algo_orders},
         "MAX_NUM_ORDER_AMENDS": {"maxNumOrderAmends": given.max_num_order_amends},
     }
-    most = fixed(given.market_max_quantity or max_quantity)
+    limited_counts = {name: fields for name, fields in counts.items() if any(fields.values())}
+    market_maximum = fixed(given.market_max_quantity or max_quantity)
     return {
         # As at Binance, 0 leaves the minimum and the step to LOT_SIZE.
-        "MARKET_LOT_SIZE": {"minQty": fixed(ZERO), "maxQty": most, "stepSize": fixed(ZERO)},
+        "MARKET_LOT_SIZE": {"minQty": fixed(ZERO), "maxQty": market_maximum, "stepSize": fixed(ZERO)},
         "TRAILING_DELTA": _trailing_delta(given.min_trailing_delta, given.max_trailing_delta),
         "PERCENT_PRICE_BY_SIDE": {
             "bidMultiplierUp": given.multiplier_up,
@@ -108,13 +121,17 @@ def _strict_filters(given: MarketFilters, max_quantity: str) -> dict[str, Row]:
             "askMultiplierDown": given.multiplier_down,
             "avgPriceMins": AVERAGE_MINUTES,
         },
-        **{name: fields for name, fields in counts.items() if any(fields.values())},
+        **limited_counts,
     }
 
 
 def _trailing_delta(low: int, high: int) -> Row:
-    ends = ("min", low), ("max", high)
-    return {f"{end}Trailing{place}Delta": points for place in ("Above", "Below") for end, points in ends}
+    return {
+        "minTrailingAboveDelta": low,
+        "maxTrailingAboveDelta": high,
+        "minTrailingBelowDelta": low,
+        "maxTrailingBelowDelta": high,
+    }
 
 
 def _price_filter(status: pb.InstrumentStatusResponse) -> dict[str, str]:
@@ -126,18 +143,34 @@ def _price_filter(status: pb.InstrumentStatusResponse) -> dict[str, str]:
     rules = status.rules
     tick = Decimal(status.instrument.tick_size)
     low = _units(Decimal(rules.low_price or tick), tick)
-    high = max(min(_units(_most(rules.high_price), tick), _MAX_UNITS), low)
-    price = min(max(_units(Decimal(status.last_price or rules.reference_price or 0), tick), low), high)
+    high = min(_units(_maximum(rules.high_price), tick), _MAX_UNITS)
+    high = max(high, low)
+    last_price = Decimal(status.last_price or rules.reference_price or 0)
+    price = _clamp(_units(last_price, tick), low, high)
     table = TickTable(status)
     step = table.step(price)
     for (start, size), (end, _) in pairwise([*table.ranges, (high, 0)]):
-        if step % size:
-            low, high = (low, min(high, start)) if start > price else (max(low, end), high)
-    ends = {"minPrice": -(-low // step) * step, "maxPrice": high // step * step, "tickSize": step}
-    return {name: _text(ticks, tick) for name, ticks in ends.items()}
+        are_multiples_valid = step % size == 0
+        if are_multiples_valid:
+            continue
+        if start > price:
+            high = min(high, start)
+        else:
+            low = max(low, end)
+    first_multiple = low + -low % step
+    last_multiple = high - high % step
+    return {
+        "minPrice": _text(first_multiple, tick),
+        "maxPrice": _text(last_multiple, tick),
+        "tickSize": _text(step, tick),
+    }
 
 
-def _most(rule: str) -> Decimal:
+def _clamp(value: int, low: int, high: int) -> int:
+    return min(max(value, low), high)
+
+
+def _maximum(rule: str) -> Decimal:
     return min(Decimal(rule), _MAX_WITH_RULE) if rule else _MAX_WITHOUT_RULE
 
 
@@ -165,8 +198,11 @@ class Proposal(NamedTuple):
 def first_failure(rows: Sequence[Row], proposal: Proposal) -> ApiError | None:
     """The error for the first of the filters :func:`of_terms` that a proposal with well-formed numbers fails."""
     for row in rows:
-        if detail := next(_CHECKS[row["filterType"]](row, proposal), ""):
-            return filter_failure(row["filterType"], detail)
+        name = row["filterType"]
+        faults = _CHECKS[name](row, proposal)
+        detail = next(faults, "")
+        if detail:
+            return filter_failure(name, detail)
     return None
 
 
@@ -183,14 +219,10 @@ def _outside(name: str, value: str | Decimal, low: str | Decimal, high: str | De
     if not value:
         return
     number = Decimal(value)
-    if not _bound(low) <= number <= _bound(high):
+    if not Decimal(low) <= number <= Decimal(high):
         yield f"{name} {_short(number)} is not from {_short(low)} to {_short(high)}"
-    elif step and decimal(step) and EXACT.remainder(number, decimal(step)):
+    elif step and Decimal(step) and EXACT.remainder(number, Decimal(step)):
         yield f"{name} {_short(number)} is not a multiple of {_short(step)}"
-
-
-def _bound(value: str | Decimal) -> Decimal:
-    return decimal(value) if isinstance(value, str) else value
 
 
 def _short(value: str | Decimal) -> str:
@@ -211,30 +243,43 @@ def _check_lots(row: Row, proposal: Proposal) -> Iterator[str]:
 
 def _check_parts(row: Row, proposal: Proposal) -> Iterator[str]:
     for order in proposal.orders:
-        if order.display_quantity and Decimal(order.quantity) > Decimal(order.display_quantity) * row["limit"]:
+        if not order.display_quantity:
+            continue
+        max_quantity = Decimal(order.display_quantity) * row["limit"]
+        if Decimal(order.quantity) > max_quantity:
             yield f"quantity {order.quantity} is more than {row['limit']} times the icebergQty {order.display_quantity}"
 
 
 def _check_market_lots(row: Row, proposal: Proposal) -> Iterator[str]:
     for order in proposal.orders:
-        if order.ord_type not in WITH_PRICE:
-            bought = Decimal(order.amount) / proposal.price if order.amount and proposal.price else ZERO
-            yield from _outside("quantity", order.quantity or bought, row["minQty"], row["maxQty"])
+        if order.ord_type in WITH_PRICE:
+            continue
+        bought = ZERO
+        if order.amount and proposal.price:
+            bought = Decimal(order.amount) / proposal.price
+        yield from _outside("quantity", order.quantity or bought, row["minQty"], row["maxQty"])
 
 
 def _check_trail(row: Row, proposal: Proposal) -> Iterator[str]:
     for order in proposal.orders:
-        if order.trail.endswith("%"):
-            place = "Above" if (order.side == pb.SIDE_BUY) != bool(order.activation_price) else "Below"
-            ends = row[f"minTrailing{place}Delta"], row[f"maxTrailing{place}Delta"]
-            yield from _outside("trailingDelta", Decimal(order.trail[:-1]) * 100, *ends)
+        if not order.trail.endswith("%"):
+            continue
+        is_buy = order.side == pb.SIDE_BUY
+        is_above = not is_buy if order.activation_price else is_buy
+        place = "Above" if is_above else "Below"
+        low = row[f"minTrailing{place}Delta"]
+        high = row[f"maxTrailing{place}Delta"]
+        basis_points = Decimal(order.trail.removesuffix("%")) * 100
+        yield from _outside("trailingDelta", basis_points, low, high)
 
 
 def _check_percent(row: Row, proposal: Proposal) -> Iterator[str]:
-    for order in proposal.orders if proposal.price else ():
+    if not proposal.price:
+        return
+    for order in proposal.orders:
         side = "bid" if order.side == pb.SIDE_BUY else "ask"
-        low = EXACT.multiply(proposal.price, decimal(row[f"{side}MultiplierDown"]))
-        high = EXACT.multiply(proposal.price, decimal(row[f"{side}MultiplierUp"]))
+        low = EXACT.multiply(proposal.price, Decimal(row[f"{side}MultiplierDown"]))
+        high = EXACT.multiply(proposal.price, Decimal(row[f"{side}MultiplierUp"]))
         for fault in _outside("price", order.price, low, high):
             yield f"{fault}: the average price is {_short(proposal.price)}"
 

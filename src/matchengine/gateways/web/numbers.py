@@ -13,16 +13,9 @@ NS_IN_MS: Final = 1_000_000
 ZERO: Final = Decimal(0)
 
 
-# Prices and quantities come again and again.
-@lru_cache(maxsize=8192)
-def decimal(text: str) -> Decimal:
-    """A number that the exchange has written."""
-    return Decimal(text)
-
-
 def amount(price: str, quantity: str) -> Decimal:
     """Price times quantity, exactly."""
-    return EXACT.multiply(decimal(price), decimal(quantity))
+    return EXACT.multiply(Decimal(price), Decimal(quantity))
 
 
 def total(*values: Decimal) -> Decimal:
@@ -35,6 +28,7 @@ def plain(value: Decimal) -> str:
     return format(value, "f")
 
 
+# Prices and quantities come again and again.
 @lru_cache(maxsize=8192)
 def fixed(value: str | Decimal) -> str:
     """A number with Binance's eight decimals, and more only if they are not zeros; an empty text is 0.
