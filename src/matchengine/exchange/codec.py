@@ -4,9 +4,10 @@ docs/specifications/layout.md describes the bytes.  Prices are ticks and quantit
 its field, and bytes that do not have the layout, raise ValueError.  Only the exchange checks whether a command is
 valid.
 
-Rules of this file.  No module outside this package knows where a field of these records is; compiled code finds them in
-``kernel/records.pxd``.  The names that ``__all__`` leaves out are for the node, which looks through many records
-without unpacking.
+Rules of this file.  Only this package uses the structs of ``layout.py`` for these records; compiled code has
+``kernel/records.pxd``.  Code that looks through many records without unpacking them reads single fields: a record's
+type, which is its first byte, and the fields whose offsets ``full_reports.py`` names.  The names that ``__all__``
+leaves out are for such code.
 """
 
 from __future__ import annotations

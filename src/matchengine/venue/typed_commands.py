@@ -208,9 +208,15 @@ def _budget(order: pb.NewOrder, batch: _Batch) -> tuple[int, int, int]:
 
 def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attributes, int]:
     """The attributes of an order, and the first reason against the order or them."""
-    instrument, level = batch.find(order.symbol), batch.level
-    amounts, trail, offset = [0, 0, 0], int(Trail.PRICE), 0
-    is_after_loss = _trails_after_loss(order, level)
+    instrument = batch.find(order.symbol)
+    is_after_loss = _trails_after_loss(order, batch.level)
+    trail = int(Trail.PRICE)
+    offset = 0
+    # The stop price, or the distance of a trailing stop.
+    stop = 0
+    display_quantity = 0
+    # The minimum quantity, or the price at which a stop starts to trail.  The record has one field for both.
+    minimum_or_start = 0
     if instrument is not None:
         if order.peg_offset:
             offset, reason = _peg_offset(instrument, order.peg_offset)
@@ -218,25 +224,41 @@ def _attributes(order: pb.NewOrder, batch: _Batch, invalid: int) -> tuple[Attrib
         if order.trail and order.stop_price and not is_after_loss:
             trail = _UNKNOWN_TRAIL
         elif order.trail:
-            trail, amounts[0], reason = _trail(instrument, order.trail)
+            trail, stop, reason = _trail(instrument, order.trail)
             invalid = invalid or reason
-        if order.activation_price and order.min_quantity:  # they have one field
+        if order.activation_price and order.min_quantity:
             trail = _UNKNOWN_TRAIL
-        for place, text, parse in (
-            (2 if is_after_loss else 0, order.stop_price, parse_price),
-            (1, order.display_quantity, parse_quantity),
-            (2, order.min_quantity, parse_quantity),
-            (2, order.activation_price, parse_price),
-        ):
-            if text:
-                amounts[place], reason = parse(instrument, text)
-                invalid = invalid or reason
-    oco_leg = _order_name(order.partner, order.partner_text_id, level)
-    invalid = invalid or _fault_of_optional_name(order.partner_text_id, level)
-    stop, display, least = amounts
-    flags = _flags(order) | (AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS if is_after_loss else 0)
-    found = Attributes(trail, _peg(order), offset, stop, display, least, order.expire_time, oco_leg, flags)
-    return found, invalid
+        if is_after_loss:
+            minimum_or_start, reason = parse_price(instrument, order.stop_price)
+            invalid = invalid or reason
+        elif order.stop_price:
+            stop, reason = parse_price(instrument, order.stop_price)
+            invalid = invalid or reason
+        if order.display_quantity:
+            display_quantity, reason = parse_quantity(instrument, order.display_quantity)
+            invalid = invalid or reason
+        if order.min_quantity:
+            minimum_or_start, reason = parse_quantity(instrument, order.min_quantity)
+            invalid = invalid or reason
+        if order.activation_price:
+            minimum_or_start, reason = parse_price(instrument, order.activation_price)
+            invalid = invalid or reason
+    invalid = invalid or _fault_of_optional_name(order.partner_text_id, batch.level)
+    flags = _flags(order)
+    if is_after_loss:
+        flags |= AttributeFlag.ACTIVATION | AttributeFlag.AFTER_LOSS
+    attributes = Attributes(
+        trail=trail,
+        peg=_peg(order),
+        peg_offset=offset,
+        stop_price=stop,
+        display_quantity=display_quantity,
+        min_quantity=minimum_or_start,
+        expire_time=order.expire_time,
+        oco_leg=_order_name(order.partner, order.partner_text_id, batch.level),
+        flags=flags,
+    )
+    return attributes, invalid
 
 
 def _peg(order: pb.NewOrder) -> int:

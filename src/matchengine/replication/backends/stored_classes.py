@@ -24,7 +24,7 @@ from matchengine.replication.backends.node_files import NodeFiles
 from matchengine.replication.contracts.defaults import changed_defaults
 from matchengine.replication.contracts.levels import EXACT_MACHINES, MAX_LEVEL
 from matchengine.replication.contracts.machine import MIGRATE, REFUSAL, MachineCodec
-from matchengine.replication.contracts.shapes import Description, UnknownField, misfits
+from matchengine.replication.contracts.shapes import Description, Difference, UnknownField, misfits
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.types import Entry, EntryType
 from matchengine.replication.sessions import SessionMachine
@@ -62,7 +62,8 @@ def codec_in(replicated: StateMachine) -> MachineCodec[Any, Any] | None:
 
 def require_fitting_classes(files: NodeFiles, replicated: StateMachine) -> None:
     """Raise MachineError if the machine's classes do not fit the directory, and record them otherwise; blocks."""
-    if (codec := codec_in(replicated)) is None:
+    codec = codec_in(replicated)
+    if codec is None:
         return
     codec.on_misfit = partial(_warn_of_command, set())
     codec.on_newer_snapshot = _warn_of_snapshot
@@ -74,12 +75,15 @@ def require_fitting_classes(files: NodeFiles, replicated: StateMachine) -> None:
             _save(path, [*recorded, change.present])
         return
     stored = _StoredData(codec, files)
-    if faults := change.faults_with(stored):
+    faults = change.faults_with(stored)
+    if faults:
         found = "; ".join(dict.fromkeys(faults))
         raise MachineError(f"{path.parent}: the classes of {codec.name} do not fit the stored data: {found}. {MIGRATE}")
+    # Recording wrong classes would lock the right ones out.
+    may_be_wrong = not recorded and bool(stored.command_fault)
     if stored.is_empty:
         _save(path, [change.present])
-    elif recorded or not stored.command_fault:  # else the classes may be wrong, and would lock the right ones out
+    elif not may_be_wrong:
         _save(path, [*change.readable_versions(), change.present])
 
 
@@ -90,42 +94,59 @@ class _Change:
         self._recorded = recorded
         self._commands = [form.description for form in codec.commands]
         states = codec.state_descriptions
-        self.present = _Version(self._commands[0], states[0] if states else None)
+        state = states[0] if states else None
+        self.present = _Version(self._commands[0], state)
         old_commands = [old.command for old in recorded]
         old_states = [old.state for old in recorded if old.state]
-        self._of_commands = [each for old in old_commands for each in misfits(old, self._commands, "the command")]
-        self._of_commands += changed_defaults(old_commands, self.present.command, is_state=False)
-        self._of_state = [each for old in old_states for each in misfits(old, states, "the state")]
-        if self.present.state:
-            self._of_state += changed_defaults(old_states, self.present.state, is_state=True)
-        self.has_differences = bool(self._of_commands or self._of_state)
+
+        self._command_differences: list[Difference] = []
+        for old_command in old_commands:
+            self._command_differences += misfits(old_command, self._commands, "the command")
+        self._command_differences += changed_defaults(old_commands, self.present.command, is_state=False)
+
+        self._state_differences: list[Difference] = []
+        for old_state in old_states:
+            self._state_differences += misfits(old_state, states, "the state")
+        if state:
+            self._state_differences += changed_defaults(old_states, state, is_state=True)
+
+        self.has_differences = bool(self._command_differences or self._state_differences)
 
     def faults_with(self, stored: _StoredData) -> list[str]:
         """What forbids the start: a difference that reading cannot see, and one that reading has run into."""
         if stored.is_empty:
             return []
-        faults = [each.text for each in (*self._of_commands, *self._of_state) if each.is_hidden]
-        if stored.state_fault:
-            faults += [each.text for each in self._of_state] or [stored.state_fault]
+        differences = self._command_differences + self._state_differences
+        faults = [each.text for each in differences if each.is_hidden]
+        if stored.state_fault and self._state_differences:
+            faults += [each.text for each in self._state_differences]
+        elif stored.state_fault:
+            faults.append(stored.state_fault)
         # Below library level 6 the node would skip an earlier command that the leader has yet to send.
         is_new = all(old.command != self.present.command for old in self._recorded)
         may_skip_commands = is_new and not stored.is_checked
         if stored.command_fault or may_skip_commands:
-            faults += [each.text for each in self._of_commands]
+            faults += [each.text for each in self._command_differences]
         return faults
 
     def readable_versions(self) -> list[_Version]:
         """The other recorded versions, as far as the present classes read their data."""
-        return [
-            _Version(old.command, None if self._of_state else old.state)
-            for old in self._recorded
-            if old != self.present and not misfits(old.command, self._commands, "")
-        ]
+        versions = []
+        for old in self._recorded:
+            if old == self.present:
+                continue
+            if misfits(old.command, self._commands, ""):
+                continue
+            state = None if self._state_differences else old.state
+            versions.append(_Version(old.command, state))
+        return versions
 
 
 def _warn_of_command(logged: set[str], entry: Entry, fault: str) -> None:
     """Log a command that does not fit the classes, because a node with other classes may read it differently."""
-    fault = repr(fault[:200])[1:-1]  # it may quote the client
+    # The fault may quote the client, so it is cut and its control characters are escaped.
+    quoted = repr(fault[:200])
+    fault = quoted[1:-1]
     if fault not in logged and len(logged) < _MAX_WARNINGS:
         logged.add(fault)
         logger.warning(
@@ -172,7 +193,8 @@ class _StoredData:
                 continue
             for command in commands_in(entry.data):
                 self._read_command(command.payload)
-            if snapshot is None or entry.index > snapshot.index:
+            is_in_snapshot = snapshot is not None and entry.index <= snapshot.index
+            if not is_in_snapshot:
                 with suppress(NewerVersionError):  # the entry may be uncommitted; if not, the node stops there
                     sessions.apply([entry])
 

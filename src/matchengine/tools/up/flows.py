@@ -22,6 +22,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from matchengine.errors import MatchEngineError
+from matchengine.exchange.full_reports import ReportType
 from matchengine.exchange.types import Reason
 from matchengine.tools.demo.agents import AGENTS, Agents, MarketSettings
 from matchengine.tools.demo.market import fill_up, fund, order_grid
@@ -128,13 +129,17 @@ class InstrumentFlow(ABC):
 
     def follow(self, addresses: Sequence[str], clock: VenueClock | _MachineClock) -> None:
         """Be due by this clock from now on.  :meth:`close` ends the connection that a turn makes."""
-        self._addresses, self._clock, self._turned_ns, self._past = addresses, clock, 0, None
+        self._addresses = addresses
+        self._clock = clock
+        self._turned_ns = 0
+        self._past = None
         self.has_begun.clear()
 
     def follow_past(self, addresses: Sequence[str], clock: VenueClock, begin_ns: int, writer: PastWriter) -> None:
         """The same for a past, which begins after ``begin_ns``."""
         self.follow(addresses, clock)
-        self._turned_ns, self._past = begin_ns, writer
+        self._turned_ns = begin_ns
+        self._past = writer
 
     async def close(self) -> None:
         """Close the connection to the nodes."""
@@ -297,4 +302,5 @@ class RecordedOrders(InstrumentFlow):
         commands = [command_of(self._recording.row(at), self.symbol, self._account) for at in range(first, self._sent)]
         if not first:  # an earlier play has used the same ids
             commands.insert(0, pb.Command(account=self._account, cancel_all=pb.CancelAll(symbol=self.symbol)))
-        return [report.reason for report in await client.send(commands) if report.exec_type == "8"]
+        reports = await client.send(commands)
+        return [report.reason for report in reports if report.exec_type == ReportType.REJECTED]

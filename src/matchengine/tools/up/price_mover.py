@@ -17,6 +17,7 @@ from itertools import zip_longest
 from typing import Final
 
 from matchengine.errors import RefusedError
+from matchengine.exchange.full_reports import ReportType
 from matchengine.tools.demo.agents import AGENTS
 from matchengine.tools.up.order_rules import OrderRules
 from matchengine.tools.venue_file.model import FIRST_FLOW_ACCOUNT
@@ -26,7 +27,8 @@ from matchengine.venue.client.arguments import phase_name
 from matchengine.venue.client.exchange import BUY, GTC, IOC, SELL, ExchangeClient, ExchangeReader
 from matchengine.venue.client.rejections import explain_rejection, read_facts
 
-_DOWN, _UP = -1, 1
+_DOWN: Final = -1
+_UP: Final = 1
 #: The side that drives a price in a direction.
 _DRIVER: Final = {_DOWN: SELL, _UP: BUY}
 #: The standard book: how far its price levels are from the price, in basis points but at least a tick apart, and the
@@ -58,15 +60,25 @@ class PriceMover:
         """Replace the venue's own orders by these (price, quantity).  Returns the middle of them, or "" for none."""
         batch = await self._new_batch()
         rules = batch.rules
-        levels = {BUY: [*_levels(rules, "bids", bids)], SELL: [*_levels(rules, "asks", asks)]}
-        best = [choose(levels[side])[0] for side, choose in ((BUY, max), (SELL, min)) if levels[side]]
-        if len(best) == 2 and best[0] >= best[1]:
-            raise ValueError(f"bids: {rules.price_text(best[0])} is not below the ask {rules.price_text(best[1])}")
+        bid_levels = list(_levels(rules, "bids", bids))
+        ask_levels = list(_levels(rules, "asks", asks))
+        best = []
+        if bid_levels:
+            best.append(max(price for price, _ in bid_levels))
+        if ask_levels:
+            best.append(min(price for price, _ in ask_levels))
+        if bid_levels and ask_levels:
+            best_bid, best_ask = best
+            if best_bid >= best_ask:
+                raise ValueError(
+                    f"bids: {rules.price_text(best_bid)} is not below the ask {rules.price_text(best_ask)}"
+                )
         if best and batch.phase in (pb.PHASE_HALTED, pb.PHASE_CLOSED):
             raise RefusedError(f"{self._symbol} is {phase_name(batch.phase)}, and accepts no orders")
-        for side, of_side in levels.items():
-            for price, lots in of_side:
-                batch.offer(side, price, lots)
+        for price, lots in bid_levels:
+            batch.offer(BUY, price, lots)
+        for price, lots in ask_levels:
+            batch.offer(SELL, price, lots)
         await self._send(batch)
         return rules.price_text(sum(best) // len(best)) if best else ""
 
@@ -86,25 +98,33 @@ class PriceMover:
         """
         batch = await self._new_batch()
         rules = batch.rules
-        steps = [
-            (rules.parse_price("price", price), rules.parse_quantity("quantity", quantity) if quantity else 0)
-            for price, quantity in zip_longest(path, quantities)
-        ]
-        done = attempts = 0
+        steps = []
+        for price_text, quantity in zip_longest(path, quantities):
+            price = rules.parse_price("price", price_text)
+            lots = rules.parse_quantity("quantity", quantity) if quantity else 0
+            steps.append((price, lots))
+        low, high = within
+        done = 0
+        attempts = 0
         while True:
             # A trailing stop follows the price, so stops are read again at each turn of the path.
             leg = steps[done : done + 1] if batch.stop_prices else steps[done:]
             for at, (price, lots) in enumerate(leg, done):
                 batch.approach(price, is_gap=is_gap and not at)
                 batch.trade_at(price, lots)
-            batch.quote(*map(rules.ticks, within))
-            trades = [report for report in await self._send(batch) if report.last_px]
-            if not leg or (trades and rules.ticks(trades[-1].last_px) == leg[-1][0]):
-                done, attempts = done + len(leg), 0
-            elif (attempts := attempts + 1) == _ATTEMPTS:
-                raise RefusedError(
-                    f"price: other orders prevent {self._symbol} from reaching {rules.price_text(leg[-1][0])}"
-                )
+            batch.quote(rules.ticks(low), rules.ticks(high))
+            reports = await self._send(batch)
+            if not leg:
+                return
+            goal, _ = leg[-1]
+            traded = [report.last_px for report in reports if report.last_px]
+            if traded and rules.ticks(traded[-1]) == goal:
+                done += len(leg)
+                attempts = 0
+            else:
+                attempts += 1
+            if attempts == _ATTEMPTS:
+                raise RefusedError(f"price: other orders prevent {self._symbol} from reaching {rules.price_text(goal)}")
             if done == len(steps):
                 return
             batch = await self._new_batch()
@@ -121,13 +141,15 @@ class PriceMover:
             raise RefusedError(f"{name} is a floating peg, which has no place in the book; set a book that crosses it")
         batch = await self._new_batch()
         rules = batch.rules
-        price, leaves = rules.ticks(order.price), rules.lots(order.leaves_qty)
+        price = rules.ticks(order.price)
+        leaves = rules.lots(order.leaves_qty)
         lots = leaves if quantity is None else rules.parse_quantity("quantity", quantity)
         if lots > leaves:
             raise ValueError(f"quantity: {quantity} is more than the {order.leaves_qty} that are left of {name}")
-        if lots < leaves:
+        is_partial = lots < leaves
+        if is_partial:
             rules.check_size("quantity", lots, price, is_market=True)
-        if batch.is_pro_rata and lots < leaves and batch.orders_at(order) > 1:
+        if is_partial and batch.is_pro_rata and batch.orders_at(order) > 1:
             raise RefusedError(f"{name} shares each trade with other orders at its price, because of pro_rata")
         direction = _DOWN if order.side == BUY else _UP
         batch.approach(price)
@@ -136,12 +158,18 @@ class PriceMover:
         await self._send(batch)
         goal = leaves - lots
         # More than once if an iceberg shows another part.
-        while (leaves := rules.lots((await self._open_order(order)).leaves_qty)) > goal:
+        while True:
+            now = await self._open_order(order)
+            unfilled = rules.lots(now.leaves_qty) - goal
+            if unfilled <= 0:
+                return
             batch = await self._new_batch()
             batch.surround(price, direction)
-            batch.take_exactly(_DRIVER[direction], price, await self._lots_ahead(order) + leaves - goal)
+            ahead = await self._lots_ahead(order)
+            batch.take_exactly(_DRIVER[direction], price, ahead + unfilled)
             batch.quote()
-            if not any(report.last_px for report in await self._send(batch)):
+            reports = await self._send(batch)
+            if not any(report.last_px for report in reports):
                 raise RefusedError(f"{name} cannot trade at {order.price}, which is beyond a price band")
 
     async def _open_order(self, order: pb.OrderResponse) -> pb.OrderResponse:
@@ -151,11 +179,13 @@ class PriceMover:
 
     async def _lots_ahead(self, order: pb.OrderResponse) -> int:
         """What the book shows at the order's price before the order."""
-        sequence = (await self._reader.depth(self._symbol, 1)).sequence
+        depth = await self._reader.depth(self._symbol, 1)
         async with aclosing(aiter(self._reader.follow_by_order(self._symbol))) as books:
-            while (book := await anext(books)).sequence < sequence:
-                pass
-        queue = [each for each in (book.bids if order.side == BUY else book.asks) if each.price == order.price]
+            book = await anext(books)
+            while book.sequence < depth.sequence:
+                book = await anext(books)
+        own_side = book.bids if order.side == BUY else book.asks
+        queue = [each for each in own_side if each.price == order.price]
         place = next((at for at, each in enumerate(queue) if each.order_id == order.order_id), 0)
         return sum(each.quantity_lots for each in queue[:place])
 
@@ -167,20 +197,26 @@ class PriceMover:
         balances = [balance async for balance in reader.all_balances()]
         # The exchange has no list of its accounts.  One that trades has funds, or belongs to a trader.
         accounts = {balance.account for balance in balances}
-        for granted in (each for trader in grants.traders for each in trader.accounts):
-            if granted.last - granted.first < _MAX_GRANTED:
-                accounts.update(range(granted.first, granted.last + 1))
-        reads = (reader.for_account(each).open_orders() for each in accounts if each < FIRST_FLOW_ACCOUNT)
-        orders = [each for found in await asyncio.gather(*reads) for each in found if each.symbol == self._symbol]
+        for trader in grants.traders:
+            for granted in trader.accounts:
+                if granted.last - granted.first < _MAX_GRANTED:
+                    accounts.update(range(granted.first, granted.last + 1))
+        users = [account for account in accounts if account < FIRST_FLOW_ACCOUNT]
+        reads = [reader.for_account(user).open_orders() for user in users]
+        orders = []
+        for found in await asyncio.gather(*reads):
+            orders += [each for each in found if each.symbol == self._symbol]
         return _Batch(status, depth, orders, balances)
 
     async def _send(self, batch: _Batch) -> list[pb.Report]:
         await self._client.fund(batch.deposits())
         reports = await self._client.send(batch.commands)
-        if rejected := next((report for report in reports if report.exec_type == "8"), None):
-            command = batch.commands[rejected.command]
-            cause = explain_rejection(command, rejected.reason, await read_facts(self._reader, command))
-            raise RefusedError(f"{self._symbol} has rejected an order of the venue: {cause or rejected.reason}")
+        for report in reports:
+            if report.exec_type == ReportType.REJECTED:
+                command = batch.commands[report.command]
+                facts = await read_facts(self._reader, command)
+                cause = explain_rejection(command, report.reason, facts)
+                raise RefusedError(f"{self._symbol} has rejected an order of the venue: {cause or report.reason}")
         return reports
 
 
@@ -208,28 +244,35 @@ class _Batch:
         orders: Sequence[pb.OrderResponse],
         balances: Sequence[pb.Balance],
     ) -> None:
-        rules = self.rules = OrderRules(status)
-        self.phase, self.is_pro_rata = status.rules.phase, status.rules.pro_rata
-        self._listed, self._orders, self._balances = status.instrument, orders, balances
+        rules = OrderRules(status)
+        self.rules = rules
+        self.phase = status.rules.phase
+        self.is_pro_rata = status.rules.pro_rata
+        self._listed = status.instrument
+        self._orders = orders
+        self._balances = balances
         self._maker = FIRST_FLOW_ACCOUNT + AGENTS * status.instrument.instrument
         self._taker = self._maker + 1
         self.commands: list[pb.Command] = []
-        #: What the orders could hold of each account's base and quote asset, in lots and in ticks times lots.
-        self._lots, self._notional = Counter[int](), Counter[int]()
+        #: What the orders could hold of each account's base asset, in lots.
+        self._lots = Counter[int]()
+        #: The same for the quote asset, in ticks times lots.
+        self._notional = Counter[int]()
         stops = [order for order in orders if order.stop_price or order.trail]
         self.stop_prices = {rules.ticks(order.stop_price) for order in stops}
         self.stop_prices |= {rules.ticks(order.activation_price) for order in stops if order.activation_price}
         self._stop_lots = sum(rules.lots(order.leaves_qty) for order in stops)
         #: (price, lots) of all that may rest on each side.  Much counts twice, but hidden quantities are included.
-        self._resting = {
-            side: [(level.price_ticks, level.quantity_lots) for level in levels]
-            + [(rules.ticks(each.price), rules.lots(each.leaves_qty)) for each in orders if each.side == side]
-            for side, levels in ((BUY, depth.bids), (SELL, depth.asks))
-        }
+        self._resting: dict[pb.Side, list[tuple[int, int]]] = {}
+        for side, levels in (BUY, depth.bids), (SELL, depth.asks):
+            shown = [(level.price_ticks, level.quantity_lots) for level in levels]
+            of_users = [(rules.ticks(each.price), rules.lots(each.leaves_qty)) for each in orders if each.side == side]
+            self._resting[side] = shown + of_users
         best = [levels[0].price_ticks for levels in (depth.bids, depth.asks) if levels]
         self._best_bid = depth.bids[0].price_ticks if depth.bids else 0
+        middle = sum(best) // len(best) if best else 0
         #: Where the commands so far leave the price; 0 in a market without a trade and without a book.
-        self._price = rules.ticks(status.last_price) or sum(best) // max(1, len(best))
+        self._price = rules.ticks(status.last_price) or middle
         for account in range(self._maker, self._maker + AGENTS):
             self._cancel(account)
 
@@ -245,23 +288,31 @@ class _Batch:
         while self._price:
             # A trailing stop may be between two prices of the tick table.
             steps = [] if is_gap else [rules.rounded(price, direction) for price in self.stop_prices]
-            if rules.band:  # half of it, because a triggered order can take the last price back a little
-                steps.append(rules.rounded(self._price + direction * (rules.band // 2 or 1), direction))
-            ahead = [step for step in steps if min(self._price, goal) < step < max(self._price, goal)]
+            if rules.band:
+                # Only half, because a triggered order can take the last price back a little.
+                half_band = rules.band // 2 or 1
+                steps.append(rules.rounded(self._price + direction * half_band, direction))
+            low, high = sorted((self._price, goal))
+            ahead = [step for step in steps if low < step < high]
             if not ahead:
                 return
-            self.trade_at(min(ahead) if direction == _UP else max(ahead))
+            nearest = min(ahead) if direction == _UP else max(ahead)
+            self.trade_at(nearest)
 
     def _require_reachable(self, goal: int) -> None:
-        rules, symbol, text = self.rules, self._listed.symbol, self.rules.price_text
+        rules = self.rules
+        symbol = self._listed.symbol
+        text = rules.price_text
         if self.phase != pb.PHASE_CONTINUOUS:
             raise RefusedError(f"{symbol} is in the phase {phase_name(self.phase)}; this needs continuous trading")
-        if rules.static_band and rules.reference_price and abs(goal - rules.reference_price) > rules.static_band:
+        has_static_band = rules.static_band and rules.reference_price
+        if has_static_band and abs(goal - rules.reference_price) > rules.static_band:
             raise RefusedError(
                 f"price: {text(goal)} is beyond the static band of {symbol}, which is {text(rules.static_band)} around "
                 f"{text(rules.reference_price)}; widen static_band, or set another reference_price first"
             )
-        if rules.band and self._price and abs(goal - self._price) > _MAX_BAND_STEPS * rules.band:
+        has_dynamic_band = rules.band and self._price
+        if has_dynamic_band and abs(goal - self._price) > _MAX_BAND_STEPS * rules.band:
             raise RefusedError(
                 f"price: {text(goal)} is more than {_MAX_BAND_STEPS} times the band of {symbol}, {text(rules.band)}, "
                 f"away from {text(self._price)}"
@@ -270,7 +321,8 @@ class _Batch:
     def trade_at(self, price: int, lots: int = 0) -> None:
         """Fill the orders that are in the way, and make a trade at ``price``."""
         direction = _UP if price > self._price else _DOWN
-        driver, other = _DRIVER[direction], _DRIVER[-direction]
+        driver = _DRIVER[direction]
+        other = _DRIVER[-direction]
         lots = max(lots, self.rules.min_lots(price))
         self.rules.check_size("quantity", lots, price)
         self.surround(price, direction)
@@ -284,25 +336,31 @@ class _Batch:
         """Fill the orders up to the neighbours of ``price``, and offer enough there for all stops."""
         # The far side first: an order that is filled on the way may trigger a stop.
         for towards in (direction, -direction):
-            side, neighbour = _DRIVER[-towards], self.rules.next_price(price, towards)
+            side = _DRIVER[-towards]
+            neighbour = self.rules.next_price(price, towards)
             if self.rules.allows(neighbour):
                 self.offer(side, neighbour, self._crossed(side, neighbour) + self._stop_lots)
         self._price = price
 
     def quote(self, low: int = 0, high: int = 0) -> None:
         """Replace the maker's orders by the standard book.  ``low`` and ``high`` limit its prices."""
-        rules, middle = self.rules, self._price
+        rules = self.rules
+        middle = self._price
         self._cancel(self._maker)
         lot_notional = Decimal(rules.price_text(middle)) * Decimal(self._listed.lot_size)
         lots = math.ceil(_LEVEL_NOTIONAL / lot_notional)
-        # If both limits are the price itself, the bid is there and the ask just above.
-        high = high and max(high, rules.next_price(low, _UP))
+        if high:
+            # If both limits are the price itself, the bid is there and the ask just above.
+            high = max(high, rules.next_price(low, _UP))
         for direction in (_DOWN, _UP):
             price = middle
             for distance_bp in _LEVELS_BP:
-                distance = max(abs(price - middle) + 1, middle * distance_bp // 10_000)
+                min_distance = abs(price - middle) + 1
+                distance = max(min_distance, middle * distance_bp // 10_000)
                 price = rules.rounded(middle + direction * distance, direction)
-                if rules.allows(limited := min(max(price, low), high or price)):
+                ceiling = high or price
+                limited = min(max(price, low), ceiling)
+                if rules.allows(limited):
                     self.offer(_DRIVER[-direction], limited, min(lots, self._max_lots(limited)))
 
     def offer(self, side: pb.Side, price: int, lots: int) -> None:
@@ -327,10 +385,14 @@ class _Batch:
         """What the two accounts need for these commands."""
         if not self._listed.HasField("assets"):
             return
-        assets, lot, tick = self._listed.assets, Decimal(self._listed.lot_size), Decimal(self._listed.tick_size)
+        assets = self._listed.assets
+        lot = Decimal(self._listed.lot_size)
+        tick = Decimal(self._listed.tick_size)
         free = {(each.account, each.asset): Decimal(each.free) for each in self._balances}
         for account, lots in self._lots.items():
-            for asset, held in ((assets.base, lots * lot), (assets.quote, self._notional[account] * tick * lot)):
+            base_held = lots * lot
+            quote_held = self._notional[account] * tick * lot
+            for asset, held in (assets.base, base_held), (assets.quote, quote_held):
                 if free.get((account, asset), 0) < 2 * held:  # with any fee
                     yield fundings.deposit(account, asset, str(math.ceil(_RESERVE * held)))
 
@@ -346,9 +408,11 @@ class _Batch:
     def _add(self, account: int, time_in_force: pb.TimeInForce, side: pb.Side, price: int, lots: int) -> None:
         """As many orders as the instrument's maximum requires; none for no lots."""
         rules = self.rules
-        parts = -(-lots // self._max_lots(price))
+        max_lots = self._max_lots(price)
+        parts = (lots + max_lots - 1) // max_lots
         for part in range(parts):
-            size = max((lots + part) // parts, rules.min_lots(price))
+            share = (lots + part) // parts
+            size = max(share, rules.min_lots(price))
             order = pb.NewOrder(
                 side=side, ord_type=pb.ORD_TYPE_LIMIT, time_in_force=time_in_force, price=rules.price_text(price)
             )

@@ -20,6 +20,8 @@ from matchengine.util.user_files import expand_home, read_text
 MAX_CHARACTERS: Final = 1_000_000
 _SHOWN: Final = 40
 _SECRETS: Final = ("key", "secret", "password")
+#: A message begins with its field: "tick: …", "tick = …" or "tick …".
+_AFTER_FIELD: Final = re.compile(r":? (?:= )?|$")
 
 #: The keys that lead from the top of a file to a value.
 _Place: TypeAlias = tuple[str, ...]
@@ -118,12 +120,14 @@ class TomlTable:
         except InputError:
             raise
         except (ValueError, InvalidArgumentError) as error:
-            field, text = re.split(r":? (?:= )?|$", str(error), maxsplit=1)
+            message = str(error)
+            field, rest = _AFTER_FIELD.split(message, maxsplit=1)
             if field in self:
-                raise self.mistake(field, text + remedy) from None
-            raise self.mistake(
-                key, (text if key and str(error).startswith(f"{field}:") else str(error)) + remedy
-            ) from None
+                raise self.mistake(field, rest + remedy) from None
+            # The check has another name for the value, which the key replaces.
+            if key and message.startswith(f"{field}:"):
+                raise self.mistake(key, rest + remedy) from None
+            raise self.mistake(key, message + remedy) from None
 
     def allow(self, *keys: str) -> None:
         """Raise for any other key."""
