@@ -9,6 +9,8 @@ from random import Random
 from typing import Final
 
 from matchengine.gateways.fix.codec import Fields, Message
+from matchengine.gateways.fix.fix_session import LOGON
+from matchengine.gateways.fix.reports import EXECUTION_REPORT
 from matchengine.gateways.fix.times import format_time
 from matchengine.tools.chaos.belief_judge import OPEN_STATUSES
 from matchengine.tools.chaos.beliefs import Beliefs, OrderUpdate, SentRequest, StreamKind
@@ -67,9 +69,9 @@ class FixBot(Bot):
         self.connection.send(kind, [*body, *_order_fields(request.client_id), (60, format_time(sent_ns))], sent_ns)
 
     def _take(self, message: Message) -> None:
-        if message.type == "A":
+        if message.type == LOGON:
             self._session.enter_context(self._stream(StreamKind.FIX))
-        elif message.type == "8":
+        elif message.type == EXECUTION_REPORT:
             self._take_report(message)
 
     def _end_stream(self) -> None:

@@ -18,6 +18,8 @@ import msgspec
 
 from matchengine.exchange.types import ExecType, Side
 from matchengine.gateways.fix.codec import Decoder, Fields, Message, frame, pack
+from matchengine.gateways.fix.fix_session import HEARTBEAT, LOGON, LOGOUT, TEST_REQUEST
+from matchengine.gateways.fix.reports import EXECUTION_REPORT
 from matchengine.gateways.fix.times import format_time, parse_time
 from matchengine.gateways.web.signatures import ApiKey, sign
 from matchengine.tools.chaos.executions import NS_IN_MS, NoAnswerError, SeenFill
@@ -84,12 +86,12 @@ class FixConnection:
                 self._take(message)
 
     def _take(self, message: Message) -> None:
-        if message.type == "A":
+        if message.type == LOGON:
             self.is_logged_on = True
-        elif message.type == "5":
+        elif message.type == LOGOUT:
             self._end()
-        elif message.type == "1":
-            self.send("0", [(112, message.get(112))])
+        elif message.type == TEST_REQUEST:
+            self.send(HEARTBEAT, [(112, message.get(112))])
         self._on_message(message)
 
     def _end(self) -> None:
@@ -136,7 +138,7 @@ class FixFollower:
             self.problems.append(f"{self.name} has a gap by FIX: {message.get(58)}")
         if message.type in ("AQ", "AE", "j"):
             self._captured.put_nowait(message)
-        elif message.type == "8" and message.get(150) == chr(ExecType.TRADE):
+        elif message.type == EXECUTION_REPORT and message.get(150) == chr(ExecType.TRADE):
             exec_id, fill = message.get(17), _execution(message)
             may_be_known = "Y" in (message.get(97), message.get(43))
             if exec_id in self.executions and not (may_be_known and self.executions[exec_id] == fill):
