@@ -31,20 +31,29 @@ cdef struct Stretch:
 cdef inline tuple encoded(const Index* index, Py_ssize_t block_bytes):
     """The fields of an ``Encoded``."""
     cdef Py_ssize_t count = index.log.count, number, blocks = 0, first = 0, last, size
+    # Each block has a record, and each but the last has at least ``block_bytes``.
     cdef Py_ssize_t max_blocks = min(count, index.size // max(block_bytes, 1) + 1)
     cdef list rooms = []
+    # An element for each record, or for each run, which is the records of one key.
     cdef Record* records = <Record*> _room(rooms, count * sizeof(Record))
     cdef Ranked* ranked = <Ranked*> _room(rooms, index.run_count * sizeof(Ranked))
     cdef uint64_t* ranks = <uint64_t*> _room(rooms, index.run_count * 8)
     cdef size_t* places = <size_t*> _room(rooms, index.run_count * sizeof(size_t))
+    # Hashes have 8 bytes.  ``add_terms`` writes at most two for a record (its client id, and its order id if that is
+    # old) and two for a run (its key, and that it has trades).
     cdef uint64_t* hashes = <uint64_t*> _room(rooms, 16 * (count + index.run_count))
     cdef Bounds* bounds = <Bounds*> _room(rooms, max_blocks * sizeof(Bounds))
+    # The order is packed as one word for each record.
     cdef uint8_t* order = _room(rooms, max_packed(count))
+    # A byte for each word of one block, or of the order.  Neither has more words than the whole column.
     cdef uint8_t* codes = _room(rooms, index.size // 8)
+    # Where the first block begins, and where each ends.  A pointer has at most 8 bytes.
     cdef uint8_t** ends = <uint8_t**> _room(rooms, (max_blocks + 1) * 8)
     cdef Packer packer
     cdef Terms terms = Terms(hashes, index.first_order_id, ANY, 0, False)
     cdef int column = index.column
+    # All blocks.  Beyond what their words would need as one block, each needs 4 bytes for its count of words, and
+    # half a byte if that count is odd.
     ends[0] = _room(rooms, max_packed(index.size // 8) + max_blocks * 8)
     with nogil:
         _cluster(index, records, ranked, ranks, places)
@@ -153,7 +162,9 @@ cdef inline bytes interleaved(tuple blocks, bytes order, int column):
         total += unpacked_size(block)
         sources[number] = Stretch(start_of(block), start_of(block) + len(block))
     cdef bytes ranks = unpacked_records(order, 1), found = blank(total)
+    # Each run has a record, and ``unpack`` accepts no record below ``min_size``.
     cdef Stretch* runs = <Stretch*> _room(rooms, (total // min_size(column) + 1) * sizeof(Stretch))
+    # ``total`` is what the blocks unpack to, and each of their records is copied to ``found`` at most once.
     cdef uint8_t* out = start_of(found)
     cdef uint8_t* end = _room(rooms, total)
     cdef Record at, rank_at = start_of(ranks), ranks_end = rank_at + len(ranks)
