@@ -85,9 +85,3 @@ def test_a_follower_logs_its_leader_as_json(start_node, matchengine):
     logged = json.loads(lines[0])
     others = {"time": logged["time"], "term": logged["term"]}
     assert logged == shown | others | {"fields": shown["fields"] | {"term": logged["fields"]["term"]}}
-
-
-@pytest.mark.usefixtures("namespaces")
-def test_chaos_holds(run_blocks):
-    block = block_with("--minutes 1")
-    run_blocks([block.changed({"--minutes 1": "--minutes 0.05"})])

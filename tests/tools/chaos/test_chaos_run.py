@@ -12,6 +12,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.docs.page_blocks import run_by
 
 from java_libraries import libraries
 from kafka_broker import KAFKA
@@ -37,6 +38,16 @@ def run(command):
 
 def short_run(directory, seed, rule="", engine="matchengine", *more):
     return run([sys.executable, str(SHORT), rule, engine, str(seed), str(directory), *more])
+
+
+def test_the_command_of_the_guide_holds():
+    (block,) = run_by(__file__, "docs/guides/fault-tests.md")
+    options = block.changed({"matchengine chaos": "", "--minutes 1": "--minutes 0.05"}).text.split()
+    done = subprocess.run(
+        [*COMMAND, *options], env=ENVIRONMENT, capture_output=True, text=True, timeout=800, check=False
+    )
+    assert done.returncode == 0, f"\n{done.stderr[-6000:]}\n{done.stdout[-6000:]}"
+    assert "linearizable: yes" in done.stdout
 
 
 @pytest.mark.parametrize(
