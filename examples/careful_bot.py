@@ -51,7 +51,7 @@ def place(kind, side, quantity, price=None):
         wait_after(error)
     except ccxt.OperationFailed:  # it may have been executed, so ask
         if not exists(client_id):  # it may be under way, until its signature is too old
-            time.sleep(exchange.options["recvWindow"] / 1000)
+            time.sleep(exchange.options["recvWindow"] / 1000 + 3)  # the clocks may differ by 3 s
             if not exists(client_id):
                 place(kind, side, quantity, price)
 
