@@ -149,7 +149,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The exporter or archive {{ $labels.instance }} does not answer"
-          action: Its last output says why it stopped. Start it again before the journal's retention passes its position (docs/guides/postgres.md).
+          action: Its last output says why it stopped. Start it again before the journal's retention passes its position (docs/guides/monitoring.md).
 
       - alert: MatchengineExportStalled
         expr: matchengine_export_stalled_seconds > 120
