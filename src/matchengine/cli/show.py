@@ -13,36 +13,36 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from matchengine.exchange.full_reports import REJECTIONS, ReportStatus, ReportType
 from matchengine.util.printable import json_line, printable
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import arguments
 from matchengine.venue.client.complete_reports import report_of
 
-_EXEC_TYPES: Final = {
-    "0": "new",
-    "4": "canceled",
-    "5": "replaced",
-    "8": "rejected",
-    "9": "cancel rejected",
-    "C": "expired",
-    "D": "restated",
-    "F": "trade",
-    "H": "busted",
-    "L": "triggered",
+_EXEC_TYPES: Final[Mapping[str, str]] = {
+    ReportType.NEW: "new",
+    ReportType.CANCELED: "canceled",
+    ReportType.REPLACED: "replaced",
+    ReportType.REJECTED: "rejected",
+    ReportType.CANCEL_REJECTED: "cancel rejected",
+    ReportType.EXPIRED: "expired",
+    ReportType.RESTATED: "restated",
+    ReportType.TRADE: "trade",
+    ReportType.TRADE_CANCEL: "busted",
+    ReportType.TRIGGERED: "triggered",
 }
-_ORD_STATUSES: Final = {
-    "0": "new",
-    "1": "partially filled",
-    "2": "filled",
-    "4": "canceled",
-    "8": "rejected",
-    "C": "expired",
+_ORD_STATUSES: Final[Mapping[str, str]] = {
+    ReportStatus.NEW: "new",
+    ReportStatus.PARTIALLY_FILLED: "partially filled",
+    ReportStatus.FILLED: "filled",
+    ReportStatus.CANCELED: "canceled",
+    ReportStatus.REJECTED: "rejected",
+    ReportStatus.EXPIRED: "expired",
 }
 _SIDES: Final = {pb.SIDE_UNSPECIFIED: "", pb.SIDE_BUY: "buy ", pb.SIDE_SELL: "sell "}
 _LIQUIDITIES: Final = {pb.LIQUIDITY_MAKER: ("maker",), pb.LIQUIDITY_TAKER: ("taker",)}
 #: Width of a table that is written to a file or a pipe.
 _WIDE: Final = 160
-_REJECTED: Final = ("8", "9")
 
 
 def to_json(message: Message) -> str:
@@ -58,26 +58,26 @@ def show_reports(reports: Sequence[pb.Report], *, as_json: bool, sent: str = "")
     """
     for report in reports:
         print(to_json(report) if as_json else _report_line(report, sent))
-    return not any(report.exec_type in _REJECTED for report in reports)
+    return not any(report.exec_type in REJECTIONS for report in reports)
 
 
 def _report_line(report: pb.Report, sent: str) -> str:
-    if report.exec_type == "r":
+    if report.exec_type == ReportType.ALL_CANCELED:
         return f"{report.canceled_orders} orders canceled"
-    if report.exec_type == "M":
+    if report.exec_type == ReportType.MOVEMENT:
         return _movement_line(report)
     what = _EXEC_TYPES.get(report.exec_type, report.exec_type)
     words = [f"{what:<15} order {_name_of(report) or report.orig_text_id or report.orig_cl_ord_id}"]
     if report.order_id:
         words[0] += f" (exchange id {report.order_id})"
-    if sent and report.exec_type in _REJECTED:
+    if sent and report.exec_type in REJECTIONS:
         words.append(sent)
     elif report.symbol:
         # Market orders have no price, and neither have orders that follow the book without a limit.
         words.append(f"{_SIDES[report.side]}{report.symbol}" + (f" @ {report.price}" if report.price else ""))
-    if report.exec_type in ("F", "H"):
+    if report.exec_type in (ReportType.TRADE, ReportType.TRADE_CANCEL):
         words.append(f"{report.last_qty} @ {report.last_px}, trade {report.trade_id}")
-    if report.exec_type not in (*_REJECTED, "H"):
+    if report.exec_type not in (*REJECTIONS, ReportType.TRADE_CANCEL):
         words.append(f"leaves {report.leaves_qty or '0'}, cum {report.cum_qty or '0'}")
     if report.position:
         words.append(f"position {report.position}")

@@ -13,6 +13,7 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
+from matchengine.exchange.full_reports import ReportType
 from matchengine.exchange.types import Side
 from matchengine.export.rows import EXPORTED_COLUMNS, accepted_slices, movement_slices, stored_name, trade_slices
 from matchengine.venue.client.columns import CellType, Column
@@ -22,7 +23,7 @@ from matchengine.venue.client.drop_copy import LogEntries
 KEYS: Final = {"executions": "account", "trades": "symbol", "movements": "account"}
 _Event: TypeAlias = dict[str, Any]
 
-_EXEC_TYPES: Final = {"F": "fill", "H": "bust"}
+_EXEC_TYPES: Final[dict[str, str]] = {ReportType.TRADE: "fill", ReportType.TRADE_CANCEL: "bust"}
 _EXECUTION: Final = [
     Column("kind", CellType.WORD, lambda report: _EXEC_TYPES[report.exec_type]),
     *EXPORTED_COLUMNS["executions"],
@@ -56,7 +57,8 @@ class KafkaRecords:
         for reports in accepted_slices(self._entries):
             self.time = reports[-1].exchange_time
             fills = [report for report in reports if report.exec_type in _EXEC_TYPES]
-            busts += self._events(_BUST, [each for each in fills if each.exec_type == "H" and each.side == Side.BUY])
+            busted = [report for report in fills if report.exec_type == ReportType.TRADE_CANCEL]
+            busts += self._events(_BUST, [report for report in busted if report.side == Side.BUY])
             yield "executions", self._events(_EXECUTION, fills)
         trades = chain.from_iterable(self._events(_TRADE, rows) for rows in trade_slices(self._entries))
         yield "trades", iter(heapq.merge(trades, busts, key=lambda event: int(event["log_index"])))

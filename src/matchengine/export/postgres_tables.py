@@ -18,6 +18,7 @@ from psycopg import AsyncConnection, AsyncCursor, sql
 from psycopg.types.json import Jsonb
 
 from matchengine.errors import DataDirError
+from matchengine.exchange.full_reports import ReportType
 from matchengine.export.following import ExportPosition
 from matchengine.export.rows import EXPORTED_COLUMNS, accepted_slices, movement_slices, stored_name, trade_slices
 from matchengine.export.target import NO_ROWS, BreakKind, ExportWriter, PositionMovedError, RowsEnd, TargetAwayError
@@ -290,9 +291,9 @@ class PostgresTables(ExportWriter):
 
         for accepted in accepted_slices(entries):
             last_time = accepted[-1].exchange_time
-            busted += [report.trade_id for report in accepted if report.exec_type == "H"]
+            busted += [report.trade_id for report in accepted if report.exec_type == ReportType.TRADE_CANCEL]
             await put("orders", [*{report.order_id: report for report in accepted if changes_order(report)}.values()])
-            await put("executions", [report for report in accepted if report.exec_type == "F"])
+            await put("executions", [report for report in accepted if report.exec_type == ReportType.TRADE])
         for trades in trade_slices(entries):
             await put("trades", trades)
         for movements in movement_slices(entries):
