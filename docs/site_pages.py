@@ -2,7 +2,7 @@
 
 python docs/site_pages.py DIRECTORY
 
-The README is the first page. The lists below its heading "Documentation" are the parts of the site's table of contents.
+The README is the first page. Each row of its tables below "Documentation" is a part of the site's table of contents.
 """
 
 from __future__ import annotations
@@ -68,10 +68,11 @@ def parts(index: str, places: Iterable[str]) -> dict[str, list[str]]:
     unplaced = [place for place in places if place != "index.md"]
     found: dict[str, list[str]] = {}
     for title, text in re.findall(r"^### (.*?)\n(.*?)(?=^##|\Z)", lists, re.DOTALL | re.MULTILINE):
-        for link, _ in LINK.findall(text):
-            if link in unplaced:
-                unplaced.remove(link)
-                found.setdefault(title, []).append(link)
+        for topic, links in re.findall(r"^\| (.*?) \| (.*) \|$", text, re.MULTILINE):
+            for link, _ in LINK.findall(links):
+                if link in unplaced:
+                    unplaced.remove(link)
+                    found.setdefault(f"{title}: {topic}", []).append(link)
     for place in unplaced:
         if place.count("/") == 1:  # the decisions have their own table of contents
             found.setdefault(posixpath.dirname(place).title(), []).append(place)
@@ -87,7 +88,7 @@ def main(directory: Path) -> None:
     for place, make in GENERATED.values():
         texts[place] = with_site_links(make(), ROOT, place, directory)
     for title, pages in parts(texts["index.md"], texts).items():
-        texts["index.md"] += "\n".join(["", "```{toctree}", ":hidden:", f":caption: {title}", "", *pages, "```", ""])
+        texts["index.md"] += "\n".join(["", "```{toctree}", ":hidden:", f':caption: "{title}"', "", *pages, "```", ""])
     for place, text in texts.items():
         (directory / place).parent.mkdir(parents=True, exist_ok=True)
         (directory / place).write_text(text, encoding="utf-8")

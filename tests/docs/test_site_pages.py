@@ -30,6 +30,11 @@ def test_a_link_leads_to_a_page_if_there_is_one_and_else_to_a_copy(site, tmp_pat
 
 
 def test_a_page_is_in_the_first_part_that_lists_it_or_else_in_the_part_of_its_folder(site):
-    index = "\n## Documentation\n### Reference\n[b](guides/b.md) [c](files/c.png)\n### Internals\n[b](guides/b.md#x)\n"
+    guides = "### Guides\n| topic | pages |\n| --- | --- |\n| start | [b](guides/b.md), [c](files/c.png) |\n"
+    index = f"\n## Documentation\n{guides}### Internals\n| design | [b](guides/b.md#x) |\n"
     places = ["index.md", "reference/a.md", "guides/b.md", "appendix/d.md", "internals/adr/0001.md"]
-    assert site.parts(index, places) == {"Reference": ["guides/b.md", "reference/a.md"], "Appendix": ["appendix/d.md"]}
+    assert site.parts(index, places) == {
+        "Guides: start": ["guides/b.md"],
+        "Reference": ["reference/a.md"],
+        "Appendix": ["appendix/d.md"],
+    }
