@@ -1,5 +1,6 @@
 // The flow of a venue through exchange-core, with its risk checks on.  Standard input has batches in the layout of
-// docs/specifications/layout.md, each behind its size as a u32.  Prints the costs in one thread and in the pipeline, as JSON.
+// docs/specifications/layout.md, each behind its size as a u32.  Prints the costs in one thread and in the pipeline, as
+// JSON.
 
 import com.lmax.disruptor.RingBuffer;
 import com.sun.management.OperatingSystemMXBean;

@@ -270,8 +270,8 @@ class ClusterServicer:
         raise NotImplementedError('Method not implemented!')
 
     def Backup(self, request, context):
-        """Sends the bytes of a backup file (docs/specifications/files.md) with the node's state at the time of the call. Any node has it; a
-        node makes one backup at a time.
+        """Sends the bytes of a backup file (docs/specifications/files.md) with the node's state at the time of the call. Any
+        node has it; a node makes one backup at a time.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -190,7 +190,8 @@ class OrderEntryServicer:
         raise NotImplementedError('Method not implemented!')
 
     def AddAsset(self, request, context):
-        """The rest needs feature level x.7; see docs/reference/money.md. To add an asset again with the same decimals does nothing.
+        """The rest needs feature level x.7; see docs/reference/money.md. To add an asset again with the same decimals does
+        nothing.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

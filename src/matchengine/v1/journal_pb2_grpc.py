@@ -26,8 +26,9 @@ if _version_not_supported:
 
 
 class JournalStub:
-    """What the exchange has done, from the journal of any node; see docs/guides/history.md. Queries are linearizable, and all nodes
-    that keep what is asked for give the same answer. Times are those of the exchange, in nanoseconds since the epoch.
+    """What the exchange has done, from the journal of any node; see docs/guides/history.md. Queries are linearizable, and
+    all nodes that keep what is asked for give the same answer. Times are those of the exchange, in nanoseconds since the
+    epoch.
 
     A node that lacks a part of what is asked for answers with the rest, and sets complete_since: the time from which on
     nothing is missing. Another node may have more. If complete_since is 0, the answer is whole, also an empty one.
@@ -92,8 +93,9 @@ class JournalStub:
 
 
 class JournalServicer:
-    """What the exchange has done, from the journal of any node; see docs/guides/history.md. Queries are linearizable, and all nodes
-    that keep what is asked for give the same answer. Times are those of the exchange, in nanoseconds since the epoch.
+    """What the exchange has done, from the journal of any node; see docs/guides/history.md. Queries are linearizable, and
+    all nodes that keep what is asked for give the same answer. Times are those of the exchange, in nanoseconds since the
+    epoch.
 
     A node that lacks a part of what is asked for answers with the rest, and sets complete_since: the time from which on
     nothing is missing. Another node may have more. If complete_since is 0, the answer is whole, also an empty one.
@@ -231,8 +233,9 @@ def add_JournalServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Journal:
-    """What the exchange has done, from the journal of any node; see docs/guides/history.md. Queries are linearizable, and all nodes
-    that keep what is asked for give the same answer. Times are those of the exchange, in nanoseconds since the epoch.
+    """What the exchange has done, from the journal of any node; see docs/guides/history.md. Queries are linearizable, and
+    all nodes that keep what is asked for give the same answer. Times are those of the exchange, in nanoseconds since the
+    epoch.
 
     A node that lacks a part of what is asked for answers with the rest, and sets complete_since: the time from which on
     nothing is missing. Another node may have more. If complete_since is 0, the answer is whole, also an empty one.

@@ -26,9 +26,9 @@ if _version_not_supported:
 
 
 class TradingTimeStub:
-    """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since the epoch.
-    Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level 7. Each of
-    them can be repeated without effect.
+    """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since
+    the epoch. Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level
+    7. Each of them can be repeated without effect.
     """
 
     def __init__(self, channel):
@@ -70,9 +70,9 @@ class TradingTimeStub:
 
 
 class TradingTimeServicer:
-    """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since the epoch.
-    Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level 7. Each of
-    them can be repeated without effect.
+    """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since
+    the epoch. Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level
+    7. Each of them can be repeated without effect.
     """
 
     def Calendars(self, request, context):
@@ -158,9 +158,9 @@ def add_TradingTimeServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class TradingTime:
-    """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since the epoch.
-    Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level 7. Each of
-    them can be repeated without effect.
+    """When instruments trade, and the time of the exchange; see docs/reference/calendars.md. Times are nanoseconds since
+    the epoch. Reads are linearizable. Changes are commands of a session, as those of OrderEntry, and need machine level
+    7. Each of them can be repeated without effect.
     """
 
     @staticmethod

@@ -3,8 +3,8 @@
 //	orderentry --addresses 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 --count 100 --price 9995
 //
 // The addresses are those of the nodes' option --order-entry.  Each report is one line of JSON; prices are ticks and
-// quantities are lots.  docs/specifications/protocol.md describes the protocol.  The program uses the standard library only and is
-// meant as a template.
+// quantities are lots.  docs/specifications/protocol.md describes the protocol.  The program uses the standard library
+// only and is meant as a template.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Package certificates reads the directories that `matchengine cert` makes (docs/guides/security.md), and those that it is given later
-// in the same place.
+// Package certificates reads the directories that `matchengine cert` makes (docs/guides/security.md), and those that it
+// is given later in the same place.
 package certificates
 
 import (

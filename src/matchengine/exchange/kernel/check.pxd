@@ -1,7 +1,8 @@
 # The stage that finds the first rule that the command under way breaks.  Each function returns that Reason, or 0.
 #
-# Rules of this file.  The order of the checks is replicated behaviour, and docs/specifications/layout.md lists it.  Nothing is changed
-# but the command, which gets the price and the quantity that it leaves to the book, and the rate of its account.
+# Rules of this file.  The order of the checks is replicated behaviour, and docs/specifications/layout.md lists it.
+# Nothing is changed but the command, which gets the price and the quantity that it leaves to the book, and the rate of
+# its account.
 
 from libc.stdint cimport INT64_MAX, UINT32_MAX, int64_t, uint8_t, uint32_t, uint64_t
 

@@ -1,4 +1,5 @@
-# The records of docs/specifications/layout.md and of snapshots.  They are read in the machine's order: x86 and ARM are little-endian.
+# The records of docs/specifications/layout.md and of snapshots.  They are read in the machine's order: x86 and ARM are
+# little-endian.
 
 from libc.stdint cimport int8_t, int32_t, int64_t, uint8_t, uint16_t, uint32_t, uint64_t
 
