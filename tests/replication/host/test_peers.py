@@ -70,6 +70,24 @@ async def test_a_read_waits_for_a_slow_leader_only_while_that_node_leads(success
     await leader.server.stop(0)
 
 
+@pytest.mark.parametrize("successor", ["", "127.0.0.1:1"])
+async def test_a_read_that_has_queued_is_not_sent_to_a_former_leader(successor):
+    leader = Leader(1)
+    await leader.server.start()
+    reader = LeaderReader(30)
+    first = asyncio.ensure_future(reader.read_index(leader.address))
+    await leader.asked.wait()
+    queued = asyncio.ensure_future(reader.read_index(leader.address))
+    await asyncio.sleep(0)
+    reader.follow(successor)
+    for read in (first, queued):
+        with pytest.raises(NotLeaderError):
+            await read
+    assert leader.questions == 1
+    await reader.close()
+    await leader.server.stop(0)
+
+
 async def test_many_reads_cost_the_leader_few_calls_and_end_with_the_reader():
     leader = Leader(1)
     await leader.server.start()

@@ -66,3 +66,15 @@ def test_a_new_leader_is_asked_at_once_and_the_former_one_not_again():
     follower.answer(1, 8)
     follower.answer(2, 9)
     assert (follower.answers, follower.asked) == ({1: [7], 2: [8], 3: [8], 4: [9]}, ["a", "b", "b"])
+
+
+def test_waiting_reads_fail_when_the_leader_changes_and_only_then():
+    follower = Follower()
+    follower.read("a", 1, 2)
+    follower.reads.follow("a")
+    assert follower.answers == {}
+    follower.reads.follow("b")
+    follower.answer(0, 7)
+    (failure,) = follower.answers[2]
+    assert isinstance(failure.error, NotLeaderError)
+    assert follower.asked == ["a"]

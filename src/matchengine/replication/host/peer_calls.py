@@ -124,6 +124,7 @@ class LeaderReader:
 
     def follow(self, address: str) -> None:
         """This node has learned of a leader, or lost it (``""``).  Questions to any other node fail."""
+        self._reads.follow(address)
         if address != self._address:
             self._retire()
 

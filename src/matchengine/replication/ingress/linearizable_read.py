@@ -65,6 +65,14 @@ class SharedReads:
         if leader_address != self._asked:
             self._soon(partial(self._send_if_due, leader_address))
 
+    def follow(self, leader_address: str) -> None:
+        """This node has learned of a leader, or lost it (``""``).  Reads that wait to ask any other node fail."""
+        is_asking_former_leader = self._asked not in ("", leader_address)
+        if is_asking_former_leader:
+            reads, self._waiting = self._waiting, []
+            for done in reads:
+                done(Failure(NotLeaderError()))
+
     def _send_if_due(self, leader_address: str) -> None:
         if self._waiting and leader_address != self._asked:
             self._send(leader_address)
