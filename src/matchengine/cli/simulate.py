@@ -152,7 +152,7 @@ def _run_many(plan: Plan, seconds: float, seeds: int, workers: int, *, json: boo
         print(f"{found.seeds} seeds from {plan.seed} on, {plan.steps} steps each, {found.cpu_s:.0f} s of CPU time")
         print(*totals(found.simulated_us, found.counts), sep="\n")
         if found.coverage:
-            print(f"reached {found.coverage}")
+            print(f"a sample of {found.covered_seeds} of these seeds reached {found.coverage}")
         for result in found.failures[:3]:
             _explain(result)
         failed = ", ".join(str(result.plan.seed) for result in found.failures)

@@ -26,7 +26,10 @@ _COVERED: Final = 0.2
 
 
 class Campaign(msgspec.Struct):
-    """The result of a campaign; ``coverage`` names the branches of the core that were reached, if that was measured."""
+    """The result of a campaign.
+
+    ``coverage`` names the branches of the core that the first ``covered_seeds`` reached, if that was measured.
+    """
 
     seeds: int = 0
     steps: int = 0
@@ -35,6 +38,7 @@ class Campaign(msgspec.Struct):
     counts: Counter[str] = msgspec.field(default_factory=Counter)
     failures: list[Result] = msgspec.field(default_factory=list)
     coverage: str = ""
+    covered_seeds: int = 0
 
     def add(self, result: Result) -> None:
         """Count one more run."""
@@ -74,6 +78,7 @@ def campaign(
             if time.monotonic() >= covered_until:
                 break
     found.coverage = coverage.text
+    found.covered_seeds = found.seeds
     rest = takewhile(lambda _plan: time.monotonic() < deadline, plans)
     if workers == 1:
         for each in rest:
