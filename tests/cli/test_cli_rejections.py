@@ -27,7 +27,7 @@ MISTAKES = [
         "submit ACME buy 8 1",
         "QUANTITY_OUT_OF_LIMITS: quantity 8 is outside the limits of ACME or account 1 (max 9.0, account max 7.0)",
     ),
-    ("submit ACME buy 1 1 --id 7", "DUPLICATE_CL_ORD_ID: id 7 is that of an open order of account 1"),
+    ("submit ACME buy 1 1 --id 7", "DUPLICATE_CL_ORD_ID: id 7 already belongs to an open order of account 1"),
     ("replace 7 --price 1.51", "PRICE_OFF_TICK: price 1.51 is not a multiple of the tick 0.05"),
     ("reduce 7 0.01", "QUANTITY_TOO_PRECISE: quantity 0.01 is not a multiple of the lot 0.1"),
     ("cancel-all acme", "UNKNOWN_INSTRUMENT: symbol acme is not listed; did you mean ACME?"),

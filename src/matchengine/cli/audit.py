@@ -150,7 +150,7 @@ def _lines(source: Source, findings: Findings) -> list[str]:
             "average price of orders from before a snapshot are not compared"
         )
     lines += [
-        f"the state hash {each.value[:_HASH_DIGITS]} at entry {each.entry} is that of {each.owner}"
+        f"the state hash {each.value[:_HASH_DIGITS]} at entry {each.entry} matches {each.owner}"
         for each in findings.hashes
     ] or ["no state hash is confirmed"]
     if findings.broken_invariant:

@@ -197,7 +197,7 @@ async def test_a_request_about_another_order_is_rejected(desk):
             "9: 0 OrderID(37) 999 is not the order's 1",
             "9: 0 OrderID(37) 999 is not the order's 1",
             "0",
-            "9: 0 DUPLICATE_CL_ORD_ID: ClOrdID(11) stays is that of an open order",
+            "9: 0 DUPLICATE_CL_ORD_ID: ClOrdID(11) stays belongs to an open order",
             "4",
         ]
 

@@ -89,5 +89,5 @@ def test_what_would_mean_something_else_is_refused(fields):
 def test_a_replacement_has_a_name_of_its_own():
     fields = {**BASE, 41: "a", 44: "1.00"}
     assert command("G", fields).replace.text_id == "x"
-    with pytest.raises(ValueError, match=r"ClOrdID\(11\) is that of the order"):
+    with pytest.raises(ValueError, match=r"ClOrdID\(11\) is unchanged"):
         command("G", {**fields, 11: "a"})

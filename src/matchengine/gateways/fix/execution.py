@@ -96,7 +96,7 @@ class MessageExecutor:
         # The report of the cancellation would have the ClOrdID of an order that stays open.
         is_named_anew = message.type == CANCEL and name != message.values[Tag.OrigClOrdID]
         if is_named_anew and self._namesakes(name) and not message.is_known:
-            return FixRequest(message, reason=f"{reports.DUPLICATE}: ClOrdID(11) {name} is that of an open order")
+            return FixRequest(message, reason=f"{reports.DUPLICATE}: ClOrdID(11) {name} belongs to an open order")
         return FixRequest(message, command)
 
     def _namesakes(self, name: str) -> list[FixTerms]:

@@ -278,7 +278,7 @@ def _replacement(message: Message) -> _Fields:
     values = message.values
     if values[Tag.ClOrdID] == values[Tag.OrigClOrdID]:
         # Reports about the order could not tell which of the two requests they answer.
-        raise ValueError("ClOrdID(11) is that of the order; a replacement needs a new one")
+        raise ValueError("ClOrdID(11) is unchanged; a replacement needs a new one")
     return {
         "orig_text_id": values[Tag.OrigClOrdID],
         "text_id": values[Tag.ClOrdID],

@@ -113,7 +113,7 @@ async def _refusal(
         return failure
     namesake = (await _find_list(reader, Target("", 0, name)))[1] if name != stop.text_id else None
     if namesake and namesake.is_open:
-        return rejection("DUPLICATE_CL_ORD_ID", f"client order id {name!r} is that of an open list")
+        return rejection("DUPLICATE_CL_ORD_ID", f"client order id {name!r} already belongs to an open list")
     return None
 
 

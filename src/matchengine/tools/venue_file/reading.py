@@ -237,7 +237,7 @@ class _Reader:
             if name in self._accounts:
                 raise table.mistake("", f"{name} is the name of account {self._accounts[name].number} already")
             if (holder := self._holders.setdefault(number, name)) != name:
-                raise table.mistake("number", f"account {number} is that of {holder} already; choose another number")
+                raise table.mistake("number", f"account {number} already belongs to {holder}; choose another number")
             self._accounts[name] = AccountEntry(name, number, funds, limits)
             self._key(table, {"account": number, "trader": name}, is_usual=False)
             if table.is_wanted("fix", is_usual=False):
@@ -306,7 +306,7 @@ class _Reader:
         table.allow("sender_comp_id", *(key for key in SESSION_KEYS if key != "account"))
         client = table.text("sender_comp_id", name)
         if client in self._sessions:
-            rule = f"is that of account {self._sessions[client].account} already; without this key, it is the name"
+            rule = f"already belongs to account {self._sessions[client].account}; the default is the account's name"
             raise table.mistake("sender_comp_id", f"{client} {rule}")
         settings = {key: value for key, value in table.values.items() if key in SESSION_KEYS}
         with table.checking():
@@ -383,7 +383,7 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str], strict: 
         with table.checking():
             ranked_accounts("ranking", ranking)
     elif asset:
-        raise table.wrong("ranking_asset", 'is that of a ranking; add one, such as ranking = "1-30"')
+        raise table.wrong("ranking_asset", 'needs a ranking; add one, such as ranking = "1-30"')
     if asset:
         table.require_declared("ranking_asset", asset, assets, "assets")
     web, fix = table.text("web", "127.0.0.1:8080"), table.text("fix", "127.0.0.1:9878")

@@ -39,7 +39,7 @@ _OF_AMOUNTS: Final = {"ZERO": "is not above 0, or too small for one lot"}
 #: The rule behind each other reason; the names in braces are those of ``_Rejected.words``.
 _RULES: Final = {
     "UNKNOWN_ORDER": "account {account} has no open order {order}",
-    "DUPLICATE_CL_ORD_ID": "id {id} is that of an open order of account {account}",
+    "DUPLICATE_CL_ORD_ID": "id {id} already belongs to an open order of account {account}",
     "INVALID_SIDE": "the side is neither buy nor sell",
     "INVALID_ORD_TYPE": "the order type is not one of market, limit, stop and stop limit",
     "INVALID_TIME_IN_FORCE": (
