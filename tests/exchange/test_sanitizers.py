@@ -33,7 +33,7 @@ def _libraries():
 
 
 @pytest.mark.parametrize("seeds", [*ci([24]), *nightly([600])])
-@pytest.mark.timeout(1800)
+@pytest.mark.timeout(3600)  # 600 seeds take 25 minutes on a busy machine
 @needs_kernel
 def test_the_compiled_kernel_keeps_to_its_memory(seeds, tmp_path):
     libraries = _libraries()
