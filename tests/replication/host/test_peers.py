@@ -63,27 +63,13 @@ async def test_a_read_waits_for_a_slow_leader_only_while_that_node_leads(success
     leader.asked.clear()
     waiting = asyncio.ensure_future(reader.read_index(leader.address))
     await leader.asked.wait()
-    reader.follow(successor)
-    with pytest.raises(NotLeaderError):
-        await waiting
-    await reader.close()
-    await leader.server.stop(0)
-
-
-@pytest.mark.parametrize("successor", ["", "127.0.0.1:1"])
-async def test_a_read_that_has_queued_is_not_sent_to_a_former_leader(successor):
-    leader = Leader(1)
-    await leader.server.start()
-    reader = LeaderReader(30)
-    first = asyncio.ensure_future(reader.read_index(leader.address))
-    await leader.asked.wait()
     queued = asyncio.ensure_future(reader.read_index(leader.address))
     await asyncio.sleep(0)
     reader.follow(successor)
-    for read in (first, queued):
+    for read in (waiting, queued):
         with pytest.raises(NotLeaderError):
             await read
-    assert leader.questions == 1
+    assert leader.questions == 2  # none for the queued read
     await reader.close()
     await leader.server.stop(0)
 

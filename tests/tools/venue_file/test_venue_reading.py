@@ -73,7 +73,10 @@ MISTAKES = [
         ALICE + 'count = 2\nkey = { api_key = "a", secret = "hush" }',
         "10: accounts.alice.key.api_key: this is the key of account 1 already",
     ),
-    (ALICE + 'count = 2\nfix.sender_comp_id = "A"', "10: accounts.alice.fix.sender_comp_id: A already belongs to"),
+    (
+        ALICE + 'count = 2\nfix.sender_comp_id = "A"',
+        "10: accounts.alice.fix.sender_comp_id: A already belongs to account 1",
+    ),
     (ALICE + 'fix.password = "hush\\n"', "9: accounts.alice.fix.password: is not a text in quotes"),
     (ALICE + 'fix.self_trade = "no"', "9: accounts.alice.fix.self_trade: 'no' is not one of allowed, "),
     (ALICE + 'fix.start_time = "08:00"', "9: accounts.alice.fix: end_time is missing; start_time needs it"),
