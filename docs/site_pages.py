@@ -28,6 +28,7 @@ def written_places() -> dict[Path, str]:
         ROOT / "README.md": "index.md",
         ROOT / "CHANGELOG.md": "changelog.md",
         ROOT / "CONTRIBUTING.md": "contributing.md",
+        ROOT / "SECURITY.md": "security-policy.md",
         **{path: path.relative_to(ROOT / "docs").as_posix() for path in sorted(ROOT.glob("docs/**/*.md"))},
         ROOT / "benchmarks/README.md": "internals/benchmarks.md",
         **{path: f"appendix/{path.name}" for path in sorted(ROOT.glob("tests/exchange/examples/*.md"))},

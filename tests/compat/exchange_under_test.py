@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import hmac
 import http.client
 import json
 import os
@@ -12,7 +11,7 @@ import subprocess
 import sys
 import time
 from pathlib import Path
-from urllib.parse import urljoin
+from urllib.parse import parse_qsl
 
 import grpc
 
@@ -21,6 +20,7 @@ from command_line import run_here
 from matchengine.cluster.processes import free_addresses
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
+from signed_requests import Key, rest_request
 
 COMMAND = [sys.executable, "-m", "matchengine.cli.main"]
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(Path(matchengine.__file__).parents[1])}
@@ -37,10 +37,10 @@ def must(done):
     return done
 
 
-def get(address, path, method="GET", headers=None):
+def get(address, path, method="GET"):
     """Status and body of an answer over HTTP."""
     with contextlib.closing(http.client.HTTPConnection(address, timeout=TIMEOUT_S)) as connection:
-        connection.request(method, path, headers=headers or {})
+        connection.request(method, path)
         response = connection.getresponse()
         return response.status, response.read().decode()
 
@@ -74,8 +74,8 @@ class Exchange(contextlib.ExitStack):
                 break
         raise AssertionError(f"{process.args} is not ready:\n{(self.directory / 'log').read_text()}")
 
-    def start_node(self, options):
-        self.node = self.start(f"node --address {self.address} {options}")
+    def start_node(self, options, program=COMMAND):
+        self.node = self.start(f"node --address {self.address} {options}", program)
         self.until(self._leads, self.node)
 
     def _leads(self):
@@ -87,13 +87,14 @@ class Exchange(contextlib.ExitStack):
         gateway = self.start(f"web --listen {self.web} --addresses {self.address}")
         self.until(lambda: get(self.web, "/api/v3/ping")[0] == 200, gateway)
 
-    def up(self, file):
-        """Let ``matchengine up`` start the node and the gateways; returns its first line."""
-        self.node = self.start(f"up {file} --json", stdout=subprocess.PIPE)
+    def up(self, file, program=COMMAND):
+        """Let ``matchengine up`` start the nodes and the gateways; returns its first line."""
+        self.node = self.start(f"up {file} --json", program, stdout=subprocess.PIPE)
         line = self.node.stdout.readline()
         assert line, (self.directory / "log").read_text()
         ready = json.loads(line)
-        (self.address,), self.web = ready["nodes"], ready["web"]
+        self.address = ready["nodes"][0]
+        self.web = ready["web"]
         return ready
 
     def run(self, line):
@@ -108,9 +109,9 @@ class Exchange(contextlib.ExitStack):
     def request(self, line, key=None):
         """Status and JSON of the answer to ``METHOD PATH QUERY``, which is signed if there is a ``key``."""
         method, path, query = (*line.split(), "")[:3]
+        values = dict(parse_qsl(query, keep_blank_values=True))
         if key:
-            query += f"&recvWindow=60000&timestamp={time.time_ns() // 10**6}"
-            query += f"&signature={hmac.digest(key['secret'].encode(), query.encode(), 'sha256').hex()}"
-        target = f"{urljoin('/api/v3/', path)}?{query}"
-        status, body = get(self.web, target, method, key and {"X-MBX-APIKEY": key["apiKey"]})
-        return status, json.loads(body)
+            key = Key(key["apiKey"], key["secret"])
+            values["recvWindow"] = 60_000
+        response = rest_request(method, path, key, **values).send(self.web)
+        return response.status, response.body

@@ -12,7 +12,7 @@ from hashlib import sha256
 from exchange_tools import instrument_batch
 from random_batches import random_batch
 
-from matchengine.replication.contracts.levels import OWNED_KEYS, Levels
+from matchengine.replication.contracts.levels import DEADLINES, OWNED_KEYS, REQUEST_TABLES, Levels
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import (
     ENVELOPE,
@@ -28,7 +28,9 @@ from matchengine.replication.sessions import (
     expire_sessions_envelope,
     raise_levels_envelope,
 )
+from matchengine.replication.sessions.deadlines import with_deadline
 from matchengine.replication.sessions.keyed import KEY_BYTES, IdempotencyKey, with_key
+from matchengine.replication.sessions.request_table import NO_DEADLINE, NO_OWNER, RequestTable, with_table
 from matchengine.replication.sessions.snapshot import _FRAME
 from matchengine.venue.exchange_machine import ExchangeStateMachine
 
@@ -39,6 +41,7 @@ LEVELS = [
     Levels(3, 6),
     Levels(4, 7),
     Levels(5, 8),
+    Levels(6, 9),
 ]
 SECOND_NS = 1_000_000_000
 OPEN, COMMAND, CLOSE, KEEP_ALIVE, EXPIRE = range(1, 6)
@@ -150,9 +153,32 @@ class Writer:
         if self.random.random() < 0.2:
             payload = self._damaged(payload, len(payload))
         command = SessionCommand(session, sequence, max(0, acknowledged), payload)
+        command = self._as_gateways_send(command)
+        return self._envelope(COMMAND, session, sequence, command.acknowledged) + command.payload
+
+    def _as_gateways_send(self, command):
+        """Some commands get a table of requests, and others a key, a deadline or both."""
+        if self.level.library >= REQUEST_TABLES and self.random.random() < 0.3:
+            return with_table(command, self._table())
         if self.level.library >= OWNED_KEYS and self.random.random() < 0.3:
             command = with_key(command, self._key())
-        return self._envelope(COMMAND, session, sequence, command.acknowledged) + command.payload
+        if self.level.library >= DEADLINES and self.random.random() < 0.3:
+            command = with_deadline(command, self._deadline())
+        return command
+
+    def _table(self):
+        """Its requests may have more or fewer parts than the command."""
+        requests = range(self.random.randint(1, 4))
+        sizes = [self.random.randint(0, 5) for _ in requests]
+        deadlines = [self._deadline() for _ in requests]
+        if self.random.random() < 0.3:
+            return RequestTable(sizes, deadlines)
+        keys = [self._key() for _ in requests]
+        owners = [self.random.choice([NO_OWNER, 1, 2]) for _ in requests]
+        return RequestTable(sizes, deadlines, [key.name for key in keys], [key.made_ns for key in keys], owners)
+
+    def _deadline(self):
+        return self.random.choice([self.stamp - 1, self.stamp, self.stamp + SECOND_NS, NO_DEADLINE])
 
     def _key(self):
         """There are few keys at a time, so that an account repeats its own and uses those of others."""

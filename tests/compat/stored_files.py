@@ -75,6 +75,9 @@ submit CALL buy 100 52 --id 11
 submit CALL sell 60 50 --id 11 --account 2
 submit STEPS sell 5 50 --id 12
 submit STEPS sell 5 59 --id 13
+submit ACME sell 3 --stop 96.00 --trail 1 --id after-loss --account 3
+submit ACME buy 2 --stop 120.00 --id breakout --account 2
+submit ACME buy 2 --stop 95.00 --take-profit --partner breakout --id dip --account 2
 cancel-all --after 999999999 --account 5
 """
 IN_THE_LOG = """
@@ -158,6 +161,11 @@ async def store_gateway_session(address, name):
         await client.apply([pb.Command(account=9, new_order=order)] * 200)
 
 
+async def store_order_with_deadline(address, name):
+    async with ExchangeClient(address, account=2, recv_window_s=60) as client:
+        await client.new_order("ACME", pb.SIDE_BUY, "1", "80.00", cl_ord_id=name)
+
+
 def write(folder):
     for engine in ENGINES:
         with Exchange(folder) as exchange:
@@ -166,6 +174,7 @@ def write(folder):
                 for line in lines.strip().splitlines():
                     must(exchange.call(line))
                 asyncio.run(store_gateway_session(exchange.address, name))
+                asyncio.run(store_order_with_deadline(exchange.address, name.partition("/")[2]))
                 if lines is IN_THE_SNAPSHOT:
                     must(exchange.run("raftadmin @ snapshot"))
             if engine == "matchengine":
@@ -176,6 +185,7 @@ def write(folder):
         stored_venue.write(folder, engine)
         stored_machines.write(folder, engine)
     stored_venue.write_test_venue(folder)
+    stored_venue.write_extended_venue(folder)
     (folder / "issued.json").write_text(json.dumps(keys))
     (folder / "node.toml").write_text(SETTINGS)
     for log in (folder / "log", *folder.glob("up-*/*.log")):

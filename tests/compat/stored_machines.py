@@ -1,7 +1,7 @@
 """What a release stores for the library's users: the key-value store with leases, and a machine with its classes.
 
-Rules of this file.  The stored directories describe the classes of ``Ledger``, so those classes never change.  A lease
-lasts a year at most, so the store is written and opened at fixed times, whatever the day is.
+Rules of this file.  The stored directories describe the classes of the machines, so those classes never change.  A
+lease lasts a year at most, so the store is written and opened at fixed times, whatever the day is.
 """
 
 import asyncio
@@ -246,7 +246,34 @@ async def ask_ledger(folder, engine):
     return found
 
 
-# --- both --------------------------------------------------------------------------------------
+# --- a user's machine, with integers among its floats --------------------------------------------
+
+
+class Readings(Machine[int, str]):
+    """Answers with a text that shows which of its numbers are integers."""
+
+    numbers: list[float] = []
+    by_name: dict[str, tuple[float, float]] = {}
+
+    def execute(self, number):
+        self.numbers += [number, number / 1, 2**53 + number]
+        self.by_name[f"n{-number}"] = (number / 1, number)
+        return repr((self.numbers, self.by_name))
+
+
+async def write_readings(folder):
+    async with running(folder / "readings", Readings()) as (node, client):
+        await client.apply(1)
+        await node.snapshot()
+        await client.apply(2)
+
+
+async def ask_readings(folder):
+    async with running(folder / "readings", Readings()) as (_, client):
+        return {"numbers": await client.apply(3)}
+
+
+# --- all ---------------------------------------------------------------------------------------
 
 
 def write(folder, engine):
@@ -254,6 +281,7 @@ def write(folder, engine):
     # HashiCorp Raft stamps entries in its own process, whose clock cannot be set.
     if engine == "matchengine":
         asyncio.run(write_store(folder))
+        asyncio.run(write_readings(folder))
 
 
 def ask(questions, exchange, **more):
@@ -264,4 +292,5 @@ KINDS = {
     "store with leases": partial(ask, ask_store),
     "machine with classes": partial(ask, ask_ledger, engine="matchengine"),
     "machine with classes on hashicorp": partial(ask, ask_ledger, engine="hashicorp"),
+    "machine with integers among floats": partial(ask, ask_readings),
 }

@@ -89,6 +89,14 @@ count = 2
 roster = "roster.csv"
 key = true
 """
+EXTENDED_VENUE = """\
+extends = "binance"
+
+venue = { nodes = 1, port = 0, web = "127.0.0.1:0", fix = "127.0.0.1:0" }
+instruments.SOLUSDT = { like = "ETHUSDT", base = "SOL", lot = "0.001" }
+accounts.alice.funds.USDT = "500"
+accounts.alice.fix.recv_window = 60
+"""
 
 
 def start(exchange, name="matchengine"):
@@ -161,6 +169,24 @@ def write_test_venue(folder):
         must(control(exchange, "advance --minutes 1"))
 
 
+def write_extended_venue(folder):
+    """The web gateway sends its orders as batches of requests, with keys and deadlines."""
+    (folder / "up-extended.toml").write_text(EXTENDED_VENUE)
+    with Exchange(folder) as exchange:
+        keys = start(exchange, "extended")["keys"]
+        assert bid_for_alice(exchange, keys, "snapshot") == 200
+        must(exchange.run("raftadmin @ snapshot"))
+        assert bid_for_alice(exchange, keys, "log") == 200
+
+
+def bid_for_alice(exchange, keys, name):
+    """The status of the web gateway's response."""
+    alice = next(key for key in keys if key["name"] == "alice")
+    terms = "symbol=SOLUSDT&side=BUY&type=LIMIT&timeInForce=GTC&quantity=0.1&price=100"
+    line = f"POST order {terms}&newClientOrderId={name}"
+    return exchange.request(line, {"apiKey": alice["key"], "secret": alice["secret"]})[0]
+
+
 def control(exchange, line):
     return exchange.run(f"test {line} --file up-test.toml --json")
 
@@ -229,6 +255,14 @@ def directory_of_a_test_venue(exchange):
         yield f"phase at {time}", must(exchange.call("instrument status COIN --json")).last["rules"]["phase"]
 
 
+def directory_of_an_extended_venue(exchange):
+    keys = start(exchange, "extended")["keys"]
+    yield "keys", keys
+    yield "status of a new order", bid_for_alice(exchange, keys, "new")
+    for line in ("orders --once", "balances --all-accounts", "book SOLUSDT"):
+        yield line, lines_of(must(exchange.call(f"{line} --json")))
+
+
 def backup(exchange):
     must(exchange.run("audit journal.backup"))
     must(exchange.run("restore journal.backup --id b --address @ --data-dir restored"))
@@ -282,6 +316,7 @@ KINDS = {
     "directory of up": directory_of_up,
     "directory of up on hashicorp": lambda exchange: directory_of_up(exchange, "hashicorp"),
     "directory of a test venue": directory_of_a_test_venue,
+    "directory of an extended venue": directory_of_an_extended_venue,
     "backup with a journal": backup,
     "archive of the whole exchange": archive,
     "tables in PostgreSQL": postgres,

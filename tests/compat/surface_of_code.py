@@ -37,6 +37,7 @@ ALSO_PUBLIC = {
     "matchengine.testing.linearizability",
     "matchengine.testing.records",
     "matchengine.venue.client.fundings",
+    "pytest_matchengine:binance",
     "pytest_matchengine:venue",
     "pytest_matchengine:venue_file",
 }

@@ -10,12 +10,12 @@ from exchange_under_test import ENVIRONMENT, TIMEOUT_S, Exchange, get
 from git_history import RELEASES, program_at, releases_since
 from matchengine.cluster.processes import free_addresses
 from missing import require_packages
-from tiers import nightly_between
+from tiers import nightly_but_last
 
 pytestmark = pytest.mark.ci
 
 
-@pytest.fixture(scope="module", params=nightly_between(RELEASES))
+@pytest.fixture(scope="module", params=nightly_but_last(RELEASES))
 def examples(request, tmp_path_factory):
     return program_at(RELEASES[request.param], tmp_path_factory, "examples")
 
@@ -60,7 +60,7 @@ def test_the_tests_of_the_stop_bot(examples):
     assert "10 passed" in run(examples / "test_stop_bot.py", runner=["-m", "pytest"]).stdout
 
 
-@pytest.mark.parametrize("examples", nightly_between(releases_since("0.4.0")), indirect=True)
+@pytest.mark.parametrize("examples", nightly_but_last(releases_since("0.4.0")), indirect=True)
 def test_the_web_program_with_a_store(examples, tmp_path):
     web = free_addresses(3)
     options = f"--ports {ports_of(web)} --node-ports {ports_of(free_addresses(3))}"

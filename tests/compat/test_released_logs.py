@@ -8,6 +8,7 @@ from released_logs import LEVELS, play
 
 from matchengine.exchange.layout import ANSWER_HEADER, REPORT
 from matchengine.exchange.types import ExecType, Reason
+from matchengine.replication.contracts.levels import DEADLINES
 from matchengine.replication.sessions import SessionStatus, decode_answer
 
 pytestmark = pytest.mark.ci
@@ -18,7 +19,7 @@ REACHED = {
     1: Reason.INVALID_TIME_IN_FORCE,
     **dict.fromkeys((2, 3), Reason.NOT_IN_THIS_PHASE),
     4: Reason.BEYOND_BAND,
-    **dict.fromkeys((5, 6, 7, 8), Reason.AMOUNT_OUT_OF_LIMITS),
+    **dict.fromkeys((5, 6, 7, 8, 9), Reason.AMOUNT_OUT_OF_LIMITS),
 }
 
 
@@ -33,6 +34,8 @@ def test_answers_state_hashes_and_snapshots_are_those_of_the_older_program(level
     if level.machine:
         seen = {report[3] for report in reports}
         assert {Reason.NONE, Reason.MALFORMED_BATCH, Reason.UNKNOWN_COMMAND, REACHED[level.machine]} <= seen
+        if level.library >= DEADLINES:
+            assert sum(each.status is SessionStatus.LATE for each in outcomes) >= 3
     else:
         statuses = Counter(each.status for each in outcomes)
         last = SessionStatus.FORGOTTEN - 1 if level.library else SessionStatus.MALFORMED

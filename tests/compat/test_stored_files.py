@@ -27,10 +27,10 @@ def as_known_to(old, new):
 
 
 def stored_answers():
-    """CI opens the oldest and the newest files."""
+    """CI opens the newest files."""
     versions = releases_since("0.2.0")
     for version in versions:
-        marks = [pytest.mark.nightly] if version in versions[1:-1] else []
+        marks = [] if version == versions[-1] else [pytest.mark.nightly]
         release = STORED / f"{RELEASES[version]}.tar.xz"
         with tarfile.open(release) as packed:
             file = next(member for member in packed if member.name == "answers.json")

@@ -9,7 +9,7 @@ from exchange_under_test import ENVIRONMENT, TIMEOUT_S
 from git_history import RELEASES, program_at
 from matchengine.cluster.processes import free_addresses
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.nightly
 
 #: Adds a key, takes a snapshot if it is the first, adds the key again, and prints all keys.
 PROGRAM = """
@@ -38,7 +38,7 @@ asyncio.run(main())
 """
 
 
-@pytest.mark.parametrize("release", [pytest.param("0.2.0", marks=pytest.mark.nightly), "0.3.0"])
+@pytest.mark.parametrize("release", ["0.2.0", "0.3.0"])
 def test_a_directory_of_a_release_opens_and_is_protected_from_then_on(release, tmp_path, tmp_path_factory):
     (address,) = free_addresses(1)
 

@@ -30,6 +30,8 @@ COUNTS = {
     (6, 7): 8,
     (8, 8): 24,
     (7, 8): 8,
+    (9, 9): 24,
+    (8, 9): 8,
 }
 #: (first level, last level, seed)
 HISTORIES = [
