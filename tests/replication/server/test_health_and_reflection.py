@@ -103,6 +103,7 @@ async def test_reflection_lists_everything(node, serving, version):
             "matchengine.v1.Cluster",
             "matchengine.v1.Machine",
             "matchengine.v1.Peer",
+            "matchengine.v1.Reads",
             "matchengine.v1.Sessions",
         }
         for name in names:

@@ -15,6 +15,7 @@ import pytest
 from feed_market import Market
 
 from matchengine.errors import BusyError, MatchEngineError, NotLeaderError, StoppedError, UnknownOutcomeError
+from matchengine.replication.admission.guard import Guard
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Done, EngineStatus, Failure, Outcome, Settle
 from matchengine.replication.contracts.levels import Levels
@@ -24,6 +25,7 @@ from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.raft.proposals import ChangeMembership
 from matchengine.replication.raft.types import Configuration, Entry, Role, Server, Suffrage
 from matchengine.replication.sessions import SessionMachine
+from matchengine.replication.transport.grpc_endpoints import services_of
 from matchengine.service import exchange_services, serve
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.exchange_machine import ExchangeStateMachine, RecordedExchange
@@ -236,7 +238,9 @@ def serving() -> Serving:
     @asynccontextmanager
     async def start(node: ServedNode, *groups: Any) -> AsyncIterator[grpc.aio.Channel]:
         server = grpc.aio.server()
-        serve(*groups)(node, server)
+        # The service for shared reads finds their methods through the guard.
+        guard = Guard(None, node.admission.calls, node.admission.connections.calls)
+        serve(*groups)(node, services_of(server, guard))
         node.served_at = f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
         await server.start()
         try:
