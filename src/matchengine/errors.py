@@ -142,6 +142,13 @@ class WrongClusterError(MatchEngineError):
         self.found = found
 
 
+class NodeTooOldError(MatchEngineError):
+    """The nodes run a release that this client no longer works with; the message names one of them.
+
+    Upgrade the nodes.  If the error ends an open session, its commands in flight may or may not have taken effect.
+    """
+
+
 # --- nodes ---------------------------------------------------------------------------------
 
 

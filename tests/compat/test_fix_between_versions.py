@@ -1,4 +1,4 @@
-"""FIX gateways of release 0.3.0 and of today serve one session in turn, before a node of either version."""
+"""FIX gateways of a release and of today serve one session in turn, before a node of either version."""
 
 import sys
 
@@ -8,14 +8,15 @@ from exchange_under_test import COMMAND, Exchange, must
 from fix_client import FixClient
 from git_history import RELEASES, program_at
 from matchengine.cluster.processes import free_addresses
+from tiers import nightly
 
 pytestmark = pytest.mark.ci
 
 
-@pytest.fixture(scope="module")
-def released(tmp_path_factory):
+@pytest.fixture
+def released(tmp_path_factory, release):
     """The command of the release."""
-    return ["env", f"PYTHONPATH={program_at(RELEASES['0.3.0'], tmp_path_factory)}", sys.executable, *COMMAND[1:]]
+    return ["env", f"PYTHONPATH={program_at(RELEASES[release], tmp_path_factory)}", sys.executable, *COMMAND[1:]]
 
 
 def hear(client, count):
@@ -42,7 +43,10 @@ def trade(alice, bob, prefix):
     assert hear(alice, 3) == ["8 F 2 0", "9 2 0", "8 0 0 1"]
 
 
-@pytest.mark.parametrize("is_node_released", [True, False])
+@pytest.mark.parametrize(
+    ("release", "is_node_released"),
+    [("0.5.0", True), *nightly([("0.5.0", False), ("0.4.0", True), ("0.4.0", False), ("0.3.0", False)])],
+)
 def test_a_session_moves_between_the_gateways_of_both_versions(tmp_path, released, is_node_released):
     with Exchange(tmp_path) as exchange:
         node = f"node --id a --bootstrap --data-dir data --address {exchange.address}"

@@ -1,4 +1,4 @@
-"""Gateways of release 0.4.0 serve today's nodes below and at the level of deadlines, and today's serve its nodes."""
+"""Gateways of a release serve today's nodes below and at the level of deadlines, and today's serve its nodes."""
 
 import asyncio
 import json
@@ -11,28 +11,29 @@ from running_gateway import KEYS, LIMIT, Trader
 from websockets.asyncio.client import connect
 
 from fix_client import FixClient
-from git_history import RELEASES, program_at
+from git_history import RELEASES, program_at, releases_since
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.version_window import OLDEST_RELEASE
 from matchengine.replication.contracts.levels import DEADLINES, Levels
 from matchengine.venue.client.exchange import ExchangeClient
+from tiers import nightly_but_last
 
 pytestmark = pytest.mark.ci
 
-#: The newest feature level of the release.
-RELEASED_LEVEL = Levels(5, 8)
+#: The last feature level without deadlines.
+EARLIER_LEVEL = Levels(5, 8)
 
 
-@pytest.fixture(scope="module")
-def released(tmp_path_factory):
+@pytest.fixture
+def released(tmp_path_factory, release):
     """The command of the release."""
-    return ["env", f"PYTHONPATH={program_at(RELEASES['0.4.0'], tmp_path_factory)}", sys.executable, *COMMAND[1:]]
+    return ["env", f"PYTHONPATH={program_at(RELEASES[release], tmp_path_factory)}", sys.executable, *COMMAND[1:]]
 
 
-async def open_market(exchange, program):
-    options = f"--id a --bootstrap --data-dir data --address {exchange.address} --feature-level {RELEASED_LEVEL}"
-    exchange.start(f"node {options}", program)
+async def open_market(exchange, program, options=""):
+    exchange.start(f"node --id a --bootstrap --data-dir data --address {exchange.address} {options}", program)
     async with ExchangeClient(exchange.address, timeout_s=TIMEOUT_S) as operator:
         await operator.add_instrument("ACME", "1", "1")
 
@@ -41,7 +42,7 @@ async def raise_level(address):
     channels = Channels()
     try:
         admin = Admin(channels)
-        await admin.upgrade(address, Levels(DEADLINES, RELEASED_LEVEL.machine))
+        await admin.upgrade(address, Levels(DEADLINES, EARLIER_LEVEL.machine))
         assert (await admin.try_status(address)).active_levels.library == DEADLINES
     finally:
         await channels.close()
@@ -104,9 +105,10 @@ async def gateways(node, program):
             yield Clients(bot, depth, events, alice)
 
 
+@pytest.mark.parametrize("release", nightly_but_last(releases_since("0.4.0")))
 async def test_released_gateways_serve_todays_node_before_and_after_the_raise(tmp_path, released):
     with Exchange(tmp_path) as exchange:
-        await open_market(exchange, COMMAND)
+        await open_market(exchange, COMMAND, f"--feature-level {EARLIER_LEVEL}")
         async with gateways(exchange, released) as clients:
             await clients.trade(10)
             await raise_level(exchange.address)
@@ -115,6 +117,7 @@ async def test_released_gateways_serve_todays_node_before_and_after_the_raise(tm
             await clients.trade(12)
 
 
+@pytest.mark.parametrize("release", nightly_but_last(releases_since(OLDEST_RELEASE)))
 async def test_todays_gateways_serve_a_released_node(tmp_path, released):
     with Exchange(tmp_path) as exchange:
         await open_market(exchange, released)

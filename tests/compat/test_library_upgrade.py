@@ -1,4 +1,4 @@
-"""Clusters of 0.4.0, with a user's machine and with the store, are upgraded node by node while clients write."""
+"""Clusters of a release, with a user's machine and with the store, are upgraded node by node while clients write."""
 
 import asyncio
 import json
@@ -14,15 +14,15 @@ import pytest
 from library_user import MACHINES, TIMEOUT_S, customer
 
 from async_waiting import until
-from git_history import RELEASES, ROOT, program_at
+from git_history import RELEASES, ROOT, program_at, releases_since
 from go_programs import build
 from matchengine import MatchEngineError, NodeConfig, restore
 from matchengine.cluster.processes import free_addresses
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.backup import fetch_backup
 from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.client.version_window import OLDEST_RELEASE
 from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL, Levels
-from tiers import ci, nightly
 
 NAMES = "abc"
 #: Between two writes or attempts, which leaves the machine to the nodes that start.
@@ -115,9 +115,15 @@ async def kill(process):
     await process.communicate()
 
 
-@pytest.mark.parametrize("engine", [*ci(["matchengine"]), *nightly(["hashicorp"])])
-async def test_a_rolling_upgrade_keeps_answers_hashes_watches_and_locks(engine, tmp_path, tmp_path_factory, request):
-    release = program_at(RELEASES["0.4.0"], tmp_path_factory, "." if engine == "hashicorp" else "src")
+@pytest.mark.nightly
+@pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
+@pytest.mark.parametrize("version", releases_since(OLDEST_RELEASE))
+async def test_a_rolling_upgrade_keeps_answers_hashes_watches_and_locks(
+    version, engine, tmp_path, tmp_path_factory, request
+):
+    # Below library level 6, the keys of a result are sorted.
+    keys_before = ["bills", "paid"] if version == "0.4.0" else ["paid", "bills"]
+    release = program_at(RELEASES[version], tmp_path_factory, "." if engine == "hashicorp" else "src")
     if engine == "hashicorp":
         request.getfixturevalue("go_programs")
         build(release / "build" / "engine", "./cmd/matchengine-hashicorp", module=release / "engines" / "hashicorp")
@@ -163,7 +169,7 @@ async def test_a_rolling_upgrade_keeps_answers_hashes_watches_and_locks(engine, 
             await in_both(Cluster.snapshot, "a")
             # A new node leads old ones, then an old node leads new ones.
             for name, leader in ("a", "a"), ("b", "c"), ("c", "b"):
-                assert await writers.during(replace(name, leader)) == [["bills", "paid"]] * 2
+                assert await writers.during(replace(name, leader)) == [keys_before] * 2
                 await in_both(Cluster.agrees)
             assert await writers.during(in_both(Cluster.raise_level)) == [["paid", "bills"]] * 2
             await in_both(Cluster.snapshot, "a")

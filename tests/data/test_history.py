@@ -5,7 +5,7 @@ from decimal import Decimal
 import pytest
 from tests.venue.client.scripted_nodes import Node, T, serving
 
-from matchengine import GapError, RefusedError, data
+from matchengine import GapError, data
 from matchengine.sync import ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Candle, CandlePage, ReportPage, TradePage
@@ -59,18 +59,3 @@ def test_a_table_that_lacks_rows_warns_and_one_with_a_beginning_is_not_made():
         assert warned[0].filename == __file__
         with pytest.raises(GapError, match=SENTENCE):
             data.trades(reader, "ACME", since=T - 1)
-
-
-def test_older_nodes_serve_all_executions_that_they_keep_but_no_range(monkeypatch):
-    kept = [pb.Report(sequence=5)]
-    monkeypatch.setattr(
-        ExchangeReader, "executions", lambda *_, **__: pb.ExecutionsResponse(reports=kept, known_from=5)
-    )
-    with serving(None) as addresses, ExchangeReader(addresses) as reader:
-        with pytest.warns(UserWarning, match="before sequence 5: no longer kept"):
-            assert data.executions(reader)["sequence"].to_pylist() == [5]
-        with pytest.raises(RefusedError, match="upgrade the nodes"):
-            data.executions(reader, since=T)
-        kept.clear()
-        with pytest.raises(GapError):
-            data.executions(reader)

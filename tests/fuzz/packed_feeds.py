@@ -2,23 +2,22 @@
 
 from __future__ import annotations
 
+import msgspec
 from google.protobuf.message import DecodeError
 
-from matchengine.exchange.client_ids import FIRST_TEXT
-from matchengine.exchange.layout import REPORT, TRADE
+from matchengine.exchange.full_reports import MIN_FULL_BYTES, SIZE_AT, unpack_full_report
+from matchengine.exchange.layout import TRADE
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
 
 ALLOWED = (DecodeError, ValueError)
 _ACME = pb.Instrument(instrument=1, symbol="ACME", tick_size="0.05", lot_size="10")
 _TRADES = TRADE.pack(1, 100, 5, 7, 1000, 1) + TRADE.pack(2, 101, 1, 7, 1000, 0)
-_FILL = REPORT.pack(ord("F"), ord("1"), 1, 0, 0, 1, 7, 3, FIRST_TEXT, 0, 1, 100, 100, 5, 5, 5)
-_REPORTS = pb.PackedReports(
-    parts=[pb.PackedReports.Part(index=7, exchange_time=1000, records=_FILL * 2)],
-    instruments=[_ACME],
-    texts={FIRST_TEXT: "first", 0: ""},
-    positions={1: "50"},
+_EMPTY = unpack_full_report(bytes(SIZE_AT) + bytes([MIN_FULL_BYTES]) + bytes(MIN_FULL_BYTES - SIZE_AT - 1))
+_FILL = msgspec.structs.replace(
+    _EMPTY, exec_type=ord("F"), ord_status=ord("1"), instrument=1, order_id=3, trade_id=1, last_px=100, last_qty=5
 )
+_REPORTS = pb.PackedReports(full=_FILL.pack() * 2, instruments=[_ACME])
 TRADES = (pb.TradesResponse(sequence=9, packed=_TRADES, instrument=_ACME).SerializeToString(),)
 REPORTS = (pb.ReportsResponse(sequence=9, packed=_REPORTS).SerializeToString(),)
 

@@ -8,15 +8,18 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 import grpc
+from released_client import TIMEOUT_S, released_client
 
+from git_history import releases_since
 from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.cluster.processes import NodeProcess
+from matchengine.replication.client.version_window import OLDEST_RELEASE
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
+from matchengine.venue.client.exchange import ExchangeClient
 from waiting import until
 
 SOURCES = Path(__file__).resolve().parents[2] / "src"
-TIMEOUT_S = 120
 
 
 class RunningNode(NodeProcess):
@@ -70,6 +73,13 @@ async def started(cluster):
         yield cluster
     finally:
         await cluster.stop()
+
+
+def client_for(release, sources, addresses):
+    """Today's client if it works with nodes of the release, and else the client in the release's ``sources``."""
+    if release in releases_since(OLDEST_RELEASE):
+        return ExchangeClient(addresses, timeout_s=TIMEOUT_S)
+    return released_client(sources, addresses)
 
 
 async def upgrade(cluster, node):

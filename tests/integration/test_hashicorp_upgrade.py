@@ -1,25 +1,25 @@
 """Nodes of a release on HashiCorp Raft are upgraded one by one.  Before 0.3.0, timeouts were five times as long."""
 
 import pytest
-from running_nodes import cluster_of, started, upgrade
+from running_nodes import client_for, cluster_of, started, upgrade
 
 from git_history import RELEASES, program_at
 from go_programs import build
 from matchengine.cluster.local import ClusterEngine
 from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
-from tiers import nightly_between
+from tiers import nightly_but_last
 
 pytestmark = pytest.mark.ci
 
 ORDERS = 50
 
 
-@pytest.mark.parametrize("release", nightly_between(RELEASES))
+@pytest.mark.parametrize("release", nightly_but_last(RELEASES))
 async def test_old_and_new_nodes_lead_each_other(tmp_path, tmp_path_factory, go_programs, release):
     old = program_at(RELEASES[release], tmp_path_factory, ".")
     build(old / "build" / "engine", "./cmd/matchengine-hashicorp", module=old / "engines" / "hashicorp")
     cluster, sent = cluster_of(old / "src", 3, tmp_path, ClusterEngine.HASHICORP), 0
-    async with started(cluster), ExchangeClient(cluster.addresses, timeout_s=120) as client:
+    async with started(cluster), client_for(release, old / "src", cluster.addresses) as client:
         await client.add_instrument("ACME", "1", "1")
         for node in cluster.nodes:
             await upgrade(cluster, node)
@@ -30,7 +30,7 @@ async def test_old_and_new_nodes_lead_each_other(tmp_path, tmp_path_factory, go_
                     sent += 1
                     await client.new_order("ACME", BUY, "1", "1", cl_ord_id=sent)
         await cluster.admin.upgrade((await cluster.leader()).address)
-        await client.add_asset("USD", 2)  # it needs level 4.7
-        async with ExchangeReader(cluster.addresses) as reader:
+        async with ExchangeClient(cluster.addresses) as operator, ExchangeReader(cluster.addresses) as reader:
+            await operator.add_asset("USD", 2)  # it needs level 4.7
             assert [int(bid.quantity) for bid in (await reader.depth("ACME")).bids] == [sent]
         assert len({status.state_hash for status in await cluster.state_hashes()}) == 1

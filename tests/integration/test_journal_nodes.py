@@ -6,7 +6,7 @@ import shutil
 from contextlib import aclosing
 
 import pytest
-from running_nodes import cluster_of, started, upgrade
+from running_nodes import client_for, cluster_of, started, upgrade
 from tests.integration.conftest import run_process
 
 from command_line import run_here
@@ -128,7 +128,7 @@ async def test_a_directory_from_before_the_journal_says_from_when_it_is_complete
     """The log has the second trade, but machine level 0 publishes none."""
     async with started(cluster_of(sources_of(release), 1, tmp_path)) as cluster:
         (node,) = cluster.nodes
-        async with ExchangeClient(cluster.addresses, timeout_s=120) as client:
+        async with client_for(release, node.program, cluster.addresses) as client:
             await client.add_instrument("ACME", "0.01", "1")
             await trade(client, 1)
             await cluster.admin.snapshot(node.address)

@@ -10,11 +10,12 @@ import asyncio
 import contextlib
 import shutil
 from collections.abc import Awaitable, Callable
+from itertools import product
 
 import grpc
 import msgspec
 import pytest
-from running_nodes import SOURCES, RunningNode, cluster_of, started, upgrade
+from running_nodes import SOURCES, RunningNode, client_for, cluster_of, started, upgrade
 from tests.integration.conftest import run_process
 
 from matchengine.cluster.local import LocalCluster
@@ -22,12 +23,13 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
 from matchengine.exchange.matching_engine import IS_COMPILED
+from matchengine.replication.client.version_window import OLDEST_LIBRARY_LEVEL, OLDEST_RELEASE
 from matchengine.replication.contracts.levels import Levels, newest_levels
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.cluster_pb2 import StatusRequest
 from matchengine.v1.cluster_pb2_grpc import ClusterStub
-from matchengine.v1.exchange_pb2_grpc import FeedsStub, OrderEntryStub
+from matchengine.v1.exchange_pb2_grpc import FeedsStub, MarketDataStub, OrderEntryStub
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 from matchengine.venue.client import fundings
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
@@ -37,7 +39,13 @@ from tiers import nightly
 pytestmark = pytest.mark.ci
 
 NEWEST = newest_levels(ExchangeStateMachine())
-LEVELS = {"0.1.0": Levels(), "0.2.0": Levels(3, 6), "0.3.0": Levels(4, 7), "0.4.0": Levels(5, 8)}
+LEVELS = {
+    "0.1.0": Levels(),
+    "0.2.0": Levels(3, 6),
+    "0.3.0": Levels(4, 7),
+    "0.4.0": Levels(5, 8),
+    "0.5.0": Levels(6, 9),
+}
 BATCH = 5
 #: Between two batches: orders come in all the while, and leave the machine to the nodes that start.
 PAUSE_S = 0.02
@@ -384,6 +392,13 @@ async def agree(cluster, trader):
     trader.resume()
 
 
+async def old_nodes_are_passed_over(cluster, trader):
+    """Today's reader uses the one upgraded node, and today's command shows the operator all nodes."""
+    await agree(cluster, trader)
+    done = await asyncio.to_thread(run_process, "cluster", "status", "--addresses", ",".join(cluster.addresses))
+    assert "3 voters, quorum 2; 3 answer" in done.out, done.out + done.err
+
+
 async def mixed(cluster, trader, new_node, before):
     """An upgraded node leads older ones, is killed under load, and comes back; the level cannot be raised."""
     await cluster.let_lead(new_node)
@@ -393,6 +408,8 @@ async def mixed(cluster, trader, new_node, before):
             await cluster.admin.upgrade(new_node.address, NEWEST)
         older = [f"  {n.id} at {n.address} executes up to {before}" for n in cluster.nodes if n is not new_node]
         assert str(refused.value).splitlines()[1:] == older
+    if before.library < OLDEST_LIBRARY_LEVEL:
+        await old_nodes_are_passed_over(cluster, trader)
     new_node.kill()
     await trader.progress()
     new_node.start()
@@ -450,24 +467,24 @@ STANDING = [
 ]
 
 
-async def stand(cluster):
+async def stand(client):
     """Leave positions with fees, and open orders of many kinds."""
-    async with ExchangeClient(cluster.addresses) as client:
-        await client.add_instrument("WIDGET", "0.01", "1")
-        await client.set_rules("WIDGET", positions=True, maker_fee=200, taker_fee=500)
-        for number, (client.account, *order, terms) in enumerate(STANDING, 1):
-            accepted, *_ = await client.new_order("WIDGET", *order, cl_ord_id=number, **terms)
-            assert accepted.exec_type == "0", accepted
+    await client.add_instrument("WIDGET", "0.01", "1")
+    await client.set_rules("WIDGET", positions=True, maker_fee=200, taker_fee=500)
+    for number, (client.account, *order, terms) in enumerate(STANDING, 1):
+        accepted, *_ = await client.new_order("WIDGET", *order, cl_ord_id=number, **terms)
+        assert accepted.exec_type == "0", accepted
 
 
-async def standing(addresses):
-    """The book, the positions and the open orders, without what depends on when and where they are read."""
-    async with ExchangeReader(addresses) as reader:
-        depth = await reader.depth("WIDGET")
+async def standing(address):
+    """The book, the positions and the open orders at a node of any release, without what depends on the moment."""
+    async with grpc.aio.insecure_channel(address) as channel:
+        stub = MarketDataStub(channel)
+        depth = await stub.Depth(pb.DepthRequest(symbol="WIDGET"))
         found = [*depth.bids, *depth.asks, depth.sequence]
-        for owner in map(reader.for_account, (BUYER, SELLER)):
-            found += (await owner.account_status()).positions
-            for order in await owner.open_orders():
+        for account in (BUYER, SELLER):
+            found += (await stub.Account(pb.AccountRequest(account=account))).positions
+            for order in (await stub.OpenOrders(pb.OpenOrdersRequest(account=account))).orders:
                 for field in ("index", "known_since", "last_report"):
                     order.ClearField(field)
                 found.append(order)
@@ -527,34 +544,39 @@ async def shut_out(cluster, old_program, before):
     assert last_words in former.last_words()
 
 
+def test_the_window_of_versions_begins_at_a_level_that_no_earlier_release_has():
+    supported = [release for release, levels in LEVELS.items() if levels.library >= OLDEST_LIBRARY_LEVEL]
+    assert supported[0] == OLDEST_RELEASE
+
+
 @pytest.mark.parametrize(
     ("release", "order"),
     [
-        ("0.4.0", "leader first"),
-        ("0.3.0", "leader first"),
-        ("0.1.0", "leader last"),
-        *nightly([("0.4.0", "leader last"), ("0.3.0", "leader last")]),
-        *nightly([("0.2.0", "leader first"), ("0.2.0", "leader last"), ("0.1.0", "leader first")]),
+        ("0.5.0", "leader first"),
+        *nightly([("0.5.0", "leader last")]),
+        *nightly(product(["0.1.0", "0.2.0", "0.3.0", "0.4.0"], ["leader first", "leader last"])),
     ],
 )
 async def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(tmp_path, sources_of, release, order):
     program, before = sources_of(release), LEVELS[release]
     has_positions = before != Levels()
-    async with started(cluster_of(program, 3, tmp_path)) as cluster, ExchangeClient(cluster.addresses) as client:
+    cluster = cluster_of(program, 3, tmp_path)
+    async with started(cluster), client_for(release, program, cluster.addresses) as client:
         await client.add_instrument("ACME", "0.01", "1")
         if has_positions:
-            await stand(cluster)
-            stood = await standing(cluster.addresses)
+            await stand(client)
+            stood = await standing((await cluster.leader()).address)
         async with trading(client, len(STANDING) * has_positions) as trader:
             await journey(cluster, trader, before, leader_first=order == "leader first")
         if has_positions:
             for address in cluster.addresses:
-                assert await standing([address]) == stood
+                assert await standing(address) == stood
             await given_money(cluster)
         if order == "leader last" and before != NEWEST:
             await shut_out(cluster, program, before)
 
 
+@pytest.mark.nightly
 @pytest.mark.skipif(not IS_COMPILED, reason="the kernel is not compiled; run `make kernel`")
 async def test_kernel_reference_book_and_release_agree_while_the_level_rises(tmp_path, sources_of):
     cluster = cluster_of(SOURCES, 3, tmp_path)
@@ -573,7 +595,7 @@ async def test_kernel_reference_book_and_release_agree_while_the_level_rises(tmp
         await trader.progress()
         await agree(cluster, trader)
 
-    async with started(cluster), ExchangeClient(cluster.addresses) as client:
+    async with started(cluster), client_for("0.2.0", released.program, cluster.addresses) as client:
         await client.add_instrument("ACME", "0.01", "1")
         await cluster.until("the node says why it is slow", is_warned)
         async with trading(client) as trader:

@@ -89,7 +89,7 @@ def set_(
         return Exit.USAGE
 
     async def send(client: ExchangeClient) -> None:
-        # Older nodes have only this call.
+        # The refusal of a single change need not count the changes that were made.
         if len(accounts) == 1:
             await client.set_limits(accounts[0], symbol, **cast("LimitArguments", limits))
         else:

@@ -53,7 +53,7 @@ async def unusual_phase(reader: ExchangeReader, symbol: str) -> str:
     """A sentence about the instrument's phase, which explains an empty or crossed book; "" in continuous trading."""
     try:
         status = await reader.instrument_status(symbol)
-    except RefusedError:  # the nodes are older than phases, or the caller's own query names the cause
+    except RefusedError:  # the caller's own query names the cause
         return ""
     if status.rules.phase == pb.PHASE_CONTINUOUS:
         return ""

@@ -36,7 +36,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.arguments import PageArguments
 from matchengine.venue.client.columns import Column
 from matchengine.venue.client.exchange import ExchangeReader
-from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NoJournalError, no_longer_kept
+from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, no_longer_kept
 
 PrintRows: TypeAlias = Callable[[Sequence[Any]], None]
 
@@ -126,7 +126,6 @@ def executions(
             print_reports(list(page.reports))
 
     async def read(reader: ExchangeReader) -> Exit:
-        # Nodes without a journal lack most of the columns.
         if is_selected or (csv and first == 1):
             pages = reader.pages(
                 reader.past_reports,
@@ -147,7 +146,6 @@ def executions(
 async def _print_by_sequence(
     reader: ExchangeReader, first: int, print_page: Callable[[Any], None], *, all_reports: bool
 ) -> None:
-    """Nodes without a journal serve this as well."""
     more = True
     while more:
         page = await reader.executions(first=first, all_reports=all_reports)
@@ -195,18 +193,10 @@ def parties(
         if found.complete_since and not found.reports:
             raise no_longer_kept(f"trade {trade_id}", found.complete_since)
         if not found.reports:
-            raise RefusedError(f"trade {trade_id} does not exist{await _doubt(reader)}")
+            raise RefusedError(f"trade {trade_id} does not exist")
 
     with_reader(addresses, tls, read)
     return Exit.OK
-
-
-async def _doubt(reader: ExchangeReader) -> str:
-    try:
-        await reader.journal_status()
-    except NoJournalError:
-        return ", or the nodes have dropped it because they have no journal"
-    return ""
 
 
 # --- for all commands that read the journal ------------------------------------------------

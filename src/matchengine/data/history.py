@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypedDict, Unpack
 
 import pyarrow as pa
 
-from matchengine.data.tables import candle_table, column_table, joined, report_table, trade_table, with_unknown_busts
+from matchengine.data.tables import candle_table, column_table, joined, report_table, trade_table
 from matchengine.errors import GapError
 from matchengine.venue.client.arguments import Duration, Time
 from matchengine.venue.client.columns import BUSTED, MOVEMENT_COLUMNS, REPORT_COLUMNS, STATEMENT_COLUMNS, TRADE_COLUMNS
-from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NoJournalError, no_longer_kept
+from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, no_longer_kept
 
 if TYPE_CHECKING:
     from matchengine.sync import ExchangeReader
@@ -53,27 +53,16 @@ def trades(
     has_range = since is not None or until is not None
     if after and has_range:
         raise ValueError(f"after: the sequence {after} cannot be combined with since or until")
-    if not after:
-        try:
-            pages = reader.pages(reader.past_trades, symbol, since=since, until=until, limit=MAX_PAGE_ROWS)
-            return _whole(
-                _parts(pages, lambda page: column_table(_TRADES, [*page.trades]), f"older trades of {symbol}")
-            )
-        except NoJournalError:
-            if has_range:
-                raise
-    return _whole(_trades_of_feed(reader, symbol, after))
+    if after:
+        return _whole(_trades_of_feed(reader, symbol, after))
+    pages = reader.pages(reader.past_trades, symbol, since=since, until=until, limit=MAX_PAGE_ROWS)
+    return _whole(_parts(pages, lambda page: column_table(_TRADES, [*page.trades]), f"older trades of {symbol}"))
 
 
 def executions(reader: ExchangeReader, *, all_reports: bool = False, **selection: Unpack[Selection]) -> pa.Table:
     """Return the fills of the reader's account, oldest first, or with ``all_reports`` all of its order reports."""
-    try:
-        pages = reader.pages(reader.past_reports, executions=not all_reports, limit=MAX_PAGE_ROWS, **selection)
-        return _whole(_parts(pages, lambda page: column_table(_EXECUTIONS, [*page.reports]), "older reports"))
-    except NoJournalError:
-        if selection:
-            raise
-    return _whole(_executions_of_older_nodes(reader, all_reports=all_reports))
+    pages = reader.pages(reader.past_reports, executions=not all_reports, limit=MAX_PAGE_ROWS, **selection)
+    return _whole(_parts(pages, lambda page: column_table(_EXECUTIONS, [*page.reports]), "older reports"))
 
 
 def orders(reader: ExchangeReader, **selection: Unpack[Selection]) -> pa.Table:
@@ -137,16 +126,6 @@ def _candles(reader: ExchangeReader, symbol: str, interval: Duration, **times: A
 def _parts(pages: Iterable[Any], table: Callable[[Any], pa.Table], what: str) -> Iterator[_Part]:
     for page in pages:
         yield table(page), no_longer_kept(what, page.complete_since) if page.complete_since else None
-
-
-def _executions_of_older_nodes(reader: ExchangeReader, *, all_reports: bool) -> Iterator[_Part]:
-    first, more = 1, True
-    while more:
-        page = reader.executions(first=first, limit=MAX_PAGE_ROWS, all_reports=all_reports)
-        what = f"the account's reports before sequence {page.known_from}"
-        table = with_unknown_busts(report_table(page.reports))
-        yield table, no_longer_kept(what, page.complete_since) if page.known_from else None
-        first, more = page.next, page.more
 
 
 def _trades_of_feed(reader: ExchangeReader, symbol: str, after: int) -> Iterator[_Part]:

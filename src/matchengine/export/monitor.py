@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from typing import Final
 
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
@@ -121,7 +121,6 @@ class ExportMonitor(Collector):
     async def _poll(self, reader: ExchangeReader) -> bool:
         """Read how far the journal reaches; returns whether the export has all of it."""
         self._last_index = await last_index(reader)
-        with suppress(MatchEngineError):  # nodes of old versions have no journal
-            statuses = (await reader.journal_status()).values()
-            self._kept_entries = max(status.index - status.dropped for status in statuses)
+        statuses = (await reader.journal_status()).values()
+        self._kept_entries = max(status.index - status.dropped for status in statuses)
         return self._index is not None and self._index >= self._last_index

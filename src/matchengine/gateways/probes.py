@@ -13,6 +13,7 @@ from matchengine.errors import RefusedError
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels, TlsPath
 from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.version_window import is_too_old, too_old
 from matchengine.replication.config import check_address
 from matchengine.util.monitoring_port import READY_TIMEOUT_S, MonitoringPort
 
@@ -28,8 +29,8 @@ async def answering_probes(
     addresses, channels = parse_addresses(nodes), Channels(tls)
 
     async def why_not_ready() -> str:
-        if not await _has_leader(Admin(channels), addresses):
-            return "no node that answers has a leader"
+        if reason := await _why_no_leader(Admin(channels), addresses):
+            return reason
         return "" if is_serving() else "the gateway takes no clients"
 
     try:
@@ -58,14 +59,20 @@ async def serving_probes(
         await port.stop()
 
 
-async def _has_leader(admin: Admin, addresses: Sequence[str]) -> bool:
-    """The first node that has one is enough, so a silent one delays nothing."""
+async def _why_no_leader(admin: Admin, addresses: Sequence[str]) -> str:
+    """Empty as soon as one supported node has a leader, so a silent one delays nothing."""
+    reason = "no node that answers has a leader"
     calls = [asyncio.create_task(admin.try_status(address)) for address in addresses]
     try:
         for call in asyncio.as_completed(calls):
-            if (status := await call) and status.leader_id and status.last_contact_ms < READY_TIMEOUT_S * 1000:
-                return True
-        return False
+            status = await call
+            if status is None:
+                continue
+            if is_too_old(status):
+                reason = str(too_old(status.address))
+            elif status.leader_id and status.last_contact_ms < READY_TIMEOUT_S * 1000:
+                return ""
+        return reason
     finally:
         for call in calls:
             call.cancel()

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
 import msgspec
 
 from matchengine.exchange.client_ids import FIRST_TEXT
-from matchengine.exchange.codec import MAX_SHORTFALL, Attributes, ReportRecord, shortfall, unpack_reports
+from matchengine.exchange.codec import MAX_SHORTFALL, Attributes, ReportRecord, shortfall
 from matchengine.exchange.decimals import (
     format_amount,
     format_avg_px,
@@ -134,21 +134,6 @@ def client_id(order: AnyReport | pb.OrderResponse) -> str:
 def is_open(report: AnyReport) -> bool:
     """Whether the order can still trade after this report."""
     return bool(report.leaves_qty.strip("0."))
-
-
-def brief_rows(packed: pb.PackedReports, instruments: Iterable[Instrument]) -> list[ReportRow]:
-    """The reports in the ``parts`` that nodes without a journal send; LookupError if a text or a place is missing."""
-    find, texts, rows = {each.number: each for each in instruments}.get, dict(packed.texts), []
-    for part in packed.parts:
-        for report in unpack_reports(part.records):
-            rows.append(row := ReportRow())
-            row.index, row.exchange_time = part.index, part.exchange_time
-            translate(row, report, instrument_in(report, find), NO_ASSETS.__getitem__)
-            if row.cl_ord_id >= FIRST_TEXT or row.orig_cl_ord_id >= FIRST_TEXT:
-                row.text_id, row.orig_text_id = texts[row.cl_ord_id], texts[row.orig_cl_ord_id]
-    for place, position in packed.positions.items():
-        rows[place].position = position
-    return rows
 
 
 def full_rows(

@@ -109,11 +109,11 @@ async def test_recent_trades_and_their_sums_include_what_a_bot_was_told(monkeypa
 
 
 @asynccontextmanager
-async def followed_book(**newer_fields):
+async def followed_book(index):
     """A feed at sequence 3 that gets nothing more, and its nodes, whose reads return ``nodes.found``."""
 
     async def stream(_open, _after):
-        yield pb.BookResponse(whole=True, sequence=3, **newer_fields)
+        yield pb.BookResponse(whole=True, sequence=3, index=index)
         await asyncio.Event().wait()
 
     async def depth(_symbol, _levels):
@@ -143,13 +143,6 @@ async def test_a_gateway_that_has_lost_the_cluster_stops_serving_its_book(monkey
 
 
 @pytest.mark.usefixtures("patient")
-async def test_the_feed_of_an_older_node_is_confirmed_by_one_read():
-    async with followed_book() as (feed, nodes), asyncio.timeout(30):
-        feed.due_index = nodes.found.index = 11
-        assert ([(await feed.depth(1, 0)).sequence for _ in range(3)], nodes.reads) == ([3, 3, 3], 1)
-
-
-@pytest.mark.usefixtures("patient")
 async def test_a_feed_that_is_behind_a_read_is_not_served(monkeypatch):
     monkeypatch.setattr(market_feeds, "_DUE_S", 0)
     async with followed_book(index=10) as (feed, nodes):
@@ -157,7 +150,7 @@ async def test_a_feed_that_is_behind_a_read_is_not_served(monkeypatch):
         assert [(await feed.depth(1, index)).sequence for index in (11, 0)] == [4, 4]
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 async def test_a_bot_sees_its_orders_through_a_failover(tmp_path):
     async with running_market(tmp_path, options=["--max-client-weight=0"]) as (cluster, web), asyncio.timeout(120):
         trader, update_ids = Trader(tmp_path, web.address, ""), []

@@ -14,12 +14,14 @@ from matchengine.replication.client.channel_pool import ClusterIdentity
 from matchengine.replication.client.member_status import ClusterStatus
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import exchange_pb2_grpc as services
+from matchengine.v1.reads_pb2 import ReadsResponse
+from matchengine.v1.reads_pb2_grpc import ReadsServicer, add_ReadsServicer_to_server
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
 
 RESPONSE = pb.TradesResponse(trades=[pb.Trade(price="1" * 32_000)])
 
 
-class EndlessTrades(services.FeedsServicer, services.MarketDataServicer):
+class EndlessTrades(services.FeedsServicer, ReadsServicer):
     """A node that sends as much as it may."""
 
     sent_bytes = 0
@@ -29,14 +31,15 @@ class EndlessTrades(services.FeedsServicer, services.MarketDataServicer):
             await context.write(RESPONSE)
             self.sent_bytes += RESPONSE.ByteSize()
 
-    async def Depth(self, _request, _context):
-        return pb.DepthResponse()
+    async def Stream(self, messages, _context):
+        async for message in messages:
+            yield ReadsResponse(results=[{"id": read.id} for read in message.reads])
 
 
 async def test_a_node_soon_sends_nothing_to_a_gateway_that_does_not_read(tmp_path):
     node, server = EndlessTrades(), grpc.aio.server()
     services.add_FeedsServicer_to_server(node, server)
-    services.add_MarketDataServicer_to_server(node, server)
+    add_ReadsServicer_to_server(node, server)
     address = f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
     gateway = WebGateway(Settings([address], KeyFile(tmp_path / "keys.json")))
     await server.start()

@@ -33,7 +33,7 @@ class Markets:
 
     def __init__(self, count):
         self.of = {f"M{number}": KeptTrades() for number in range(count)}
-        self.now_ms, self.reads, self.gives_sequences, self.delisted = START_MS, Counter(), True, set()
+        self.now_ms, self.reads, self.delisted = START_MS, Counter(), set()
         clock = MovableClock(lambda: self.now_ms * 10**6)
         self.gateway = WebGateway(Settings(["a:1"], KeyFile(Path("keys")), clock=clock))
         self.gateway.reader, self.gateway.history = self, MarketHistory(self)
@@ -43,7 +43,7 @@ class Markets:
         self.reads["instruments"] += 1
         return pb.InstrumentsResponse(
             instruments=[pb.Instrument(symbol=symbol, delisted=symbol in self.delisted) for symbol in self.of],
-            sequences=[len(each.trades) for each in self.of.values() if with_sequences and self.gives_sequences],
+            sequences=[len(each.trades) for each in self.of.values() if with_sequences],
         )
 
     def __getattr__(self, method):
@@ -135,9 +135,8 @@ async def test_streams_of_windows_and_of_the_average_price_agree_with_requests(m
     assert await markets.ask("avgPrice", symbol="M0") == {"mins": 5, "price": average["w"], "closeTime": traded_ms}
 
 
-@pytest.mark.parametrize("gives_sequences", [True, False])
-async def test_a_stream_of_all_markets_has_those_that_have_changed(markets, gives_sequences):
-    markets.gives_sequences, events = gives_sequences, followed(markets.feed, "miniTicker")
+async def test_a_stream_of_all_markets_has_those_that_have_changed(markets):
+    events = followed(markets.feed, "miniTicker")
     for symbol, price in (("", ""), ("M1", "7"), ("", ""), ("M0", "41")):
         if symbol:
             markets.of[symbol].trade(markets.now_ms, price)

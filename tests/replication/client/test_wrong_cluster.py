@@ -61,7 +61,6 @@ async def test_orders_reads_and_feeds_end_when_the_cluster_is_replaced(found, le
 
 
 async def test_a_read_for_a_given_cluster_is_not_served_by_a_node_that_ignores_the_identity(found, monkeypatch):
-    """As those of older versions do."""
     monkeypatch.setattr(OtherClusters, "service", lambda *_: None)
     node = await found()
     async with ExchangeReader(node.config.address, cluster=ClusterIdentity("a" * 16)) as reader:

@@ -13,7 +13,6 @@ from matchengine import MachineClient, NoLeaderError, RefusedError, StoppedError
 from matchengine.replication.client import watches as client_watches
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.server.machine import MachineService
-from matchengine.v1.machine_pb2_grpc import MachineServicer
 from tiers import ci
 
 
@@ -183,18 +182,6 @@ async def test_an_answer_that_is_not_bytes_is_refused(single):
         for read in (client.query(b"text"), anext(client.watch(b"text"))):
             with pytest.raises(RefusedError, match="Journal raised TypeError"):
                 await read
-
-
-async def test_a_node_without_watches_is_queried_instead(single, monkeypatch):
-    async def unimplemented(service, request, context):
-        MachineServicer.Watch(service, request, context)
-
-    monkeypatch.setattr(MachineService, "Watch", unimplemented)
-    async with single.make("a", Tally()) as node, node.client() as client, asyncio.timeout(TIMEOUT_S):
-        values = client.watch(Tally.times, "x")
-        assert await anext(values) == 0
-        await client.apply("x")
-        assert await anext(values) == 1
 
 
 async def test_watches_count_as_subscriptions(single):

@@ -31,7 +31,7 @@ def copied(*nodes, **arguments):
 def test_a_part_of_an_entry_is_dropped_with_the_node_that_sent_it():
     first = Node(streams={0: [response(1, batch(1, 10), batch(2, 20)), response(1, batch(2, 21)), OSError("gone")]})
     second = Node(streams={1: [response(1, batch(2, 20)), response(3, batch(2, 21), batch(2, 22))]})
-    found = copied(first, None, second, until=3)
+    found = copied(first, second, until=3)
     assert [(each.after, each.index, each.count) for each in found] == [(0, 1, 1), (1, 3, 3)]
     assert [(row.order_id, row.symbol, row.price) for row in found[1].rows()] == [
         (order_id, "ACME", "0.15") for order_id in (20, 21, 22)
@@ -58,7 +58,7 @@ def test_what_one_node_lacks_comes_from_another():
 
 def test_what_all_nodes_lack_is_an_error_or_an_element_of_its_own():
     with pytest.raises(GapError, match="log entries after index 0: no longer kept, complete since 2026-12-22") as error:
-        copied(lacking(4), None, until=9)
+        copied(lacking(4), until=9)
     assert error.value.complete_since == T + 4
     found = copied(lacking(4), lacking(4), until=9, gaps=True)
     assert [(each.after, each.index, each.complete_since) for each in found] == [(0, 4, T + 4), (4, 9, 0)]

@@ -23,7 +23,7 @@ from matchengine.venue.client.feeds import FeedNodes
 class GivenNodes(KnownNodes):
     """The channels of these tests carry nothing but feeds."""
 
-    async def learn_members(self, _address, _timeout_s=0):
+    async def learn_members(self, _address):
         return ()
 
     async def _probe(self, _address):
@@ -230,6 +230,7 @@ async def test_each_of_many_streams_asks_every_node_before_it_reports_a_gap(monk
 
 
 @pytest.mark.usefixtures("_no_pause")
+@pytest.mark.ci
 async def test_a_feed_fails_when_all_nodes_hang(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(subscription, "SILENCE_S", 0)
 

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta, timezone
 import pytest
 from tests.venue.client.scripted_nodes import Node, T, serving
 
-from matchengine import GapError, RefusedError
+from matchengine import GapError
 from matchengine.sync import ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import CandlePage, JournalStatus, ReportPage
@@ -24,9 +24,9 @@ def sequences(found):
 
 
 def test_the_node_that_has_all_answers_whichever_is_asked_first():
-    nodes = (None, Node({b"": page(3, complete_since=T)}), Node({b"": page(1, 2, 3)}))
+    nodes = (Node({b"": page(3, complete_since=T)}), Node({b"": page(1, 2, 3)}))
     with serving(*nodes) as addresses, ExchangeReader(addresses) as reader:
-        assert [sequences(reader.past_reports(since=5)) for _ in nodes] == [[1, 2, 3]] * 3
+        assert [sequences(reader.past_reports(since=5)) for _ in nodes] == [[1, 2, 3]] * 2
 
 
 async def test_a_reader_of_an_account_may_name_the_node_that_is_asked_first():
@@ -35,12 +35,12 @@ async def test_a_reader_of_an_account_may_name_the_node_that_is_asked_first():
             readers = [reader.for_account(7, first=address) for address in (*addresses[::-1], "elsewhere:1")]
             return [sequences(await each.past_reports()) for each in readers]
 
-    with serving(Node({b"": page(1)}), Node({b"": page(2)}), None) as addresses:
-        assert await ask(addresses) == [[1], [2], [1], [2]]
+    with serving(Node({b"": page(1)}), Node({b"": page(2)}), Node({b"": page(3)})) as addresses:
+        assert await ask(addresses) == [[3], [2], [1], [2]]
 
 
 def test_a_query_without_a_beginning_has_what_is_kept_by_the_node_that_keeps_most():
-    nodes = (Node({b"": page(3, complete_since=T + 1)}), Node({b"": page(2, 3, complete_since=T)}), None)
+    nodes = (Node({b"": page(3, complete_since=T + 1)}), Node({b"": page(2, 3, complete_since=T)}))
     with serving(*nodes) as addresses, ExchangeReader(addresses) as reader:
         for _ in nodes:
             found = reader.past_orders(until=2 * T, symbol="ACME")
@@ -90,23 +90,12 @@ def test_all_pages_come_and_none_before_the_last_is_empty():
     assert {query.symbol for query in node.asked} == {"ACME"}
 
 
-@pytest.mark.parametrize(
-    "call",
-    [ExchangeReader.past_orders, ExchangeReader.journal_status, lambda reader: next(reader.drop_copy())],
-    ids=["query", "status", "drop copy"],
-)
-def test_older_nodes_are_refused_with_what_is_needed(call):
-    refused = pytest.raises(RefusedError, match="no node that answers has a journal; upgrade the nodes")
-    with serving(None, None) as addresses, ExchangeReader(addresses) as reader, refused:
-        call(reader)
-
-
-def test_the_status_is_that_of_each_node_with_a_journal():
-    nodes = (Node(status=JournalStatus(index=4)), None, Node(status=JournalStatus(index=5)))
+def test_the_status_is_that_of_each_node():
+    nodes = (Node(status=JournalStatus(index=4)), Node(status=JournalStatus(index=5)))
     with serving(*nodes) as addresses, ExchangeReader(addresses) as reader:
-        assert {at: each.index for at, each in reader.journal_status().items()} == {addresses[0]: 4, addresses[2]: 5}
-        with pytest.raises(RefusedError, match=f"^{addresses[1]}: no journal; upgrade all nodes"):
-            reader.journal_status(required=True)
+        assert {at: each.index for at, each in reader.journal_status().items()} == {addresses[0]: 4, addresses[1]: 5}
+        with pytest.deprecated_call():
+            assert len(reader.journal_status(required=True)) == 2
 
 
 def test_times_keep_their_zone_and_their_microseconds():

@@ -43,7 +43,7 @@ def test_the_quantity_of_an_order_without_a_last_report_is_exact():
     assert report_of(order).order_qty == "9" * 19 + "." + "0" * 17 + "1"
 
 
-def test_the_attributes_of_an_order_outlive_the_reports_of_older_nodes():
+def test_the_attributes_of_an_order_outlive_reports_that_are_not_full():
     tracker = OrderTracker()
     tracker.add(pb.OrderResponse(found=True, order_id=1, leaves_qty="5", stop_price="9", display_quantity="2"))
     orders = [tracker.order_after(report(kind, 1, "a", "4")) for kind in "DLF"]

@@ -36,7 +36,7 @@ class Node:
             reason = grpc.aio.Metadata(("matchengine-reason", "no-quorum"))
             raise grpc.aio.AioRpcError(grpc.StatusCode.UNAVAILABLE, grpc.aio.Metadata(), reason, "no leader is known")
 
-    Assets = Instruments = confirm
+    Assets = confirm
 
     def stream(self, response, heartbeat_s):
         self.streams += 1

@@ -417,7 +417,11 @@ async def test_what_cannot_be_followed_is_refused(market, make_node, serving):
             node.machine.levels = Levels(2, 0)
         with pytest.raises(RefusedError, match=r"feeds: this needs feature level 0\.1, and the cluster is at 2\.0"):
             await take(reader.reports(), 1)
-    async with serving(make_node(ExchangeStateMachine()), exchange_services) as channel:
+    unrecorded = make_node(ExchangeStateMachine())
+    async with serving(unrecorded, exchange_services) as channel, ExchangeReader(unrecorded.served_at) as reader:
+        for call in (anext(reader.drop_copy()), reader.journal_status()):
+            with pytest.raises(RefusedError, match="does not offer this service"):
+                await call
         with pytest.raises(grpc.aio.AioRpcError) as refused:
             await FeedsStub(channel).Reports(pb.ReportsRequest(account=1)).read()
         assert refused.value.code() is grpc.StatusCode.UNIMPLEMENTED
@@ -462,6 +466,7 @@ async def test_subscribers_of_a_delisted_instrument_are_told(market):
             await reader.depth("ACME")
 
 
+@pytest.mark.ci
 async def test_many_follow_one_book(market):
     async with market() as (exchange, reader):
         books = [reader.follow("ACME") for _ in range(200)]

@@ -52,8 +52,8 @@ def venue(serving, make_node):
 
 
 @pytest.fixture
-def older_nodes(monkeypatch):
-    """Nodes do not get the field ``full``, which the earlier releases ignore."""
+def short_answers(monkeypatch):
+    """Nodes do not get the field ``full``, so they answer as a leader does whose journal lacks the batch."""
     make = OrderWire.request
 
     def request(*arguments):
@@ -133,7 +133,7 @@ async def test_a_brief_answer_says_where_the_feed_ends_to_those_who_may_read_it(
         assert rejection.sequence == 0
 
 
-@pytest.mark.usefixtures("older_nodes")
+@pytest.mark.usefixtures("short_answers")
 async def test_the_client_completes_new_orders_from_their_commands(venue, monkeypatch):
     async with venue() as (buyer, reader, _):
         with monkeypatch.context() as patch:
@@ -144,7 +144,7 @@ async def test_the_client_completes_new_orders_from_their_commands(venue, monkey
         assert own(reports) == own((await reader.past_reports()).reports, without=ONLY_IN_THE_JOURNAL)
 
 
-@pytest.mark.usefixtures("older_nodes")
+@pytest.mark.usefixtures("short_answers")
 async def test_the_client_completes_other_reports_from_the_journal(venue):
     async with venue() as (buyer, reader, _):
         await buyer.execute(KeyedBatch([buy("a"), buy("b")], key := new_key()), inf)

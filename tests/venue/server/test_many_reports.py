@@ -13,6 +13,7 @@ import pytest
 from feed_market import Market, feeds_service, order, take
 
 import async_waiting
+from matchengine.exchange.codec import unpack_reports
 from matchengine.exchange.types import Side
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
@@ -105,7 +106,8 @@ async def test_a_shared_stream_has_packed_reports_unless_they_are_few_and_not_fu
             exchange.send(*(order(name, Side.SELL, 1, 10_000) for name in names))
             told = (await stream.read()).parts[0].response
             assert getattr(told if form == "reports" else told.packed, form)
-            assert [row.cl_ord_id for row in ReportBatch(told).rows()] == [*names]
+            brief = [report for part in told.packed.parts for report in unpack_reports(part.records)]
+            assert [row.cl_ord_id for row in (*brief, *ReportBatch(told).rows())] == [*names]
         stream.cancel()
 
 

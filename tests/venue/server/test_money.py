@@ -369,15 +369,14 @@ async def test_assets_are_added_and_named_for_good(venue):
                 await call
 
 
-async def test_a_node_without_money_is_called_too_old(venue, monkeypatch):
+async def test_a_node_without_a_read_is_called_too_old(venue, monkeypatch):
     async def unknown(_service, _request, context):
         await context.abort(grpc.StatusCode.UNIMPLEMENTED, "Method not found!")
 
     monkeypatch.setattr(MarketDataService, "Assets", unknown)
-    async with venue() as (_, client, _seller, reader):
-        for call in (reader.assets(), client.set_rules("ACME", maker_fee=-1, taker_fee=1)):
-            with pytest.raises(RefusedError, match=r"too old .* upgrade the nodes"):
-                await call
+    async with venue() as (_, _client, _seller, reader):
+        with pytest.raises(RefusedError, match=r"too old .* upgrade the nodes"):
+            await reader.assets()
 
 
 async def test_below_its_level_money_is_refused_and_nobody_has_any(serving, make_node):

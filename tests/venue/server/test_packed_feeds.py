@@ -3,27 +3,25 @@
 from __future__ import annotations
 
 import random
-from contextlib import aclosing
 from operator import attrgetter
-from types import SimpleNamespace
 
 import msgspec
 import pytest
 from exchange_tools import new, rules_batch, terms, text_batch
-from feed_market import cancel, order, take
+from feed_market import cancel, order
 from random_batches import random_batch
 
-from matchengine.exchange.client_ids import number_of
+from matchengine.exchange.client_ids import FIRST_TEXT, number_of
+from matchengine.exchange.codec import unpack_reports
 from matchengine.exchange.full_reports import MIN_FULL_BYTES
 from matchengine.exchange.layout import REPORT, TRADE
 from matchengine.exchange.types import Peg, Phase, Rule, Side
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
-from matchengine.venue.client import feeds as client_feeds
-from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch
+from matchengine.venue.client.feed_batches import ReportBatch, TradeBatch, instrument_of
 from matchengine.venue.server import subscribers
 from matchengine.venue.server.instrument_rules import pack_instrument
-from matchengine.venue.typed_records import ReportRow, reason_name
+from matchengine.venue.typed_records import NO_ASSETS, ReportRow, instrument_in, reason_name, translate
 from tiers import nightly
 
 
@@ -67,6 +65,26 @@ def rows_in(told, fields=PLAIN):
 BRIEF = [*PLAIN[: PLAIN.index("canceled_orders")], "text_id", "orig_text_id"]
 
 
+def brief_rows_in(told):
+    """The reports in ``parts``, which the clients of release 0.2.0 ask for."""
+    return [row for response in told for row in brief_rows(response.packed)]
+
+
+def brief_rows(packed):
+    find = {each.instrument: instrument_of(each) for each in packed.instruments}.get
+    texts, rows = dict(packed.texts), []
+    for part in packed.parts:
+        for report in unpack_reports(part.records):
+            row = ReportRow(index=part.index, exchange_time=part.exchange_time)
+            translate(row, report, instrument_in(report, find), NO_ASSETS.__getitem__)
+            if row.cl_ord_id >= FIRST_TEXT or row.orig_cl_ord_id >= FIRST_TEXT:
+                row.text_id, row.orig_text_id = texts[row.cl_ord_id], texts[row.orig_cl_ord_id]
+            rows.append(row)
+    for place, position in packed.positions.items():
+        rows[place].position = position
+    return rows
+
+
 def trades_in(told):
     return [trade for response in told for trade in TradeBatch(response).trades]
 
@@ -89,7 +107,7 @@ async def test_packed_and_typed_feeds_are_the_same_after_any_commands(market, mo
             assert not any(each.reports for each in brief + full)
             assert not any(each.packed.full for each in brief)
             assert sum(ReportBatch(each).count for each in full) == full[-1].sequence - after > 0
-            assert rows_in(brief, BRIEF) == rows_in(typed, BRIEF)
+            assert [*map(attrgetter(*BRIEF), brief_rows_in(brief))] == rows_in(typed, BRIEF)
             assert rows_in(full) == rows_in(typed)
             assert reports_in(full) == [report for each in typed for report in each.reports]
         packed, typed = [await trades_told(exchange, reader, packed=form) for form in (True, False)]
@@ -105,8 +123,8 @@ async def test_packed_reports_come_with_their_instruments_texts_and_positions(ma
         exchange.send(order(1, Side.SELL, 9, 7, instrument=258), order(2, Side.SELL, 9, 7))
         exchange.put(text_batch([(1, "mine")], order(number_of("mine"), Side.BUY, 4, 7, instrument=258)))
         packed, typed = [await reports_told(exchange, reader, 1, packed=form) for form in (True, False)]
-        assert rows_in(packed, BRIEF) == rows_in(typed, BRIEF)
-        found = reports_in(packed)
+        found = brief_rows_in(packed)
+        assert [*map(attrgetter(*BRIEF), found)] == rows_in(typed, BRIEF)
         assert [(each.symbol, each.price, each.text_id, each.position) for each in found] == [
             ("I258", "3.5", "", ""),
             ("ACME", "0.07", "", ""),
@@ -141,19 +159,6 @@ async def test_packed_trades_tell_nothing_of_the_orders(market):
             + TRADE.pack(2, 100, 1, 4, 4_000, Side.SELL)
             + TRADE.pack(3, 110, 1, 7, 7_000, 0)
         )
-
-
-async def test_a_client_follows_a_node_that_sends_no_packed_records(market, monkeypatch):
-    def without_the_field(request):
-        return lambda **fields: request(**fields | {"packed": False})
-
-    older = {name: without_the_field(getattr(pb, name)) for name in ("TradesRequest", "ReportsRequest")}
-    monkeypatch.setattr(client_feeds, "pb", SimpleNamespace(**older))
-    async with market() as (exchange, reader):
-        exchange.send(order(1, Side.SELL, 5, 10_001), order(2, Side.BUY, 2, 10_001, account=2))
-        async with aclosing(reader.trades("ACME", after=0)) as trades, aclosing(reader.reports(after=0)) as reports:
-            assert [(each.price, each.quantity) for each in await take(trades, 1)] == [("100.01", "2")]
-            assert [each.leaves_qty for each in await take(reports, 2)] == ["5", "3"]
 
 
 @pytest.mark.parametrize("is_packed", [False, True])

@@ -15,7 +15,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, MarketDataStub
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.journal import queries
-from matchengine.venue.server import market_data, price_level_changes, trade_stream
+from matchengine.venue.server import price_level_changes, trade_stream
 from matchengine.venue.server.subscribers import Subscribers
 
 
@@ -138,17 +138,6 @@ async def test_an_order_is_remembered_by_its_earlier_name(market):
         exchange.send(order(3, Side.BUY, 4, 10_000, account=2))
         earlier = await reader.order(cl_ord_id=1)
         assert (earlier.found, earlier.ord_status, earlier.cum_qty) == (False, "2", "4")
-
-
-async def test_an_earlier_name_finds_the_order_also_at_a_node_of_an_older_program(market, monkeypatch):
-    async def as_it_was(_self, _request, _engine, _index):
-        return pb.OrderResponse(order_id=1, cl_ord_id=1, ord_status="5", leaves_qty="5")
-
-    async with market() as (exchange, reader):
-        exchange.send(order(1, Side.SELL, 5, 10_000))
-        exchange.send(COMMAND.pack(CommandType.REPLACE, 0, 0, 0, 0, 1, 0, 2, 1, 10_000, 4))
-        monkeypatch.setattr(market_data.MarketDataService, "_ended", as_it_was)
-        assert (await reader.order(cl_ord_id=1)).leaves_qty == "4"
 
 
 async def test_the_rejection_of_a_namesake_is_not_taken_for_the_end_of_a_replaced_order(market):

@@ -86,8 +86,8 @@ class FixGateway:
     async def run(self) -> None:
         """Serve clients whenever there is a cluster.
 
-        Raises RefusedError if its nodes are too old or its feature level is too low, and WrongClusterError if the
-        addresses lead to several clusters at the start.
+        Raises NodeTooOldError if its nodes are too old, RefusedError if its feature level is too low, and
+        WrongClusterError if the addresses lead to several clusters at the start.
         """
         task = asyncio.current_task()
         assert task is not None
@@ -124,7 +124,6 @@ class FixGateway:
             log = SessionLog(for_sessions)
             # Its one stream has the reports of all clients, which are too many for a small window.
             shared = await stack.enter_async_context(self._reader(1, None))
-            await shared.journal_status(required=True)
             all_reports = shared.shared_reports(lambda: exchange.session.leader)
             for comp_id, settings in config.sessions.items():
                 reader = await stack.enter_async_context(self._reader(settings.account, GATEWAY_UNREAD_BYTES))

@@ -6,7 +6,6 @@ import asyncio
 from typing import Final
 
 from matchengine.errors import RefusedError
-from matchengine.exchange.levels import SCHEDULED_SESSIONS
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient
 
@@ -57,12 +56,6 @@ class SessionLog:
     async def store(self, session: pb.GatewaySession) -> bool:
         """Store the numbers of a session; False if another gateway has it now."""
         stored = await self._change(pb.SESSION_ACTION_STORE, session)
-        if session.epoch and stored.epoch == session.epoch and stored.began != session.began:
-            # A node of an older version drops the field without a word.
-            raise RefusedError(
-                f"sessions with a schedule need feature level 0.{SCHEDULED_SESSIONS}; upgrade the nodes, and run "
-                "`matchengine cluster upgrade`"
-            )
         return stored.epoch == session.epoch
 
     async def _change(self, action: pb.SessionAction, session: pb.GatewaySession) -> pb.GatewaySession:

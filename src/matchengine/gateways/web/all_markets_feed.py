@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from itertools import zip_longest
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from matchengine.gateways.web.clocks import GatewayClock
@@ -47,7 +46,7 @@ class AllMarketsFeed(SharedFeed):
         self._history = history
         self._read_each = read_each
         self._clock = clock
-        self._sequences: dict[str, int | None] = {}
+        self._sequences: dict[str, int] = {}
         self._last_trades: dict[str, LastTrade] = {}
         #: What each stream has told of each market.
         self._told: dict[str, dict[str, _Ticker]] = {}
@@ -85,9 +84,9 @@ class AllMarketsFeed(SharedFeed):
 
     async def _read_last_trades(self) -> None:
         listed = await self._reader.instruments(with_sequences=True)
-        # Nodes of version 0.3.0 give no sequences, so every market is read.
-        sequences = {it.symbol: at for it, at in zip_longest(listed.instruments, listed.sequences) if not it.delisted}
-        changed = [symbol for symbol, at in sequences.items() if at is None or at != self._sequences.get(symbol)]
+        markets = zip(listed.instruments, listed.sequences, strict=True)
+        sequences = {market.symbol: sequence for market, sequence in markets if not market.delisted}
+        changed = [symbol for symbol, sequence in sequences.items() if sequence != self._sequences.get(symbol)]
         found = await self._read_each(changed, lambda symbol: self._history.last_trade(symbol, sequences[symbol]))
         known = self._last_trades | dict(zip(changed, found, strict=True))
         # The first round reads all markets, however quiet they are.

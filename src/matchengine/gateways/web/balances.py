@@ -10,7 +10,6 @@ from typing import Any, Final
 from matchengine.gateways.web.markets import assets_of
 from matchengine.gateways.web.numbers import ZERO, fixed, milliseconds, plain, total
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.order_checks import unless_refused
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import AnyReport, ReportType
 
@@ -24,11 +23,7 @@ async def read_account(reader: ExchangeReader, quote: str) -> tuple[pb.AccountRe
     For ``quote``, see :func:`markets.market_of`.
     """
     account, listed, assets, held = await asyncio.gather(
-        reader.account_status(),
-        reader.instruments(),
-        # A node that refuses these is older than assets, so its cluster has none.
-        unless_refused(reader.assets(), []),
-        unless_refused(reader.balances(), pb.BalancesResponse()),
+        reader.account_status(), reader.instruments(), reader.assets(), reader.balances()
     )
     owned = {each.symbol: ("0", "0") for each in assets} | {it.asset: (it.free, it.locked) for it in held.balances}
     funded = {each.symbol for each in listed.instruments if each.HasField("assets")}

@@ -12,7 +12,7 @@ from typing import Any, Final
 import grpc
 import msgspec
 
-from matchengine.errors import WrongClusterError
+from matchengine.errors import NodeTooOldError, WrongClusterError
 from matchengine.gateways.web.connection import Backlog, WebConnection, text_frames
 from matchengine.gateways.web.order_session import has_keys
 from matchengine.replication.client.admin import Admin
@@ -20,6 +20,7 @@ from matchengine.replication.client.channel_pool import Channels, ClusterIdentit
 from matchengine.replication.client.cluster_check import learn_cluster, successor_of
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.member_status import ClusterStatus, MemberStatus, probe_cluster
+from matchengine.replication.client.version_window import require_supported
 from matchengine.v1.exchange_pb2 import TotalsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
@@ -69,17 +70,19 @@ class ClusterWatch:
         await self._channels.close()
 
     async def identify(self) -> None:
-        """Ask until the cluster's identity is known.  It may not be up yet, or get one only by a later upgrade."""
+        """Ask until the cluster's identity is known and a node is supported; either may come only with an upgrade."""
         cluster, told = self._channels.cluster, ""
         while True:
             try:
                 await learn_cluster(self._addresses, self._channels)
-                trouble = _BELOW_LEVEL if cluster.has_answered else ""
-            except WrongClusterError as error:
+                await require_supported(self._addresses, self._channels)
+            except (WrongClusterError, NodeTooOldError) as error:
                 trouble = str(error)
-            if cluster.id:
-                logger.info("the gateway keeps to cluster %(cluster)s", {"cluster": cluster.id})
-                return
+            else:
+                if cluster.id:
+                    logger.info("the gateway keeps to cluster %(cluster)s", {"cluster": cluster.id})
+                    return
+                trouble = _BELOW_LEVEL if cluster.has_answered else ""
             if trouble != told:
                 logger.warning("%(trouble)s", {"trouble": trouble})
             told = trouble

@@ -180,36 +180,21 @@ class WebGateway:
 
     async def keep_to_cluster(self) -> None:
         """Keep to the cluster that answers first, and then to each that replaces it, until cancelled."""
-        async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._check_journal())
-            await self.cluster.identify()
-            while True:
-                successor = await self.cluster.wait_for_successor()
-                logger.warning(
-                    "cluster %(new)s has replaced cluster %(old)s, and the gateway begins again there",
-                    {"new": successor, "old": self._identity.id},
-                )
-                # First: in the new cluster, the sequences of feeds and the id of the session mean something else.
-                await self._leave_cluster(ANOTHER_CLUSTER)
-                self._identity.id = successor
-                self._symbols = []
-                self._ever_listed = set()
-                self._looked_s = -_LOOK_AGAIN_S
-                self.history.forget()
-                self.unfilled = UnfilledOrders(self.settings.strict, self.clock.limits_s)
-
-    async def _check_journal(self) -> None:
-        """Log an error as soon as nodes answer, if one has no journal."""
+        await self.cluster.identify()
         while True:
-            await asyncio.sleep(_LOOK_AGAIN_S)
-            if self._identity.has_answered:
-                try:
-                    await self.reader.journal_status(required=True)
-                except RefusedError as error:
-                    logger.error("orders, fills and candles may be incomplete: %(why)s", {"why": error})  # noqa: TRY400
-                except MatchEngineError:
-                    continue
-                return
+            successor = await self.cluster.wait_for_successor()
+            logger.warning(
+                "cluster %(new)s has replaced cluster %(old)s, and the gateway begins again there",
+                {"new": successor, "old": self._identity.id},
+            )
+            # First: in the new cluster, the sequences of feeds and the id of the session mean something else.
+            await self._leave_cluster(ANOTHER_CLUSTER)
+            self._identity.id = successor
+            self._symbols = []
+            self._ever_listed = set()
+            self._looked_s = -_LOOK_AGAIN_S
+            self.history.forget()
+            self.unfilled = UnfilledOrders(self.settings.strict, self.clock.limits_s)
 
     # --- for a test venue ------------------------------------------------------------------
 

@@ -236,7 +236,7 @@ class BookFeed(SharedFeed):
         if is_confirmed and self.sequence != NOT_BEGUN:
             with suppress(TimeoutError):
                 async with asyncio.timeout(_DUE_S):
-                    while book.sequence < sequence or (0 < book.index < due and read_index < due):
+                    while book.sequence < sequence or max(book.index, read_index) < due:
                         await self._advanced.wait()
                 if book.is_whole and max(book.index, read_index) >= max(due, min_index):
                     bids, asks = book.best(levels)

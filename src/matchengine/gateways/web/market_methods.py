@@ -295,9 +295,8 @@ async def last_price(gateway: WebGateway, call: Call) -> Any:
     """The price of the last trade."""
 
     async def read(symbol: str) -> dict[str, str]:
-        # The books of older nodes lack the price.
-        price = (await gateway.depth(symbol)).last_price or (await gateway.reader.instrument_status(symbol)).last_price
-        return {"symbol": symbol, "price": fixed(price)}
+        book = await gateway.depth(symbol)
+        return {"symbol": symbol, "price": fixed(book.last_price)}
 
     return await _tickers(gateway, call, read)
 

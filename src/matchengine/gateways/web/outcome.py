@@ -11,7 +11,14 @@ from typing import Any, Final
 import msgspec
 from aiohttp import web
 
-from matchengine.errors import ForbiddenError, GapError, MatchEngineError, RefusedError, WrongClusterError
+from matchengine.errors import (
+    ForbiddenError,
+    GapError,
+    MatchEngineError,
+    NodeTooOldError,
+    RefusedError,
+    WrongClusterError,
+)
 from matchengine.gateways.web.api_errors import NOT_PERMITTED, TIMEOUT, ApiError
 from matchengine.gateways.web.limits import too_many
 from matchengine.gateways.web.numbers import milliseconds_up
@@ -47,10 +54,10 @@ def api_error_of(error: ApiError | MatchEngineError) -> ApiError:
         return ApiError(-1127, str(error), data={"completeSince": milliseconds_up(error.complete_since)})
     if isinstance(error, RefusedError):
         return ApiError(-1130, str(error))
-    # An operator may have to act on that one; other failures pass by themselves.
-    is_foreign = isinstance(error, WrongClusterError)
-    logger.log(logging.ERROR if is_foreign else logging.WARNING, "a request has failed: %(why)s", {"why": error})
-    detail = str(error) if is_foreign else "the cluster does not answer"
+    # Other failures pass by themselves.
+    needs_operator = isinstance(error, WrongClusterError | NodeTooOldError)
+    logger.log(logging.ERROR if needs_operator else logging.WARNING, "a request has failed: %(why)s", {"why": error})
+    detail = str(error) if needs_operator else "the cluster does not answer"
     return ApiError(-1001, "Internal error; unable to process your request. Please try again.", 503, detail=detail)
 
 

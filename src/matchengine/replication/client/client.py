@@ -106,7 +106,7 @@ class Client(SessionClient[bytes, bytes]):
     async def open(self) -> None:
         """Find the leader and open a session.  With a viewer's certificate, the client has no session and only reads.
 
-        Raises NoLeaderError after ``timeout_s``, SessionRefusedError or WrongClusterError.
+        Raises NoLeaderError after ``timeout_s``, SessionRefusedError, WrongClusterError or NodeTooOldError.
         """
         if viewer := self.channels.viewer():
             await self.nodes.meet(

@@ -16,6 +16,7 @@ from matchengine.errors import WrongClusterError
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.server_role import is_leader
+from matchengine.replication.client.version_window import is_supported
 from matchengine.util import real_time
 from matchengine.v1.cluster_pb2 import StatusResponse
 
@@ -69,10 +70,7 @@ async def notice_upgrade(address: str, addresses: Sequence[str], channels: Chann
 
 
 async def is_usable(address: str, status: StatusResponse, addresses: Sequence[str], channels: Channels) -> bool:
-    """Whether a node belongs to the client's cluster; raises as :func:`require_cluster` if it does not.
-
-    Nodes of older versions do not refuse calls for another cluster, so only their status tells.
-    """
+    """Whether a node belongs to the client's cluster; raises as :func:`require_cluster` if it does not."""
     if channels.cluster.id in ("", status.cluster_id):
         return True
     await require_cluster([address, *addresses], channels)
@@ -80,9 +78,14 @@ async def is_usable(address: str, status: StatusResponse, addresses: Sequence[st
 
 
 async def confirm_cluster(address: str, addresses: Sequence[str], channels: Channels) -> bool:
-    """Whether the first response of a client or a stream from ``address`` may be used; errors as above."""
-    status = await channels.try_status(address) if channels.cluster.id else None
+    """Whether the first response of a client or a stream from ``address`` may be used.
+
+    Raises WrongClusterError or NodeTooOldError if no response from ``addresses`` could be used either.
+    """
+    status = await channels.try_status(address)
     if status is not None and not await is_usable(address, status, addresses, channels):
+        return False
+    if not await is_supported(address, status, addresses, channels):
         return False
     await learn_cluster([*addresses, address], channels)
     return True

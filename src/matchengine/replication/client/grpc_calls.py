@@ -10,12 +10,13 @@ from typing import Any, Final, TypeVar
 
 import grpc
 
-from matchengine.errors import ForbiddenError, RefusedError, WrongClusterError
+from matchengine.errors import ForbiddenError, MatchEngineError, NodeTooOldError, RefusedError, WrongClusterError
 from matchengine.replication.client.cluster_check import is_usable
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, NodeStatus, Opened
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_search import pause_s
 from matchengine.replication.client.server_role import is_leader
+from matchengine.replication.client.version_window import is_too_old, too_old
 from matchengine.replication.contracts.failures import LEADER_KEY, FailureReason, read_leader, read_reason
 from matchengine.util import real_time
 from matchengine.v1 import machine_pb2 as pb
@@ -33,8 +34,8 @@ _BACKOFF: Final = 4
 class Calls:
     """See :class:`matchengine.replication.client.contracts.Nodes`; there are no callbacks after :meth:`cancel`.
 
-    ``on_wrong_cluster`` is called when only nodes of other clusters answer at the ``addresses()`` of the owner.  A call
-    may take the owner's ``timeout_s``: with a shorter limit, a busy node would only answer calls that were given up.
+    ``on_unusable`` is called when only nodes of other clusters answer at the ``addresses()`` of the owner.  A call may
+    take the owner's ``timeout_s``: with a shorter limit, a busy node would only answer calls that were given up.
     """
 
     def __init__(
@@ -42,7 +43,7 @@ class Calls:
         nodes: KnownNodes,
         timeout_s: float,
         addresses: Callable[[], Sequence[str]],
-        on_wrong_cluster: Callable[[WrongClusterError], object],
+        on_unusable: Callable[[MatchEngineError], object],
     ) -> None:
         self.nodes = nodes
         self.channels = nodes.channels
@@ -54,7 +55,7 @@ class Calls:
         #: The identities of the clusters that have answered at the given addresses.
         self._given_clusters = set[str]()
         self._addresses = addresses
-        self._on_wrong_cluster = on_wrong_cluster
+        self._on_unusable = on_unusable
         self._tasks: set[asyncio.Task[None]] = set()
         self._timers: set[asyncio.TimerHandle] = set()
 
@@ -102,8 +103,8 @@ class Calls:
                 elif found.leader_address in self._asking:
                     # The leader is being asked already.  The slower the machines are, the less often this node is.
                     await asyncio.sleep(_BACKOFF * (real_time.monotonic() - began_s))
-        except WrongClusterError as error:
-            self._on_wrong_cluster(error)
+        except (WrongClusterError, NodeTooOldError) as error:
+            self._on_unusable(error)
         if done := self._asking.pop(address, None):
             done(found)
 
@@ -170,22 +171,30 @@ class Calls:
 
 
 class SessionCalls(Calls):
-    """Also the calls of one session, which is opened under ``name``."""
+    """Also the calls of one session, which is opened under ``name``.  A leader that is too old is unusable as well."""
 
     def __init__(
         self,
         nodes: KnownNodes,
         timeout_s: float,
         addresses: Callable[[], Sequence[str]],
-        on_wrong_cluster: Callable[[WrongClusterError], object],
+        on_unusable: Callable[[MatchEngineError], object],
         name: str,
     ) -> None:
-        super().__init__(nodes, timeout_s, addresses, on_wrong_cluster)
+        super().__init__(nodes, timeout_s, addresses, on_unusable)
         self._name = name
         #: Why the last attempt to open a session has failed, if the node has said it.
         self.open_failure = ""
         #: The calls that open a session.  They outlive :meth:`cancel`, because only their answer has the id to close.
         self._openings: list[asyncio.Task[Opened | CallFailure]] = []
+
+    async def _is_usable(self, address: str, status: StatusResponse) -> bool:
+        if not await super()._is_usable(address, status):
+            return False
+        # A follower only names the leader, which every release can do.
+        if is_leader(status) and is_too_old(status):
+            raise too_old(address)
+        return True
 
     def open_session(self, address: str, done: Callable[[Opened | CallFailure], None]) -> None:
         """See :class:`matchengine.replication.client.contracts.SessionWorld`."""
@@ -305,6 +314,9 @@ def may_retry(error: grpc.RpcError) -> bool:
 
 def refusal(error: grpc.RpcError) -> RefusedError:
     """The error for a call that no node would serve."""
+    metadata: Any = error.trailing_metadata()
+    if error.code() is grpc.StatusCode.UNIMPLEMENTED and read_reason(metadata) is None:
+        return RefusedError("the node does not offer this service")  # gRPC's own text says "Method not found!"
     kind = ForbiddenError if error.code() is grpc.StatusCode.PERMISSION_DENIED else RefusedError
     return kind(str(error.details()))
 

@@ -167,22 +167,18 @@ class KnownNodes:
         _, status = await asyncio.gather(
             learn_cluster([*self.given, leader], self.channels, timeout_s), self.channels.try_status(leader, timeout_s)
         )
-        if status is not None and status.members:
+        if status is not None:
             self._remember(status.members)
-        elif status is not None:  # of an older version
-            await self.learn_members(leader, timeout_s)
         if self.channels.cluster.id:
             self._add(leader)
         self._due_s = real_time.monotonic() + SURVEY_S
 
-    async def learn_members(
-        self, address: str, timeout_s: float = ATTEMPT_S
-    ) -> Sequence[GetConfigurationResponse.Server]:
+    async def learn_members(self, address: str) -> Sequence[GetConfigurationResponse.Server]:
         """The members that one node knows, which are remembered; none if it does not answer."""
         stub = stub_on(self.channels.get(address), RaftAdminStub)
         try:
             response: GetConfigurationResponse = await stub.GetConfiguration(
-                GetConfigurationRequest(), timeout=timeout_s
+                GetConfigurationRequest(), timeout=ATTEMPT_S
             )
         except grpc.aio.AioRpcError:
             return ()
@@ -193,7 +189,7 @@ class KnownNodes:
         self._members = [*(each for each in self._members if each not in named), *named][-_MAX_MEMBERS:]
 
     async def members_at(self, address: str) -> Sequence[GetConfigurationResponse.Server]:
-        """As :meth:`learn_members`, with the time limit of a probe; concurrent callers share one call."""
+        """As :meth:`learn_members`; concurrent callers share one call."""
         servers: Sequence[GetConfigurationResponse.Server] = await asyncio.shield(
             self._begin(self.learn_members, address)
         )

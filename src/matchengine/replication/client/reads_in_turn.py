@@ -21,6 +21,7 @@ from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import no_answer, pause, require_temporary
 from matchengine.replication.client.read_route import ReadRoute
 from matchengine.replication.client.shared_reads import stub_on
+from matchengine.replication.client.version_window import may_be_too_old
 from matchengine.replication.client.waiting import waiting
 
 T = TypeVar("T")
@@ -65,7 +66,7 @@ class ReadsInTurn:
         """The first answer of the nodes in ``order``, each of which has ``patience_s`` before the next is asked.
 
         RefusedError if the request is at fault, so that all nodes would refuse it; NoLeaderError after the timeout.
-        WrongClusterError if the nodes are not of the client's cluster.
+        WrongClusterError if the nodes are not of the client's cluster, and NodeTooOldError if all are too old.
         """
         turn = self._turn
         _, answer = await self.ask_along(self.new_route(order), call, stub, patience_s)
@@ -180,6 +181,8 @@ class NodeLoop(Generic[T]):
         if not isinstance(error, grpc.aio.AioRpcError):
             return f"{address}: {error}"
         nodes = self._nodes
+        if may_be_too_old(error) and not await confirm_cluster(address, nodes.addresses, nodes.channels):
+            return f"{address} belongs to another cluster, or is too old"
         # A stranger at an address that was not given counts as a node that is down.
         if address in nodes.given or not may_retry(error):
             await require_temporary(error, [*nodes.given, *nodes.members()], nodes.channels)

@@ -185,7 +185,7 @@ class ClientSession(Generic[C, A]):
     async def open(self, timeout_s: float) -> None:
         """Find the leader and open the session, if it is not open yet.
 
-        Raises NoLeaderError, SessionRefusedError or WrongClusterError.
+        Raises NoLeaderError, SessionRefusedError, WrongClusterError or NodeTooOldError.
         """
         require_no_inherited_connections()
         if self._loop is not None:
@@ -485,7 +485,10 @@ class SessionClient(Generic[C, A]):
         self.session = ClientSession(wire, self.nodes, name=name, window=window, new_stream=new_stream)
 
     async def open(self) -> None:
-        """Find the leader and open the session; raises NoLeaderError, SessionRefusedError or WrongClusterError."""
+        """Find the leader and open the session.
+
+        Raises NoLeaderError, SessionRefusedError, WrongClusterError or NodeTooOldError.
+        """
         await self.session.open(self.timeout_s)
 
     async def close(self) -> None:

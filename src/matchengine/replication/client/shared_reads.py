@@ -18,7 +18,6 @@ import grpc
 from matchengine.replication.auth.method_roles import READS
 from matchengine.replication.client.read_queue import ReadQueue
 from matchengine.replication.contracts.reads import MAX_REQUEST_BYTES
-from matchengine.util import real_time
 from matchengine.v1.reads_pb2 import ReadResult, ReadsRequest
 from matchengine.v1.reads_pb2_grpc import ReadsStub
 
@@ -26,8 +25,6 @@ S = TypeVar("S")
 
 #: A stream ends after so long without a read: it counts as an open call, and keeps an outdated connection open.
 IDLE_S: Final = 5.0
-#: For so long a node that has refused the stream gets a call for each read.  It may be upgraded meanwhile.
-UNSHARED_S: Final = 10.0
 
 _CODES: Final = {code.value[0]: code for code in grpc.StatusCode}
 _TIMED_OUT: Final = ReadResult(code=grpc.StatusCode.DEADLINE_EXCEEDED.value[0], details="Deadline Exceeded")
@@ -40,7 +37,6 @@ class SharingChannel:
         self._channel = channel
         self._cluster_id = cluster_id
         self._stream: _Stream | None = None
-        self._unshared_until_s = -math.inf
         self.stubs = WeakKeyDictionary[Callable[..., Any], Any]()
 
     @property
@@ -53,19 +49,13 @@ class SharingChannel:
         alone = self._channel.unary_unary(method, request_serializer, response_deserializer, **options)
 
         async def shared(request: Any, timeout_s: float) -> Any:
-            data, began_s = request_serializer(request), real_time.monotonic()
-            if len(data) > MAX_REQUEST_BYTES or began_s < self._unshared_until_s:
+            data = request_serializer(request)
+            if len(data) > MAX_REQUEST_BYTES:
                 return await alone(request, timeout=timeout_s)
-            stream = self._open_stream()
-            result = await stream.read(method, data, timeout_s)
+            result = await self._open_stream().read(method, data, timeout_s)
             if not result.code:
                 return response_deserializer(result.response)
             code = _CODES.get(result.code, grpc.StatusCode.UNKNOWN)
-            if stream.is_refused:
-                # The node is of an older version, or else the call gets the reason.  The stream's status does not
-                # tell: gRPC replaces it with INTERNAL if a write comes too late.
-                self._unshared_until_s = real_time.monotonic() + UNSHARED_S
-                return await alone(request, timeout=began_s + timeout_s - real_time.monotonic())
             metadata = grpc.aio.Metadata(*result.metadata.items())
             raise grpc.aio.AioRpcError(code, grpc.aio.Metadata(), metadata, result.details)
 
@@ -109,8 +99,6 @@ class _Stream:
         self._queue = ReadQueue[ReadResult | None](loop.call_later, _TIMED_OUT)
         self._has_work = asyncio.Event()
         self.has_ended = self.is_to_leader = False
-        #: Whether the node was reached, and has ended the stream without a response.
-        self.is_refused = False
         self._tasks = (loop.create_task(self._send()), loop.create_task(self._receive()))
         self._idle = loop.call_later(IDLE_S, self._end_if_idle, 0)
 
@@ -146,15 +134,14 @@ class _Stream:
                 self._has_work.clear()
 
     async def _receive(self) -> None:
-        has_response, ending = False, None
+        ending = None
         try:
             while (response := await self._call.read()) is not grpc.aio.EOF:
-                has_response, self.is_to_leader = True, response.is_leader
+                self.is_to_leader = response.is_leader
                 for result in response.results:
                     self._queue.settle(result.id, result)
             ending = ReadResult(code=grpc.StatusCode.UNAVAILABLE.value[0], details="the node has ended the stream")
         except grpc.aio.AioRpcError as error:
-            self.is_refused = not has_response and error.code() is not grpc.StatusCode.UNAVAILABLE
             metadata = {key: value for key, value in error.trailing_metadata() or () if isinstance(value, str)}
             ending = ReadResult(code=error.code().value[0], details=error.details(), metadata=metadata)
         finally:

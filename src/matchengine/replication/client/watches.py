@@ -25,7 +25,7 @@ from matchengine.v1.machine_pb2_grpc import MachineStub
 #: A node confirms its watches every second.  After this time without a confirmation, the client opens a new stream;
 #: sooner if its timeout is short.
 SILENCE_S: Final = 3.0
-#: The pause before a new stream.  It is also the interval at which a node that has no watches yet is queried.
+#: The pause before a new stream.
 REOPEN_S: Final = 0.2
 
 
@@ -84,8 +84,7 @@ async def _follow(
             route.heard(asyncio.get_running_loop().time())
             take(begun.answer)
             _cancel(each for each in streams if each is not begun.stream)  # several nodes may have answered
-            if begun.stream is not None:
-                await _read(begun.stream, route, take)
+            await _read(begun.stream, route, take)
         finally:
             _cancel(streams)
         check_cancelled()
@@ -93,20 +92,15 @@ async def _follow(
 
 
 class _Begun(msgspec.Struct):
-    """The first result from a node, and the stream of the others.  A node of an older version has no stream."""
+    """The first result from a node, and the stream of the others."""
 
     answer: bytes
-    stream: Any = None
+    stream: Any
 
 
 async def _begin(request: pb.QueryRequest, streams: list[Any], stub: Any) -> _Begun:
     streams.append(stream := stub.Watch(request))
-    try:
-        return _Begun((await stream.read()).answer, stream)
-    except grpc.aio.AioRpcError as error:
-        if error.code() is not grpc.StatusCode.UNIMPLEMENTED:
-            raise
-    return _Begun((await stub.Query(request)).answer)
+    return _Begun((await stream.read()).answer, stream)
 
 
 async def _read(stream: Any, route: ReadRoute, take: Callable[[bytes], None]) -> None:

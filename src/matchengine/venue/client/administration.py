@@ -20,7 +20,7 @@ from matchengine.exchange.types import Reason
 from matchengine.replication.client.session import SessionClient
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import trading_time_pb2
-from matchengine.v1.exchange_pb2_grpc import MarketDataStub, OrderEntryStub
+from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.v1.trading_time_pb2_grpc import TradingTimeStub
 from matchengine.venue.client import fundings
 from matchengine.venue.client.arguments import LimitArguments, LimitsChange, RuleArguments, decimal_text, whole_number
@@ -314,9 +314,6 @@ class AdministrationClient(SessionClient[Batch, pb.SubmitResponse]):
         async def call(channel: grpc.aio.Channel, session_id: int, sequence: int, acknowledged: int) -> Any:
             request.session_id, request.sequence, request.acknowledged = session_id, sequence, acknowledged
             try:
-                if isinstance(request, pb.SetRulesRequest) and request.rules.maker_rebate:
-                    # A leader that knows no assets would ignore the rebate, and set the other rules.
-                    await MarketDataStub(channel).Assets(pb.AssetsRequest())
                 return await getattr(stub(channel), method)(request)
             except grpc.aio.AioRpcError as error:
                 if error.code() is not grpc.StatusCode.UNIMPLEMENTED:

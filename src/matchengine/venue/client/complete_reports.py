@@ -1,7 +1,7 @@
 """The one adapter for reports that are not full.
 
-They come from older nodes, from nodes without a journal, and in the answer to a retry that the leader's journal no
-longer has.  A report about an order is full if it has an ``order_qty``.
+They come from nodes without a journal, and in the answer to a retry that the leader's journal no longer has.
+A report about an order is full if it has an ``order_qty``.
 """
 
 from __future__ import annotations

@@ -83,8 +83,8 @@ class ExchangeClient(AdministrationClient):
     This saves the client and the leader much work if you subscribe to the account's reports anyway.
 
     With ``full``, they return full reports like :meth:`ExchangeReader.reports`, including the order's quantity,
-    attributes and average price, and the account's balances.  The client completes the short reports of older nodes,
-    except in :meth:`submit` and :meth:`slices`.
+    attributes and average price, and the account's balances.  The client completes reports that the leader's journal
+    lacks, except in :meth:`submit` and :meth:`slices`.
     """
 
     def __init__(
@@ -125,9 +125,10 @@ class ExchangeClient(AdministrationClient):
         self._is_full = full
 
     async def open(self) -> None:
-        """Find the leader and open the session; raises NoLeaderError, SessionRefusedError or WrongClusterError.
+        """Find the leader and open the session.
 
-        Raises RefusedError for a ``recv_window_s`` that the cluster cannot enforce.
+        Raises NoLeaderError, SessionRefusedError, WrongClusterError or NodeTooOldError, and RefusedError for a
+        ``recv_window_s`` that the cluster cannot enforce.
         """
         await super().open()
         if self._recv_window_s is None:

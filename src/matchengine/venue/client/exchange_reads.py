@@ -1,9 +1,9 @@
-"""Reads of the exchange, whose nodes differ in their version and in how much of the past they keep."""
+"""Reads of the exchange, whose nodes differ in how much of the past they keep."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from typing import TypeVar
 
 import grpc
@@ -24,31 +24,16 @@ T = TypeVar("T")
 async def is_current(channel: grpc.aio.Channel) -> bool:
     """See :data:`matchengine.replication.client.known_nodes.CurrencyProbe`."""
     try:
-        # Earlier releases, which have no journal and do not refuse calls for another cluster, lack this method.
         await MarketDataStub(channel).Assets(AssetsRequest(), timeout=ATTEMPT_S)
     except grpc.aio.AioRpcError:
         return False
     return True
 
 
-def lacks_journal(error: Exception) -> bool:
-    """Whether a call of the Journal service has met a node of a version without it."""
-    return isinstance(error, grpc.aio.AioRpcError) and error.code() is grpc.StatusCode.UNIMPLEMENTED
-
-
-async def unless_older(call: Awaitable[T]) -> T | None:
-    """The answer; None from a node without a journal."""
-    try:
-        return await call
-    except grpc.aio.AioRpcError as error:
-        if lacks_journal(error):
-            return None
-        raise
-
-
 async def journal_status(stub: JournalStub, timeout_s: float = ATTEMPT_S) -> JournalStatus:
-    """That of a node; an empty one if it has no journal."""
-    return await unless_older(stub.Status(JournalStatusRequest(), timeout=timeout_s)) or JournalStatus()
+    """The status of one node's journal."""
+    status: JournalStatus = await stub.Status(JournalStatusRequest(), timeout=timeout_s)
+    return status
 
 
 async def judge_gap(nodes: KnownNodes, route: ReadRoute, address: str, position: int | None, start: int) -> str:

@@ -1,7 +1,6 @@
 """Responses of the feeds of trades and reports, which are translated only when they are read.
 
-Nodes send full reports; older ones send reports without the state of their orders, packed or as messages.  All look the
-same here.  Packed records that do not fit together raise ValueError.
+Packed records that do not fit together raise ValueError.
 """
 
 from __future__ import annotations
@@ -10,7 +9,6 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from functools import cached_property
 
-from matchengine.exchange.codec import REPORT_BYTES
 from matchengine.exchange.full_reports import count_full_reports, unpack_full_report
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import TRADE
@@ -18,15 +16,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Movement
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.typed_movements import movements_in, wire_movements
-from matchengine.venue.typed_records import (
-    AnyReport,
-    ReportRow,
-    TradeRow,
-    add_reports,
-    brief_rows,
-    full_rows,
-    trade_rows,
-)
+from matchengine.venue.typed_records import AnyReport, ReportRow, TradeRow, add_reports, full_rows, trade_rows
 
 
 class TradeBatch:
@@ -74,9 +64,7 @@ class ReportBatch:
     @property
     def count(self) -> int:
         """The number of reports; it does not translate them."""
-        typed, packed = self._response.reports, self._response.packed
-        in_parts = sum(len(part.records) for part in packed.parts) // REPORT_BYTES
-        return len(typed) + in_parts + count_full_reports(packed.full)
+        return len(self._response.reports) + count_full_reports(self._response.packed.full)
 
     @property
     def last_time(self) -> int:
@@ -84,8 +72,8 @@ class ReportBatch:
         packed = self._response.packed
         if packed.full:
             return unpack_full_report(loops.split(packed.full)[-1]).exchange_time
-        records = packed.parts or self._response.reports
-        return records[-1].exchange_time if records else 0
+        typed = self._response.reports
+        return typed[-1].exchange_time if typed else 0
 
     @cached_property
     def reports(self) -> Sequence[pb.Report]:
@@ -143,11 +131,9 @@ class RunBatch(ReportBatch):
 def _rows_in(packed: pb.PackedReports) -> list[ReportRow]:
     try:
         instruments = map(instrument_of, packed.instruments)
-        if packed.parts:
-            return brief_rows(packed, instruments)
         return full_rows(packed.full, instruments, {each.asset: each for each in packed.assets})
     except (ValueError, LookupError) as error:
-        raise ValueError(f"packed: the reports do not fit their texts and instruments: {error!r}") from error
+        raise ValueError(f"packed: the reports do not fit their instruments and assets: {error!r}") from error
 
 
 def instrument_of(definition: pb.Instrument) -> Instrument:

@@ -11,25 +11,18 @@ import grpc
 
 from matchengine.errors import ForbiddenError, HistoryChangedError, RefusedError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
-from matchengine.replication.client.cluster_check import confirm_cluster, notice_upgrade
+from matchengine.replication.client.cluster_check import notice_upgrade
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import cancellation_check, require_temporary
 from matchengine.replication.client.read_route import STREAM_FAILURES, ReadRoute, no_leader
-from matchengine.replication.client.reads_in_turn import UnservedError
 from matchengine.replication.client.waiting import waiting
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import FeedsStub
 from matchengine.v1.journal_pb2 import BatchesResponse
 from matchengine.v1.journal_pb2_grpc import JournalStub
-from matchengine.venue.client.exchange_reads import (
-    ExchangeReads,
-    journal_status,
-    judge_gap,
-    lacks_journal,
-    must_wait_for_repair,
-)
+from matchengine.venue.client.exchange_reads import ExchangeReads, journal_status, judge_gap, must_wait_for_repair
 from matchengine.venue.client.feed_batches import ReportBatch, ReportRun, RunBatch, TradeBatch
-from matchengine.venue.client.journal_queries import NoJournalError, no_longer_kept
+from matchengine.venue.client.journal_queries import no_longer_kept
 from matchengine.venue.client.landmarks import NO_LANDMARK, Landmark, has_reports, has_trades
 from matchengine.venue.client.subscription import Subscription
 
@@ -70,10 +63,11 @@ class FeedNodes:
         Any other stream moves to its non-voter whenever that is current.
         A node's gap counts only if the others have one, too, or do not answer twice in a row; the stream then goes on
         at the one that keeps most, once that repairs no more.  ``behind_gap`` tells a gap in a response.
-        ``is_journal`` opens it on the Journal service, at the nodes that have one.  ``has_history`` is asked before
-        each connection, and HistoryChangedError is raised if it says no.
+        ``is_journal`` opens it on the Journal service.  ``has_history`` is asked before each connection, and
+        HistoryChangedError is raised if it says no.
         RefusedError if the request is at fault, NoLeaderError if no node has been in touch with the client and the
-        majority for ``timeout_s``, and WrongClusterError if the nodes are not of the client's cluster.
+        majority for ``timeout_s``, WrongClusterError if the nodes are not of the client's cluster, and NodeTooOldError
+        if all are too old.
         """
         nodes = self._nodes
         clock = asyncio.get_running_loop().time
@@ -89,10 +83,8 @@ class FeedNodes:
             turn += 1
             # Before the stream is opened, because the check may need the client's last subscription.
             await _require_history(nodes, address, has_history)
-            call = open_stream((JournalStub if is_journal else FeedsStub)(nodes.channels.get(address)), after())
-            return _JournalStream(call, address, nodes, without_journal) if is_journal else call
+            return open_stream((JournalStub if is_journal else FeedsStub)(nodes.channels.get(address)), after())
 
-        without_journal = set[str]()
         # Each stream has its own route, because it has to ask every node before it believes in a gap.
         route = ReadRoute(in_order(), in_order, self._timeout_s, clock(), max_failures=STREAM_FAILURES, leader=leader)
         subscription = Subscription(nodes, route, open_at, follows_leader=leader is not no_leader)
@@ -124,10 +116,7 @@ class FeedNodes:
 
 
 async def _require_history(nodes: KnownNodes, address: str, has_history: HistoryCheck | None) -> None:
-    if has_history is None or await has_history(nodes.channels.get(address)) is not False:
-        return
-    # Nodes of older versions also answer calls that are meant for another cluster.
-    if await confirm_cluster(address, nodes.given, nodes.channels):
+    if has_history is not None and await has_history(nodes.channels.get(address)) is False:
         raise HistoryChangedError(
             f"{address} lacks events that this feed has delivered: the cluster was recovered from a lost majority, "
             "or restored; read the state again, and follow the feed from there"
@@ -159,30 +148,6 @@ async def _is_gap_final(
     if is_just_repaired:
         route.doubt_gap()
     return not is_just_repaired
-
-
-class _JournalStream:
-    """A ``call`` of the Journal service at ``address``; ``lacking`` collects the nodes of versions without it."""
-
-    def __init__(self, call: Any, address: str, nodes: KnownNodes, lacking: set[str]) -> None:
-        self.cancel = call.cancel
-        self._call = call
-        self._address = address
-        self._nodes = nodes
-        self._lacking = lacking
-
-    async def read(self) -> Any:
-        try:
-            response = await self._call.read()
-        except grpc.aio.AioRpcError as error:
-            if not lacks_journal(error):
-                raise
-            self._lacking.add(self._address)
-            if self._lacking.issuperset(self._nodes.addresses):
-                raise NoJournalError("a drop copy") from error
-            raise UnservedError("it has no journal") from error
-        self._lacking.clear()
-        return response
 
 
 class _Spreading:
@@ -385,7 +350,7 @@ async def statuses(nodes: FeedNodes, symbol: str, after: int | None) -> AsyncGen
 
     async with aclosing(nodes.stream(open_stream, lambda: after)) as responses:
         async for response in responses:
-            after = response.sequence or after  # older nodes publish no changes
+            after = response.sequence
             yield response
 
 

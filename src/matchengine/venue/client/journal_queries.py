@@ -9,13 +9,12 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, TypeVar
 
-from matchengine.errors import GapError, RefusedError
+from matchengine.errors import GapError
 from matchengine.exchange.client_ids import FIRST_TEXT
-from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.v1 import journal_pb2 as pb
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.arguments import Duration, PageArguments, ReportArguments, Time, duration_ns, time_ns
-from matchengine.venue.client.exchange_reads import ExchangeReads, unless_older
+from matchengine.venue.client.exchange_reads import ExchangeReads, journal_status
 
 AnyPage = TypeVar("AnyPage", pb.ReportPage, pb.MovementPage, pb.TradePage, pb.CandlePage)
 
@@ -23,20 +22,13 @@ MAX_PAGE_ROWS: Final = 10_000
 #: Longer than for other reads, because a node may have to read a slow disk.
 _QUERY_S: Final = 5.0
 _SECOND_NS: Final = 1_000_000_000
-#: The ``complete_since`` of a node without a journal.
+#: Later than any time in the protocol.
 NEVER: Final = 2**63
 _WEEK_NS: Final = 7 * 86_400 * _SECOND_NS
 #: The epoch was a Thursday.
 _MONDAY_NS: Final = 4 * 86_400 * _SECOND_NS
 #: The arguments that are passed on as the fields of their names.
 _FILTERS: Final = ReportArguments.__optional_keys__ - PageArguments.__optional_keys__
-
-
-class NoJournalError(RefusedError):
-    """All nodes that answer are of a version without a journal."""
-
-    def __init__(self, what: str) -> None:
-        super().__init__(f"{what}: no node that answers has a journal; upgrade the nodes to this version")
 
 
 class _Continuation(bytes):
@@ -51,8 +43,8 @@ def next_after(after: object, page: AnyPage) -> bytes:
 def no_longer_kept(what: str, complete_since: int, *, has_loss: bool = False) -> GapError:
     """The error of every route for ``what`` is beyond the retention; its text serves where nothing is raised.
 
-    The time is rounded up to a millisecond, so that a query from the time in the text is answered.  Nodes without a
-    journal tell none.
+    The time is rounded up to a millisecond, so that a query from the time in the text is answered.  It is 0 if the
+    node does not know it.
     """
     if not complete_since:
         return GapError(f"{what}: no longer kept")
@@ -88,12 +80,7 @@ class JournalQueries:
         query = pb.MovementQuery(trader=trader, all_accounts=all_accounts, asset=asset, **_range(**arguments))
         query.account = 0 if all_accounts else account
         what = f"movements of {_owner(query)}"
-        try:
-            page: pb.MovementPage = await self._page("Movements", query, "movements", what, arguments)
-        except NoJournalError:
-            raise RefusedError(
-                f"{what}: no node that answers knows balances; upgrade the nodes to this version"
-            ) from None
+        page: pb.MovementPage = await self._page("Movements", query, "movements", what, arguments)
         return page
 
     async def trades(self, symbol: str, first_trade_id: int, **arguments: Any) -> pb.TradePage:
@@ -114,16 +101,9 @@ class JournalQueries:
         page: pb.CandlePage = await self._page("Candles", query, "candles", f"candles of {symbol}", arguments)
         return page
 
-    async def statuses(self, *, required: bool) -> dict[str, pb.JournalStatus]:
-        """The status of each node that answers and has a journal."""
-        answers: dict[str, pb.JournalStatus | None] = await self._reads.read_each(
-            lambda stub: unless_older(stub.Status(pb.JournalStatusRequest(), timeout=ATTEMPT_S)), JournalStub
-        )
-        if required and (older := [address for address, status in answers.items() if status is None]):
-            raise RefusedError(f"{', '.join(older)}: no journal; upgrade all nodes to this version first")
-        if found := {address: status for address, status in answers.items() if status is not None}:
-            return found
-        raise NoJournalError("the status of the journal")
+    async def statuses(self) -> dict[str, pb.JournalStatus]:
+        """The status of each node that answers."""
+        return await self._reads.read_each(journal_status, JournalStub)
 
     async def _page(self, method: str, query: Any, rows: str, what: str, arguments: dict[str, Any]) -> Any:
         """The next page that has ``rows``, or else the last one."""
@@ -132,13 +112,11 @@ class JournalQueries:
         complete_since, has_loss = 0, False
         while True:
             page = await self._reads.read_remembered(
-                lambda stub: unless_older(getattr(stub, method)(query, timeout=self._reads.timeout_s)),
-                lambda page: NEVER if page is None else page.complete_since,
+                lambda stub: getattr(stub, method)(query, timeout=self._reads.timeout_s),
+                lambda page: page.complete_since,
                 JournalStub,
                 _QUERY_S,
             )
-            if page is None:
-                raise NoJournalError(what)
             page.complete_since = complete_since = max(complete_since, page.complete_since)
             page.has_loss = has_loss = has_loss or page.has_loss
             has_rows = getattr(page, rows) or (isinstance(page, pb.ReportPage) and page.packed.full)

@@ -32,8 +32,8 @@ T = TypeVar("T")
 
 #: The longest wait for a response that the node may have to read from a slow disk.
 _RESPONSE_S: Final = 12
-#: The answers of a node that is too old for a query, or about an instrument that was delisted.
-_UNANSWERABLE: Final = (grpc.StatusCode.UNIMPLEMENTED, grpc.StatusCode.NOT_FOUND, grpc.StatusCode.FAILED_PRECONDITION)
+#: The answers about an instrument that was delisted.
+_UNANSWERABLE: Final = (grpc.StatusCode.NOT_FOUND, grpc.StatusCode.FAILED_PRECONDITION)
 
 
 class Landmark(msgspec.Struct, frozen=True, omit_defaults=True):

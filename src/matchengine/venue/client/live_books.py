@@ -98,7 +98,7 @@ class LiveBook(_Live[pb.BookResponse, pb.Level]):
 
     def __init__(self, nodes: FeedNodes, symbol: str) -> None:
         super().__init__(nodes, symbol)
-        #: The last log entry that the book includes, and the price of the last trade; 0 and "" from older nodes.
+        #: The last log entry that the book includes, and the price of the last trade.
         self.index = 0
         self.last_price = ""
         #: The last level that was known at each price.  It may be gone.

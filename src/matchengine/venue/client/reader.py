@@ -6,7 +6,7 @@ import copy
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing
 from types import TracebackType
-from typing import Final, ParamSpec, Self, Unpack
+from typing import ParamSpec, Self, Unpack
 
 from matchengine import compat
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
@@ -47,9 +47,6 @@ from matchengine.venue.client.statements import Period, StatementLine, statement
 
 P = ParamSpec("P")
 
-#: With this status, nodes of an older program report the state in which an order has lost its client id.
-_REPLACED: Final = "5"
-
 
 class ExchangeReader:
     """A client for the exchange's linearizable reads, feeds and journal.  Use it with ``async with``.
@@ -58,9 +55,10 @@ class ExchangeReader:
     date.  With a single address or ``prefer_nonvoters=False``, it reads from ``addresses``, and from other members only
     while those fail.  Concurrent reads share messages.
 
-    Reads raise RefusedError for an invalid request, NoLeaderError if no node responds within ``timeout_s``, and
-    WrongClusterError if the nodes belong to another cluster.  A gateway passes the ``trader`` for whom it reads;
-    account reads then raise ForbiddenError unless the account is granted to both the caller and that trader.
+    Reads raise RefusedError for an invalid request, NoLeaderError if no node responds within ``timeout_s``,
+    WrongClusterError if the nodes belong to another cluster, and NodeTooOldError if they need an upgrade.  A gateway
+    passes the ``trader`` for whom it reads; account reads then raise ForbiddenError unless the account is granted to
+    both the caller and that trader.
 
     ``max_unread_bytes`` limits how far the nodes send each feed ahead of the program (by default, megabytes).  A
     stalled program then costs the nodes nothing, but a feed carries only about that much per round trip.
@@ -148,12 +146,7 @@ class ExchangeReader:
             # From the first nanosecond on, nothing is missing.
             return 0 if order.found or order.ord_status or order.known_since == 1 else order.known_since
 
-        found: pb.OrderResponse = await self._reads.read_remembered(
-            lambda stub: stub.Order(request, timeout=self._timeout_s), forgotten
-        )
-        if found.ord_status == _REPLACED and not order_id:
-            return await self.order(order_id=found.order_id)
-        return found
+        return await self._reads.read_remembered(lambda stub: stub.Order(request, timeout=self._timeout_s), forgotten)
 
     async def open_orders(self) -> list[pb.OrderResponse]:
         """Return the account's open orders, oldest first."""
@@ -205,7 +198,7 @@ class ExchangeReader:
         request = pb.PartiesRequest(trade_id=trade_id)
 
         def lacking(found: pb.PartiesResponse) -> int:
-            # A node without a journal does not tell a trade that it has dropped from one that has never been.
+            # Another node may have a trade that this one has never recorded.
             return 0 if found.reports else found.complete_since or NEVER
 
         return await self._reads.read_remembered(
@@ -390,11 +383,12 @@ class ExchangeReader:
         return drop_copy(self._nodes, request, has_gaps=gaps, landmark=landmark)
 
     async def journal_status(self, *, required: bool = False) -> dict[str, journal_pb2.JournalStatus]:
-        """Return each node's journal status by address, omitting nodes that do not respond or have no journal.
+        """Return each node's journal status by address, omitting nodes that do not respond.
 
-        With ``required``, raises RefusedError if a node has no journal, because its feeds lack full reports.
+        ``required`` has no effect.
         """
-        return await self._journal.statuses(required=required)
+        compat.no_effect("required=", is_used=required)
+        return await self._journal.statuses()
 
     # --- feeds -----------------------------------------------------------------------------
 
@@ -427,7 +421,7 @@ class ExchangeReader:
         Movements carry the sequence of their report.  With ``all_accounts``, they come from :meth:`drop_copy`, and
         ``after`` is a log index.
         """
-        # It refuses an unknown asset, and nodes that have none.
+        # It refuses an unknown asset.
         now = (await self.past_movements(asset=asset, since=NEVER, all_accounts=all_accounts)).index
         stream: AsyncGenerator[LogEntries | ReportBatch]
         if all_accounts:

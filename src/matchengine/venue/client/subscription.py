@@ -16,13 +16,12 @@ import grpc
 
 from matchengine.errors import MatchEngineError
 from matchengine.replication.client.cluster_check import confirm_cluster
-from matchengine.replication.client.grpc_calls import may_retry
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import pause
 from matchengine.replication.client.read_route import ReadRoute
 from matchengine.replication.client.reads_in_turn import NodeLoop, UnservedError
 from matchengine.replication.client.shared_reads import stub_on
-from matchengine.v1.exchange_pb2 import AssetsRequest, InstrumentsRequest
+from matchengine.v1.exchange_pb2 import AssetsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 
 #: Without updates, nodes send an empty response every four seconds.  After this time it is overdue.
@@ -96,8 +95,8 @@ class Subscription(NodeLoop[Any]):
         self._has_tried = True
         self._stream = await self._open_at(address)
         response = await self._read()
-        if not await confirm_cluster(address, self._nodes.given, self._nodes.channels):
-            raise UnservedError("it belongs to another cluster")
+        if not await confirm_cluster(address, self._nodes.addresses, self._nodes.channels):
+            raise UnservedError("it belongs to another cluster, or is too old")
         self.address = address
         return response
 
@@ -143,13 +142,6 @@ class Subscription(NodeLoop[Any]):
             self._end_attempt()
 
     async def _read_at(self, address: str) -> None:
-        """A small linearizable read.  Earlier releases lack the first, and a node that refuses both at least runs."""
+        """A small linearizable read."""
         stub = stub_on(self._nodes.channels.get(address), MarketDataStub)
-        for method, request in ((stub.Assets, AssetsRequest()), (stub.Instruments, InstrumentsRequest())):
-            try:
-                await method(request, timeout=SILENCE_S)
-            except grpc.aio.AioRpcError as error:
-                if may_retry(error):
-                    raise
-            else:
-                return
+        await stub.Assets(AssetsRequest(), timeout=SILENCE_S)

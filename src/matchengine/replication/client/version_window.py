@@ -1,0 +1,80 @@
+"""Refuses nodes that are too old for this client; ``docs/reference/releases.md`` states the window of versions.
+
+Rules of this file.  A node is judged by the newest library level that its program supports, and never by the level in
+force.  A node that is too old counts as one that is down, as long as another address answers with a supported version.
+Only sessions, reads and feeds are checked, because an operator's commands have to reach old nodes to upgrade them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+import grpc
+
+from matchengine.errors import NodeTooOldError
+from matchengine.replication.client.channel_pool import Channels
+from matchengine.replication.contracts.failures import read_reason
+from matchengine.v1.cluster_pb2 import StatusResponse
+
+#: The oldest release whose nodes this client works with.
+OLDEST_RELEASE: Final = "0.4.0"
+#: The newest library level of that release.  Nodes do not report their version, and no earlier release has this level.
+OLDEST_LIBRARY_LEVEL: Final = 5
+
+
+def is_too_old(status: StatusResponse) -> bool:
+    """Whether the node runs a release before :data:`OLDEST_RELEASE`."""
+    if status.HasField("newest_levels"):
+        return status.newest_levels.library < OLDEST_LIBRARY_LEVEL
+    # A node without sessions has no levels in any release.  Only the first release also lacks this field.
+    return not status.server_role
+
+
+def too_old(address: str) -> NodeTooOldError:
+    """The error about the node at ``address``."""
+    return NodeTooOldError(
+        f"the node at {address} is too old for this client, which needs release {OLDEST_RELEASE} or later; "
+        "upgrade the nodes before their clients and gateways (docs/guides/upgrade.md)"
+    )
+
+
+def may_be_too_old(error: grpc.aio.AioRpcError) -> bool:
+    """Whether a call has failed as it does at a node that lacks its method."""
+    # gRPC replaces the status of a stream with INTERNAL if a write comes after the stream's end.
+    codes = (grpc.StatusCode.UNIMPLEMENTED, grpc.StatusCode.INTERNAL)
+    return error.code() in codes and read_reason(error.trailing_metadata()) is None
+
+
+async def is_supported(
+    address: str, status: StatusResponse | None, addresses: Sequence[str], channels: Channels
+) -> bool:
+    """False if ``status`` shows that the node is too old; then it raises as :func:`require_supported`."""
+    if status is None or not is_too_old(status):
+        return True
+    await require_supported([address, *addresses], channels)
+    return False
+
+
+async def require_supported(addresses: Sequence[str], channels: Channels) -> None:
+    """Raise NodeTooOldError if nodes of the client's cluster answer at ``addresses``, and all of them are too old."""
+
+    async def ask(address: str) -> tuple[str, StatusResponse | None]:
+        return address, await channels.try_status(address)
+
+    old_nodes: list[str] = []
+    asking = [asyncio.create_task(ask(address)) for address in set(addresses)]
+    try:
+        for answer in asyncio.as_completed(asking):
+            address, status = await answer
+            if status is None or channels.cluster.id not in ("", status.cluster_id):
+                continue
+            if not is_too_old(status):
+                return
+            old_nodes.append(address)
+    finally:
+        for task in asking:
+            task.cancel()
+    if old_nodes:
+        raise too_old(min(old_nodes))

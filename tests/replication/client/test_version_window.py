@@ -1,0 +1,170 @@
+"""Clients and gateways refuse nodes that are too old at once, and pass over such a node while they have another."""
+
+import asyncio
+import contextlib
+
+import grpc
+import pytest
+from backend_nodes import of_exchange
+from running_gateway import another_gateway
+
+from async_waiting import until
+from git_history import RELEASES
+from matchengine import BUY, Client, ClusterIdentity, ExchangeClient, ExchangeReader, NodeTooOldError, WrongClusterError
+from matchengine.cluster.processes import free_addresses
+from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
+from matchengine.gateways.probes import answering_probes
+from matchengine.replication.client import shared_reads
+from matchengine.replication.client.admin import at_leader
+from matchengine.replication.client.version_window import OLDEST_RELEASE, is_too_old
+from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.host import host
+from matchengine.v1 import cluster_pb2 as pb
+from matchengine.v1.cluster_pb2_grpc import ClusterServicer, add_ClusterServicer_to_server
+from matchengine.v1.exchange_pb2 import TradesResponse
+from matchengine.v1.exchange_pb2_grpc import FeedsServicer, add_FeedsServicer_to_server
+
+#: Longer than a test may take, so none passes by waiting for the timeout.
+NEVER_S = 3600
+LEADER = pb.SERVER_ROLE_LEADER
+
+
+class OldNode(ClusterServicer, FeedsServicer):
+    """As a node of 0.3.0, it has a status and feeds, and no shared reads.  It leads unless it has a ``leader``."""
+
+    def __init__(self, leader):
+        self.status = pb.StatusResponse(
+            server_role=pb.SERVER_ROLE_FOLLOWER if leader else LEADER,
+            newest_levels={"library": 4, "machine": 7},
+            cluster_id=leader.cluster_id if leader else "a" * 16,
+            leader_id="a",
+            leader_address=leader.config.address if leader else "",
+        )
+
+    async def Status(self, _request, _context):
+        return self.status
+
+    async def Trades(self, _request, context):
+        await context.write(TradesResponse(sequence=99))
+        await asyncio.Event().wait()
+
+
+@contextlib.asynccontextmanager
+async def old_node(leader=None):
+    """Yields its address."""
+    node, server = OldNode(leader), grpc.aio.server()
+    add_ClusterServicer_to_server(node, server)
+    add_FeedsServicer_to_server(node, server)
+    node.status.address = f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}"
+    await server.start()
+    try:
+        yield node.status.address
+    finally:
+        await server.stop(None)
+
+
+def refusal_of(address):
+    return pytest.raises(NodeTooOldError, match=f"{address} is too old.* upgrade the nodes")
+
+
+def test_the_window_has_the_last_two_releases():
+    assert list(RELEASES)[-2] == OLDEST_RELEASE
+
+
+@pytest.mark.parametrize(
+    ("status", "is_refused"),
+    [
+        pytest.param({"role": "leader"}, True, id="0.1.0"),
+        pytest.param({"server_role": LEADER, "newest_levels": {"library": 4, "machine": 99}}, True, id="0.3.0"),
+        pytest.param({"server_role": LEADER, "newest_levels": {"library": 5}}, False, id="a user's machine on 0.4.0"),
+        pytest.param({"server_role": LEADER, "newest_levels": {"library": 6}, "active_levels": {}}, False, id="at 0.0"),
+        pytest.param({"server_role": LEADER}, False, id="without sessions"),
+    ],
+)
+def test_a_node_is_judged_by_the_newest_library_level_of_its_program(status, is_refused):
+    assert is_too_old(pb.StatusResponse(**status)) is is_refused
+
+
+@pytest.mark.parametrize("kind", [Client, ExchangeClient])
+async def test_no_session_is_opened_at_an_old_leader(kind):
+    async with old_node() as address:
+        with refusal_of(address):
+            await kind([*free_addresses(1), address], timeout_s=NEVER_S).__aenter__()
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        pytest.param(lambda reader: reader.depth("ACME"), id="read"),
+        pytest.param(lambda reader: reader.past_trades("ACME"), id="query"),
+        pytest.param(lambda reader: anext(reader.trade_batches("ACME")), id="a feed that it has"),
+        pytest.param(lambda reader: anext(reader.drop_copy()), id="a feed that it lacks"),
+    ],
+)
+async def test_every_read_and_feed_is_refused_if_all_nodes_that_answer_are_old(call):
+    async with old_node() as address, ExchangeReader([address, *free_addresses(1)], timeout_s=NEVER_S) as reader:
+        for _ in range(2):
+            with refusal_of(address):
+                await call(reader)
+
+
+async def test_an_old_node_is_recognized_also_if_grpc_hides_the_status_of_its_stream(monkeypatch):
+    hidden = shared_reads.ReadResult(code=grpc.StatusCode.INTERNAL.value[0], details="Internal error from Core")
+    end = shared_reads._Stream._end
+    monkeypatch.setattr(shared_reads._Stream, "_end", lambda stream, _result: end(stream, hidden))
+    async with old_node() as address, ExchangeReader(address, timeout_s=NEVER_S) as reader:
+        with refusal_of(address):
+            await reader.depth("ACME")
+
+
+async def test_an_old_node_of_another_cluster_is_called_a_stranger():
+    cluster = ClusterIdentity("b" * 16)
+    async with old_node() as address, ExchangeReader(address, timeout_s=NEVER_S, cluster=cluster) as reader:
+        with pytest.raises(WrongClusterError):
+            await reader.depth("ACME")
+
+
+@pytest.mark.parametrize("level", [None, Levels(3, 6)])
+async def test_an_old_follower_is_passed_over_at_any_level(nodes, monkeypatch, level):
+    monkeypatch.setattr(host, "_FAREWELL_S", 0)
+    leader = await nodes.led(**of_exchange(), feature_level=level)
+    async with old_node(leader) as old, ExchangeClient(old) as client:
+        await client.add_instrument("ACME", "1", "1")
+        await client.new_order("ACME", BUY, "1", "10", cl_ord_id=1)
+        both = [old, leader.config.address]
+        for addresses in (both, both[::-1]):
+            async with ExchangeReader(addresses) as reader:
+                assert [level.price for level in (await reader.depth("ACME")).bids] == ["10"]
+            async with ExchangeReader(addresses) as reader, contextlib.aclosing(reader.trade_batches("ACME")) as feed:
+                assert (await anext(feed)).sequence < 99
+
+
+async def test_an_operator_still_reaches_an_old_leader():
+    async with old_node() as address:
+        status = await at_leader(address, "", lambda admin, leader: admin.status(leader))
+    assert status.address == address
+
+
+async def test_a_fix_gateway_ends_with_the_reason():
+    async with old_node() as address:
+        with refusal_of(address):
+            await FixGateway(GatewayConfig(*free_addresses(1), "EXCHANGE", {}, address)).run()
+
+
+async def test_a_web_gateway_gives_the_reason_in_its_log_and_its_responses(tmp_path, caplog):
+    async with old_node() as address, another_gateway(tmp_path, address) as trader:
+        await until(lambda: f"{address} is too old" in caplog.text)
+        response = await trader.ask("depth")
+    assert response["code"] == -1001
+    assert f"{address} is too old" in str(response)
+
+
+async def test_a_gateway_before_old_nodes_is_not_ready():
+    (probes,) = free_addresses(1)
+    async with old_node() as address, answering_probes(probes, address, ""):
+        reader, writer = await asyncio.open_connection(*probes.split(":"))
+        with contextlib.closing(writer):
+            writer.write(b"GET /readyz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")
+            response = (await reader.read()).decode()
+    assert response.startswith("HTTP/1.1 503")
+    assert f"{address} is too old" in response
