@@ -1,16 +1,73 @@
-"""A FIX client for tests: it counts, remembers what it has sent, and repeats that when it is asked to."""
+"""A FIX client for tests: it counts, remembers what it has sent, and repeats that when it is asked to.
 
-from __future__ import annotations
+It needs only the standard library, so it runs beside any release, and shares no mistake with the gateway.
+"""
 
+import re
 import socket
 import time
 from contextlib import suppress
 
 from fix_rules import Checker
-from matchengine.gateways.fix.codec import BEGIN, Decoder, frame, pack
-from matchengine.gateways.fix.times import format_time
 
+BEGIN = "FIX.4.4"
+#: The fields of a usual Logon.
+LOGON = ((98, 0), (108, 30))
 TIMEOUT_S = 30
+_HEAD = re.compile(rb"8=([^\x01]+)\x019=(\d+)\x01")
+
+
+def format_time(time_ns):
+    seconds, milliseconds = divmod(time_ns // 10**6, 1000)
+    return time.strftime(f"%Y%m%d-%H:%M:%S.{milliseconds:03}", time.gmtime(seconds))
+
+
+def frame(kind, fields, begin=BEGIN):
+    """The bytes of a message with just these fields."""
+    body = "".join(f"{tag}={value}\x01" for tag, value in [(35, kind), *fields])
+    content = f"8={begin}\x019={len(body)}\x01{body}".encode("latin-1")
+    return content + _checksum(content)
+
+
+def encode(kind, number, sent_at, *fields, sender="ALICE", target="X"):
+    """The bytes of a message with a header, for a test that plays the client itself."""
+    return frame(kind, [(49, sender), (56, target), (34, number), (52, sent_at), *fields])
+
+
+def take_message(unread):
+    """Remove the first message from a bytearray and return it; None if it is not complete."""
+    head = _HEAD.match(unread)
+    if head is None:
+        return None
+    end = head.end() + int(head[2])
+    trailer = _checksum(unread[:end])
+    if len(unread) < end + len(trailer):
+        return None
+    assert unread.startswith(trailer, end), f"the length or the checksum is wrong: {unread}"
+    message = Message(head[1].decode(), unread[head.end() : end - 1].decode("latin-1"))
+    del unread[: end + len(trailer)]
+    return message
+
+
+def _checksum(content):
+    return b"10=%03d\x01" % (sum(content) % 256)
+
+
+class Message:
+    """``fields`` has the tags and values after the type, in their order; ``values`` has the last value of each tag."""
+
+    def __init__(self, begin, body):
+        self.begin = begin
+        pairs = (field.split("=", 1) for field in body.split("\x01"))
+        (first, self.type), *self.fields = ((int(tag), value) for tag, value in pairs)
+        assert first == 35, body
+        self.values = dict(self.fields)
+
+    def get(self, tag):
+        return self.values.get(tag, "")
+
+    def all(self, tag):
+        return [value for each, value in self.fields if each == tag]
 
 
 class FixClient:
@@ -19,10 +76,11 @@ class FixClient:
     Each message of FIX 4.4 is checked against its rules.  ``tls`` is an SSLContext with its certificate.
     """
 
-    def __init__(self, address, comp_id, target="MATCHENGINE", tls=None):
+    def __init__(self, address, comp_id, target="MATCHENGINE", tls=None, timeout_s=TIMEOUT_S):
         self.begin = BEGIN
         self.tls = tls
         self.address = address
+        self.timeout_s = timeout_s
         self.header = [(49, comp_id), (56, target)]
         self.next_out = self.next_in = 1
         self.sent = {}
@@ -30,17 +88,21 @@ class FixClient:
         self._checker = Checker()
         self._socket = None
 
-    def log_on(self, *fields):
-        """Connect and log on; the numbers go on unless a field resets them."""
+    def connect(self):
         self.disconnect()
         host, _, port = self.address.rpartition(":")
-        self._socket = socket.create_connection((host, int(port)), TIMEOUT_S)
+        self._socket = socket.create_connection((host, int(port)), self.timeout_s)
         if self.tls is not None:
             self._socket = self.tls.wrap_socket(self._socket, server_hostname=host)
-        self._decoder, self._decoded, self._asked = Decoder(), [], 0
+        self._unread = bytearray()
+        self._asked = 0
+
+    def log_on(self, *fields):
+        """Connect and log on; the numbers go on unless a field resets them."""
+        self.connect()
         if (141, "Y") in fields:
             self.next_out = self.next_in = 1
-        self.send("A", (98, 0), (108, 30), *fields)
+        self.send("A", *dict([*LOGON, *fields]).items())
         logon = self.next()
         assert logon is not None, "the gateway has closed the connection"
         assert logon.type == "A", logon.fields
@@ -62,19 +124,18 @@ class FixClient:
     def _write(self, kind, fields):
         if self._socket is not None:
             with suppress(OSError):
-                self._socket.sendall(frame(kind, pack(fields), self.begin))
+                self._socket.sendall(frame(kind, fields, self.begin))
 
     def next(self):
         """The next message in the order of the numbers; None if the connection has ended."""
         while True:
-            while not self._decoded:
+            while (message := take_message(self._unread)) is None:
                 data = b""
                 with suppress(ConnectionResetError):  # the end of one to which this client has sent after its close
                     data = self._socket.recv(65536)
                 if not data:
                     return None
-                self._decoded += self._decoder.feed(data)
-            message = self._decoded.pop(0)
+                self._unread += data
             number = int(message.get(34))
             if message.type == "2":
                 self._repeat(int(message.get(7)))

@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import hmac
-import http.client
-import json
 import ssl
 import threading
 import time
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from itertools import count, islice
-from urllib.parse import urlencode
 
+from signed_requests import rest_request
 from waiting import until
 
 #: Two that trade with each other, and one that rests.
@@ -19,16 +16,6 @@ ORDERS = (("BUY", 100), ("SELL", 100), ("BUY", 1))
 MAX_ORDERS = 20_000
 #: Far more than the gateway waits for its cluster, and far less than TCP waits for a machine.
 TIMEOUT_S = 30
-
-
-def signed(connection, key, method, path, **parameters):
-    """The status and the body of the answer to a signed request."""
-    query = urlencode({**parameters, "recvWindow": 60_000, "timestamp": time.time_ns() // 10**6})
-    signature = hmac.new(key["secret"].encode(), query.encode(), "sha256").hexdigest()
-    with closing(connection):
-        connection.request(method, f"{path}?{query}&signature={signature}", headers={"X-MBX-APIKEY": key["key"]})
-        answer = connection.getresponse()
-        return answer.status, json.load(answer)
 
 
 class Trader:
@@ -41,8 +28,9 @@ class Trader:
         self.numbers = count()
 
     def ask(self, method, path, **parameters):
-        connection = http.client.HTTPSConnection(self.host, timeout=TIMEOUT_S, context=self.tls)
-        return signed(connection, self.key, method, f"/api/v3/{path}", symbol="ACME", **parameters)
+        request = rest_request(method, path, self.key, symbol="ACME", recvWindow=60_000, **parameters)
+        response = request.send(self.host, tls=self.tls, timeout_s=TIMEOUT_S)
+        return response.status, response.body
 
     def open_orders(self):
         def served():

@@ -4,14 +4,9 @@ The tests share the cluster.  Each has an instrument of its own, and the next on
 """
 
 import asyncio
-import hmac
-import json
-import time
 from collections import Counter
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from itertools import count
-from urllib.error import URLError
-from urllib.request import ProxyHandler, Request, build_opener
 
 import pytest
 from fix_gateway import fix_gateways
@@ -35,6 +30,7 @@ from matchengine.exchange.layout import (
 from matchengine.exchange.types import CommandType, ExecType, OrdType, Side, TimeInForce
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import subscription
+from signed_requests import Key, rest_request
 from tiers import ci
 from waiting import until
 
@@ -140,6 +136,7 @@ async def test_every_order_in_flight_is_executed_once(market, fault):
     assert await market.bids() == [("1.00", 210, 210)]
 
 
+@pytest.mark.ci
 async def test_calls_of_every_kind_find_the_new_leader(market):
     symbol = market.symbol
     async with market.client(market.maker) as client, market.reader() as reader:
@@ -184,6 +181,7 @@ async def trade_by_binary_order_entry(market, fault):
 
 
 @pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.ci
 async def test_every_order_of_binary_order_entry_is_executed_once(market, fault):
     await trade_by_binary_order_entry(market, fault)
 
@@ -195,7 +193,8 @@ async def test_a_node_on_hashicorp_raft_takes_binary_order_entry_over(tmp_path, 
         await recover(mixed)
 
 
-@pytest.mark.parametrize("is_packed", [True, *ci([False])])
+@pytest.mark.parametrize("is_packed", [True, False])
+@pytest.mark.ci
 async def test_an_answer_of_many_slices_arrives_once_and_in_order(market, is_packed):
     """One order sweeps a large book, and the leader is killed as soon as the first slice is here."""
     numbers = range(1, 30_001)
@@ -229,6 +228,7 @@ async def test_an_answer_of_many_slices_arrives_once_and_in_order(market, is_pac
     ]
 
 
+@pytest.mark.ci
 async def test_a_leader_that_is_asked_to_stop_hands_over(market):
     async with market.client(market.maker) as client:
         market.fail(client, "terminate")
@@ -268,6 +268,7 @@ async def collect(feed, is_enough):
 
 
 @pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.ci
 async def test_subscribers_are_told_every_fill_once(market, fault, monkeypatch):
     monkeypatch.setattr(subscription, "SILENCE_S", 6)
     await offer(market)
@@ -288,6 +289,7 @@ async def test_subscribers_are_told_every_fill_once(market, fault, monkeypatch):
     assert offered == sorted(offered, reverse=True)
 
 
+@pytest.mark.ci
 async def test_the_journal_of_every_node_has_every_trade(market):
     await offer(market)
     await take_one_lot_at_a_time(market)
@@ -329,6 +331,7 @@ async def test_money_moves_once(market):
 # --- gateways ----------------------------------------------------------------------------------
 
 
+@pytest.mark.ci
 async def test_every_fix_order_is_executed_once_although_its_gateway_dies_too(market, tmp_path):
     """Orders that trade at once and are gone: the exchange would execute them again."""
     names, symbol = [f"a{number}" for number in range(200)], market.symbol
@@ -359,6 +362,7 @@ async def test_every_fix_order_is_executed_once_although_its_gateway_dies_too(ma
         assert (await reader.for_account(2).order(cl_ord_id="offer")).cum_qty == str(len(names))
 
 
+@pytest.mark.ci
 async def test_a_signed_web_order_is_executed_once_although_it_comes_again_at_another_leader(market, tmp_path):
     (listen,), keys = free_addresses(1), tmp_path / "keys.json"
     key = (await asyncio.to_thread(run_here, "access", "key", market.taker, "--keys", keys, "--json")).last
@@ -366,23 +370,16 @@ async def test_a_signed_web_order_is_executed_once_although_it_comes_again_at_an
     gateway = ChildProcess("web", [*PROGRAM, "web", *options], tmp_path / "web.log")
 
     def signed(name):
-        query = f"symbol={market.symbol}&side=BUY&type=MARKET&quantity=1&newClientOrderId={name}"
-        query += f"&recvWindow=60000&timestamp={time.time_ns() // 10**6}"
-        query += f"&signature={hmac.digest(key['secret'].encode(), query.encode(), 'sha256').hex()}"
-        return Request(f"http://{listen}/api/v3/order?{query}", headers={"X-MBX-APIKEY": key["apiKey"]}, method="POST")
+        order = {"symbol": market.symbol, "side": "BUY", "type": "MARKET", "quantity": 1, "newClientOrderId": name}
+        return rest_request("POST", "order", Key(key["apiKey"], key["secret"]), **order, recvWindow=60_000)
 
     def send(request):
-        with build_opener(ProxyHandler({})).open(request, timeout=TIMEOUT_S) as response:
-            return json.load(response)["orderId"]
+        return request.send(listen).body["orderId"]
 
     async def listens():
         assert gateway.running, gateway.last_words()
-        try:
-            return bool(await asyncio.to_thread(send, signed("first")))
-        except URLError as error:
-            if isinstance(error.reason, ConnectionRefusedError):
-                return False
-            raise
+        with suppress(ConnectionRefusedError):
+            return await asyncio.to_thread(send, signed("first"))
 
     gateway.start()
     try:

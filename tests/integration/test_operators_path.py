@@ -5,7 +5,6 @@ With ``-s``, each step prints how long its slowest order has waited.
 
 from __future__ import annotations
 
-import http.client
 import json
 import re
 import shutil
@@ -18,22 +17,23 @@ from pathlib import Path
 
 import pytest
 from page_machines import Machine, Network
-from page_trader import Trader, signed
+from page_trader import Trader
 from tests.docs.page_blocks import ROOT, blocks_of, run_by
 
 from fix_client import FixClient
-from git_history import program_at
+from git_history import RELEASES, program_at
 from java_libraries import libraries
 from kafka_broker import KAFKA
 from matchengine.tools.chaos.broker import KafkaFollower, OwnBroker
 from matchengine.tools.chaos.database import find_server
+from signed_requests import Key, rest_request
 from tiers import nightly
 from waiting import until
 
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(1800)]
 
 #: The last release with a lower feature level than today's, so that the upgrade raises it.
-RELEASE = "263a4f69"
+RELEASE = RELEASES["0.4.0"]
 HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
 NGINX = ROOT / "build/nginx/usr"
 (
@@ -128,7 +128,7 @@ class Site:
         self.trader = Trader(self.operator, self.gateway.host, self.key(KEY))
 
     def key(self, block):
-        return dict(re.findall(r"(key|secret) +(\w+)", self.gateway.run(block.text)))
+        return Key(**dict(re.findall(r"(key|secret) +(\w+)", self.gateway.run(block.text))))
 
     def machine(self, name, host):
         machine = Machine(self.network, name, host)
@@ -171,7 +171,7 @@ class Site:
             self.trader.goes_on()
         self.gateway.run(RESTART_OTHERS.text)
         self.trader.goes_on()
-        assert re.search(r"4\.7.* 6\.9", self.operator.run(block_with("upgrade.md", "cluster upgrade").text))
+        assert re.search(r"5\.8.* 6\.9", self.operator.run(block_with("upgrade.md", "cluster upgrade").text))
 
     def start_exporters(self):
         self.exporter = machine = self.machine("exporter", "10.0.1.3")
@@ -194,9 +194,10 @@ class Site:
         self.gateway.run("systemctl enable --now matchengine-gateway@desk")
         wait_for_port(self.gateway, 8081)
         key = self.key(KEY.changed({"key 7": "key --operator teacher", "matchengine-web": "matchengine-desk"}))
-        request = (http.client.HTTPConnection("127.0.0.1:8081"), key, "POST", "/operator/key")
+        values = {"account": 8, "name": "bob", "requestId": "1" * 16, "recvWindow": 60_000}
+        request = rest_request("POST", "/operator/key", key, **values)
         with self.gateway.thread() as thread:
-            status, answer = thread.submit(signed, *request, account=8, name="bob", requestId="1" * 16).result()
+            status, _, answer = thread.submit(request.send, "127.0.0.1:8081").result()
         assert status == 200, answer
 
     def order_by_fix(self, name):
@@ -280,7 +281,7 @@ class Site:
         return sorted(order["clientOrderId"] for order in self.trader.open_orders())
 
 
-@pytest.mark.parametrize("version", ["release", *nightly(["today"])])
+@pytest.mark.parametrize("version", ["today", *nightly(["release"])])
 def test_from_the_installation_to_a_restore(network, version):
     site = Site(network, version)
     trader = site.trader

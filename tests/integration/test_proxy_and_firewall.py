@@ -15,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from fix_client import LOGON, encode
 from matchengine.replication.auth.authority import found_authority
 from matchengine.replication.auth.identity import AccessRole, Identity
 
@@ -87,12 +88,6 @@ def start_nginx(stack, nginx, directory, certificate):
     start(stack, "start worker process", nginx, "-e", "stderr", "-c", directory / "nginx.conf", "-g", "daemon off;")
 
 
-def logon():
-    body = "35=A|49=ALICE|56=MATCHENGINE|34=1|52=20200101-00:00:00|98=0|108=30|"
-    message = f"8=FIX.4.4|9={len(body)}|{body}".replace("|", "\1").encode()
-    return message + b"10=%03d\1" % (sum(message) % 256)
-
-
 def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
     nginx = program("nginx", ROOT / "build/nginx/usr/sbin", "`tests/install.sh nginx` unpacks it")
     authority = found_authority(tmp_path / "certs", 30)
@@ -146,7 +141,7 @@ def test_nginx_passes_both_gateways_on_and_limits_each_address(tmp_path):
         with pytest.raises((ssl.SSLError, ConnectionError)):
             fix(greedy)
         session = fix(other)
-        session.sendall(logon())
+        session.sendall(encode("A", 1, "20200101-00:00:00", *LOGON, target="MATCHENGINE"))
         assert session.recv(1000).startswith(b"8=FIX.4.4\1")
 
     in_namespace(scenario)

@@ -1,6 +1,6 @@
 """The installed package, used as on a laptop, on whatever system runs this file.
 
-It needs the package with its extras ``web`` and ``data``, pytest and ccxt, and nothing of the other tests' set-up:
+It needs the package with its extras ``web`` and ``data``, pytest and ccxt, and ``tests/fix_client.py``:
 
     python -m pytest -c tests/platforms/laptop.ini tests/platforms/test_laptop.py
 """
@@ -11,20 +11,19 @@ import os
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import sysconfig
 import time
 import urllib.request
 from contextlib import contextmanager, suppress
-from datetime import UTC, datetime
 from importlib.util import find_spec
 from pathlib import Path
 
 import psutil
 import pytest
 
+from fix_client import FixClient
 from matchengine.cluster.processes import free_addresses
 
 pytestmark = pytest.mark.nightly
@@ -246,28 +245,13 @@ def wait_for_the_end_of(processes):
     until(lambda: not any(map(is_alive, processes)), lambda: list(filter(is_alive, processes)))
 
 
-def fix_message(kind, number, fields):
-    now = f"{datetime.now(UTC):%Y%m%d-%H:%M:%S}"
-    body = f"35={kind}|49=BOB|56=MATCHENGINE|34={number}|52={now}|{fields.format(now=now)}|"
-    message = f"8=FIX.4.4|9={len(body)}|{body}".replace("|", "\x01").encode()
-    return message + b"10=%03d\x01" % (sum(message) % 256)
-
-
-def receive_until(connection, field):
-    received = b""
-    while f"\x01{field}\x01".encode() not in received:
-        more = connection.recv(4096)
-        assert more, received
-        received += more
-
-
 @contextmanager
 def fix_session(address):
-    host, port = address.split(":")
-    with socket.create_connection((host, int(port)), PATIENCE_S) as connection:
-        connection.sendall(fix_message("A", 1, "98=0|108=300"))
-        receive_until(connection, "35=A")
-        yield connection
+    bob = FixClient(address, "BOB", timeout_s=PATIENCE_S)
+    try:
+        yield bob.log_on((108, 300))
+    finally:
+        bob.disconnect()
 
 
 # --- commands --------------------------------------------------------------------------------
@@ -393,9 +377,9 @@ def test_a_killed_up_leaves_no_child_and_the_next_one_stops_in_order(laptop):
     second = laptop.start_command("up", file).finish(exit_code=1)
     assert "another `matchengine up` runs there" in second.errors
     children = again.up.descendants()
-    with fix_session(again.ready["fix"]) as connection:
+    with fix_session(again.ready["fix"]) as bob:
         again.up.press_ctrl_c()
-        receive_until(connection, "35=5")  # a gateway that is killed logs nobody out
+        assert "5" in (message.type for message in iter(bob.next, None))  # a gateway that is killed logs nobody out
     again.up.finish()
     wait_for_the_end_of(children)
 
@@ -430,9 +414,9 @@ def test_a_command_that_follows_a_feed_ends_at_ctrl_c(market):
 
 
 def test_a_fix_client_gets_a_fill(market):
-    with fix_session(market.ready["fix"]) as connection:
-        connection.sendall(fix_message("D", 2, "11=first|55=BTCUSDT|54=1|60={now}|38=0.001|40=1"))
-        receive_until(connection, "150=F")
+    with fix_session(market.ready["fix"]) as bob:
+        bob.order("first", 1, "0.001", "", (59, 0), symbol="BTCUSDT")
+        assert "F" in (message.get(150) for message in iter(bob.next, None))
 
 
 def test_the_archive_continues_its_parquet_files(market):

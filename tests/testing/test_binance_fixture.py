@@ -1,17 +1,13 @@
 """The fixture ``binance`` fails a bot where Binance would, and ``venue`` keeps its promises."""
 
 import asyncio
-import json
 import time
 from decimal import Decimal
-from urllib.error import HTTPError
-from urllib.parse import urlencode
-from urllib.request import Request, urlopen
 
 import aiohttp
 import pytest
 
-from matchengine.gateways.web.signatures import sign
+from signed_requests import rest_request
 
 pytestmark = pytest.mark.binance_with('accounts.bob.funds = { USDT = "7", BTC = "1" }')
 
@@ -21,15 +17,7 @@ BID = BUY | {"type": "LIMIT", "timeInForce": "GTC"}
 
 def call(venue, method, path, account="alice", **values):
     """The status, the headers and the body of the response."""
-    key = venue.keys[account]
-    query = urlencode({"timestamp": time.time_ns() // 10**6, "recvWindow": 60_000} | values)
-    url = f"{venue.url}/api/v3/{path}?{query}&signature={sign(key.secret, query)}"
-    try:
-        response = urlopen(Request(url, method=method, headers={"X-MBX-APIKEY": key.key}), timeout=30)
-    except HTTPError as error:
-        response = error
-    with response:
-        return response.status, response.headers, json.load(response)
+    return rest_request(method, path, venue.keys[account], recvWindow=60_000, **values).send(venue.url)
 
 
 def answer(*arguments, **values):
@@ -52,6 +40,7 @@ def test_markers_add_up_and_another_pair_has_binances_filters(binance):
     assert answer(binance, "POST", "order", **BID | {"symbol": "SOLUSDT", "quantity": 10}, price=1)["code"] == -1013
 
 
+@pytest.mark.ci
 def test_all_keys_and_both_apis_share_the_weight_of_an_address_until_it_is_banned(binance):
     async def ping():
         async with aiohttp.ClientSession() as session, session.ws_connect(f"{binance.ws_url}/ws-api/v3") as socket:

@@ -12,11 +12,9 @@ import subprocess
 import sys
 import threading
 import time
-import urllib.request
 from pathlib import Path
 
 import pytest
-from running_gateway import signed_request
 from tests.docs.page_blocks import run_by
 from websockets.asyncio.client import connect
 
@@ -26,6 +24,7 @@ from matchengine.gateways.fix.gateway import FixGateway
 from matchengine.testing import Venue
 from matchengine.tools.up.embedded import EmbeddedVenue
 from missing import require_packages
+from signed_requests import rest_request
 
 (WITHOUT_PYTEST,) = run_by(__file__, "docs/guides/test-venue.md")
 BUY_ONE = {"symbol": "BTCUSDT", "side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": 1, "price": 100}
@@ -36,13 +35,10 @@ instruments.ACME.flow = { price = "50", past = "3m" }
 """
 
 
-def get(request):
-    with urllib.request.urlopen(request, timeout=60) as answer:
-        return json.load(answer)
-
-
 def buy_one(venue):
-    return get(signed_request("POST", "/api/v3/order", venue.keys["alice"], **BUY_ONE)(venue.url))
+    response = rest_request("POST", "order", venue.keys["alice"], **BUY_ONE).send(venue.url)
+    assert response.status == 200, response.body
+    return response.body
 
 
 def test_the_manuals_program_buys_at_the_price_that_it_has_set(capsys):
@@ -103,9 +99,9 @@ def test_a_file_for_up_gives_its_market_but_not_its_nodes_and_ports(tmp_path):
     (tmp_path / "venue.toml").write_text(FOR_UP)
     with Venue(tmp_path / "venue.toml") as venue:
         assert (venue.keys["carol"].secret, venue.fix_address) == ("carols-secret", "")
-        assert get(f"{venue.url}/api/v3/depth?symbol=ACME")["bids"]
-        assert len(get(f"{venue.url}/api/v3/klines?symbol=ACME&interval=1m")) >= 3
-        assert "carol" in urllib.request.urlopen(f"{venue.url}/ranking.csv").read().decode()
+        assert rest_request("GET", "depth", symbol="ACME").send(venue.url).body["bids"]
+        assert rest_request("GET", "klines", symbol="ACME", interval="1m").send(venue.url).body[2]
+        assert "carol" in rest_request("GET", "/ranking.csv").send(venue.url).body
     assert [path.name for path in tmp_path.iterdir()] == ["venue.toml"]
 
 

@@ -11,6 +11,7 @@ from tests.testing.plain_bot import send
 from tests.testing.user_project import run_pytest
 from websockets.sync.client import connect
 
+import signed_requests
 from matchengine import BUY, SELL
 from matchengine.testing import Venue
 from missing import require_packages
@@ -43,7 +44,8 @@ def test_passes(venue):
     assert send(venue, "GET", "depth", symbol="QUIET")["code"] == -1121
 """
     bot = Path(__file__).with_name("plain_bot.py").read_text()
-    output = run_pytest(tmp_path, "-rA", test_it=tests, plain_bot=bot)
+    signing = Path(signed_requests.__file__).read_text()
+    output = run_pytest(tmp_path, "-rA", test_it=tests, plain_bot=bot, signed_requests=signing)
     assert "1 failed, 1 passed" in output, output
     assert "assert [BUY] == [BUY, SELL]" in output
     assert REPORT.text.strip() in output, output

@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import time
 
+from fix_client import LOGON, encode
 from matchengine.gateways.fix import client_connection
-from matchengine.gateways.fix.codec import Decoder, frame, pack
+from matchengine.gateways.fix.codec import Decoder
 from matchengine.gateways.fix.fix_client import FixClient
 from matchengine.gateways.fix.link import FixLink
 from matchengine.gateways.fix.settings import SessionSettings
@@ -123,8 +124,7 @@ async def test_a_client_that_reads_slowly_gets_all_reports_that_it_has_missed(mo
         link = FixLink(Gateway(Exchange(1_000), tasks))
         reader = SlowReader(link)
         link.connection_made(reader)
-        now = format_time(time.time_ns())
-        link.data_received(frame("A", pack([(49, "ALICE"), (56, "X"), (34, 1), (52, now), (98, 0), (108, 30)])))
+        link.data_received(encode("A", 1, format_time(time.time_ns()), *LOGON))
         await reader.run(1_000)
         for task in asyncio.all_tasks() - others:
             task.cancel()

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from fix_client import encode
 from matchengine.gateways.fix.acceptor import FixConnection
-from matchengine.gateways.fix.codec import Decoder, frame, pack
+from matchengine.gateways.fix.codec import Decoder
 from matchengine.gateways.fix.fix_session import SECOND, FixSession
 from matchengine.gateways.fix.messages import DICTIONARY
 from matchengine.gateways.fix.times import format_time
@@ -27,8 +28,7 @@ class Client:
         return text.partition(".")[0] if self._has_whole_seconds else text
 
     def _message(self, kind, at, *fields):
-        header = [(49, "ALICE"), (56, "X"), (34, self.session.next_in), (52, self.stamp(at))]
-        (message,) = Decoder().feed(frame(kind, pack([*header, *fields])))
+        (message,) = Decoder().feed(encode(kind, self.session.next_in, self.stamp(at), *fields))
         return message
 
     def age(self, at, *fields, delay=0):
@@ -53,7 +53,7 @@ def about(seconds):
 
 def test_the_wait_of_a_logon_for_the_cluster_lengthens_no_window():
     def message(kind, number, at, *fields):
-        return frame(kind, pack([(49, "ALICE"), (56, "X"), (34, number), (52, format_time(ns(at))), *fields]))
+        return encode(kind, number, format_time(ns(at)), *fields)
 
     connection = FixConnection(["ALICE"], ns(0))
     connection.receive(message("A", 1, 1, (98, 0), (108, 30)), ns(1))

@@ -8,9 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from fix_client import encode
 from matchengine.gateways.fix import client_connection
 from matchengine.gateways.fix import link as link_module
-from matchengine.gateways.fix.codec import frame, pack
 from matchengine.gateways.fix.fix_session import SECOND, FixSession
 from matchengine.gateways.fix.link import FixLink
 from matchengine.gateways.fix.messages import DICTIONARY
@@ -115,8 +115,7 @@ def test_a_client_that_does_not_read_its_last_messages_is_disconnected(clock, co
 @pytest.mark.parametrize("is_busy", [False, True])
 def test_a_client_is_not_silent_while_nothing_is_read_from_it(clock, connected, is_busy):
     link, _ = connected
-    header = [(49, "ALICE"), (56, "X"), (34, 1), (52, format_time(clock.now))]
-    link.data_received(frame("A", pack([*header, (98, 0), (108, 3)])))
+    link.data_received(encode("A", 1, format_time(clock.now), (98, 0), (108, 3)))
     link.read_on()
     session = FixSession("X", "ALICE", DICTIONARY)
     client = nullcontext()

@@ -6,7 +6,8 @@ from datetime import time
 
 import pytest
 
-from matchengine.gateways.fix.codec import Decoder, frame, pack
+from fix_client import LOGON, encode
+from matchengine.gateways.fix.codec import Decoder
 from matchengine.gateways.fix.logon import LogonRefusedError, check_logon
 from matchengine.gateways.fix.settings import SessionSchedule, SessionSettings
 from matchengine.gateways.fix.times import parse_time
@@ -17,7 +18,7 @@ BEFORE, AFTER = "20270105-16:59:59", "20270105-17:00:00"
 @pytest.mark.parametrize(("there", "here"), [(BEFORE, AFTER), (AFTER, BEFORE)])
 def test_both_sides_have_to_be_in_the_same_period(there, here):
     settings = SessionSettings(1, schedule=SessionSchedule(time(17), time(17)))
-    (logon,) = Decoder().feed(frame("A", pack([(49, "ALICE"), (56, "X"), (34, 1), (52, there), (98, 0), (108, 30)])))
+    (logon,) = Decoder().feed(encode("A", 1, there, *LOGON))
     check_logon(logon, "X", settings, parse_time(there))
     with pytest.raises(LogonRefusedError, match="is not in the present period"):
         check_logon(logon, "X", settings, parse_time(here))

@@ -6,9 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from fix_client import encode
 from matchengine.gateways.fix import fix_session as session_module
 from matchengine.gateways.fix.acceptor import FixConnection
-from matchengine.gateways.fix.codec import Decoder, frame, pack
+from matchengine.gateways.fix.codec import Decoder
 from matchengine.gateways.fix.fix_session import SECOND, FixSession
 from matchengine.gateways.fix.messages import DICTIONARY
 from matchengine.gateways.fix.settings import SessionSettings
@@ -31,8 +32,8 @@ class Line:
             assert self.say("A", self.session.next_in, (98, 0), (108, interval)) == [f"A {self.session.next_out - 1}"]
 
     def say(self, kind, number, *fields, shown=(), client="CLIENT", flags=()):
-        header = [(49, client), (56, "EXCHANGE"), (34, number), (52, format_time(self.now)), *flags]
-        self.got = self.connection.receive(frame(kind, pack([*header, *fields])), self.now)
+        message = encode(kind, number, format_time(self.now), *flags, *fields, sender=client, target="EXCHANGE")
+        self.got = self.connection.receive(message, self.now)
         if self.connection.comp_id and self.connection.session is None:
             self.got = self.connection.begin(self.session, self.now)
         return self.answers(shown)
@@ -323,11 +324,8 @@ def test_a_client_that_asks_for_too_much_is_disconnected():
     for _ in range(2_000):
         line.session.send("8", [(58, "x" * 1_000)], line.now, is_kept=True)
     line.answers()
-    requests = b"".join(
-        frame("2", pack([(49, "CLIENT"), (56, "EXCHANGE"), (34, 2), (52, format_time(START)), (7, 1), (16, 0)]))
-        for _ in range(100)
-    )
-    line.connection.receive(requests, line.now)
+    request = encode("2", 2, format_time(START), (7, 1), (16, 0), sender="CLIENT", target="EXCHANGE")
+    line.connection.receive(request * 100, line.now)
     assert line.is_over
     assert len(line.session.output) < 20 * 2**20
 

@@ -10,11 +10,11 @@ from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 
-from fix_client import TIMEOUT_S, FixClient
+from fix_client import TIMEOUT_S, FixClient, frame
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.gateways.fix import gateway as gateway_module
-from matchengine.gateways.fix.codec import Decoder, frame, pack
+from matchengine.gateways.fix.codec import Decoder
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.fix.times import format_time
@@ -92,7 +92,7 @@ class Venue:
 
         def attempt():
             with socket.create_connection((host, int(port)), TIMEOUT_S) as link, link.makefile("rb") as answers:
-                link.sendall(frame("A", pack({**header, **dict(fields)}.items()), begin))
+                link.sendall(frame("A", {**header, **dict(fields)}.items(), begin))
                 return answers.read()
 
         answers = Decoder().feed(await asyncio.to_thread(attempt))

@@ -7,7 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from matchengine.gateways.fix.codec import Decoder, frame, pack
+from fix_client import encode
+from matchengine.gateways.fix.codec import Decoder
 from matchengine.gateways.fix.fix_session import SECOND, FixSession
 from matchengine.gateways.fix.messages import DICTIONARY
 from matchengine.gateways.fix.session_log import SessionLostError
@@ -49,8 +50,7 @@ async def trader(log):
 
 
 def say(trader, kind, number, *fields):
-    header = [(49, "ALICE"), (56, "X"), (34, number), (52, format_time(START))]
-    (message,) = Decoder().feed(frame(kind, pack([*header, *fields])))
+    (message,) = Decoder().feed(encode(kind, number, format_time(START), *fields))
     session = trader.session
     return session.receive(message, START) if session.is_connected else session.log_on(message, START)
 

@@ -2,9 +2,10 @@
 
 import asyncio
 
-from running_gateway import LIMIT, signed_request
+from running_gateway import LIMIT
 
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
+from signed_requests import rest_request
 
 ACME = {"symbol": "ACME"}
 BID = ACME | LIMIT | {"side": "BUY", "quantity": 5, "price": 90}
@@ -63,10 +64,8 @@ DAY = (
 
 def sign(trader, route, **values):
     """A function that sends the request to a gateway, with the same bytes each time."""
-    method, path = route.split()
-    path = path if path.startswith("/") else f"/api/v3/{path}"
-    request = signed_request(method, path, trader.own_key, recvWindow=60_000, **values)
-    return lambda gateway=trader: asyncio.to_thread(gateway.request, request(gateway.base))
+    request = rest_request(*route.split(), trader.own_key, recvWindow=60_000, **values)
+    return lambda gateway=trader: asyncio.to_thread(gateway.request, request)
 
 
 def code_of(answer):

@@ -8,11 +8,7 @@ import json
 import os
 import subprocess
 import sys
-import time
-import urllib.error
-import urllib.request
 from pathlib import Path
-from urllib.parse import urlencode
 
 from msgspec.structs import replace
 from websockets.asyncio.client import connect
@@ -23,24 +19,17 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web.gateway import Settings
 from matchengine.gateways.web.keys import KeyFile, issue_key
 from matchengine.gateways.web.server import listen, serving
-from matchengine.gateways.web.signatures import payloads_of, sign
 from matchengine.testing import Venue
 from matchengine.tools.up import past
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from matchengine.venue.exchange_machine import RecordedExchange
+from signed_requests import Request, rest_request, signed_params
 
 SOURCES = Path(__file__).resolve().parents[3] / "src"
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(SOURCES)}
 INSTRUMENTS = (("ACME", "0.01", "1"), ("BTCUSD", "0.5", "0.0001"))
 KEYS = "web-keys.json"
 LIMIT = {"type": "LIMIT", "timeInForce": "GTC"}
-
-
-def signed_request(method, path, key, **values):
-    """A function that makes the request for the gateway at an address."""
-    payload = urlencode({**values, "timestamp": values.get("timestamp", time.time_ns() // 1_000_000)})
-    rest = f"{path}?{payload}&signature={sign(key.secret, payload)}"
-    return lambda base: urllib.request.Request(base + rest, headers={"X-MBX-APIKEY": key.key}, method=method)
 
 
 class WebCaller:
@@ -54,21 +43,19 @@ class WebCaller:
 
     def get(self, path):
         """The answer to a request without a signature; None if the gateway is not there."""
-        return self.request(urllib.request.Request(self.base + path))
+        return self.request(Request("GET", path))
 
     def signed(self, method, path, key, **values):
         """The answer to a signed request."""
-        return self.request(signed_request(method, path, key, **values)(self.base))
+        return self.request(rest_request(method, path, key, **values))
 
     def request(self, request):
+        """The JSON of the response, or else its status."""
         try:
-            with urllib.request.urlopen(request, timeout=30) as response:
-                return json.load(response)
-        except urllib.error.HTTPError as error:
-            text = error.read()
-            return json.loads(text) if text.startswith(b"{") else error.code
+            response = request.send(self.address, timeout_s=30)
         except OSError:
             return None
+        return response.status if isinstance(response.body, str) else response.body
 
 
 class Trader(WebCaller):
@@ -80,14 +67,12 @@ class Trader(WebCaller):
 
     async def ask(self, path, method="GET", **values):
         values = {"symbol": "ACME", **values}
-        if "Order" in path or path.startswith(("order", "myTrades")):
-            return await asyncio.to_thread(self.signed, method, f"/api/v3/{path}", self.own_key, **values)
-        return await asyncio.to_thread(self.get, f"/api/v3/{path}?{urlencode(values)}")
+        is_signed = "Order" in path or path.startswith(("order", "myTrades"))
+        return await asyncio.to_thread(self.signed, method, path, self.own_key if is_signed else None, **values)
 
     @contextlib.asynccontextmanager
     async def events(self):
-        values = {"apiKey": self.own_key.key, "timestamp": time.time_ns() // 1_000_000}
-        values["signature"] = sign(self.own_key.secret, payloads_of(values)[0])
+        values = signed_params(self.own_key)
         async with connect(f"ws://{self.address}/ws-api/v3") as socket:
             await socket.send(json.dumps({"method": "userDataStream.subscribe.signature", "params": values}))
             assert json.loads(await socket.recv())["status"] == 200

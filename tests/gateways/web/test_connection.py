@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import time
 from contextlib import asynccontextmanager, suppress
 
 import pytest
@@ -22,7 +21,8 @@ from matchengine.gateways.web.keys import KeyFile, issue_key
 from matchengine.gateways.web.request_connection import RequestConnection, texts_of
 from matchengine.gateways.web.server import listen
 from matchengine.gateways.web.shared_feed import SharedFeed
-from matchengine.gateways.web.signatures import payloads_of, sign
+from matchengine.gateways.web.signatures import payloads_of
+from signed_requests import signed_params
 
 
 def answers_to(client):
@@ -170,9 +170,7 @@ class AccountEvents(SharedFeed):
 
 async def subscribing(directory, feed):
     """A client that has asked for the events of account 7, and the text of its request."""
-    key = issue_key(directory / "keys", 7)
-    values = {"apiKey": key.key, "timestamp": time.time_ns() // 1_000_000}
-    values["signature"] = sign(key.secret, payloads_of(values)[0])
+    values = signed_params(issue_key(directory / "keys", 7))
     gateway = WebGateway(Settings(["a:1"], KeyFile(directory / "keys")))
     gateway.feed_of = lambda _call: feed
     client = RequestConnection("127.0.0.1", gateway)

@@ -3,27 +3,26 @@
 import asyncio
 import json
 import re
-import time
-import urllib.request
 from contextlib import asynccontextmanager
 from decimal import Decimal
+from itertools import product
 
 import pytest
 from bot_day import bot_day, code_of, sign
-from running_gateway import LIMIT, Trader, acme_trader, another_gateway, found_at, signed_request, until_followed
+from running_gateway import LIMIT, Trader, acme_trader, another_gateway, found_at, until_followed
 from websockets.asyncio.client import connect
 
 from matchengine.exchange.levels import CONDITIONS
 from matchengine.gateways.web import operations, order_counts, order_refusals, terms_feed
 from matchengine.gateways.web.limits import IntervalCounts
 from matchengine.gateways.web.order_session import OrderSession
-from matchengine.gateways.web.signatures import payloads_of
-from matchengine.gateways.web.signatures import sign as signature_of
 from matchengine.gateways.web.strict import MarketFilters, StrictRules
 from matchengine.gateways.web.terms_feed import TermsFeed
 from matchengine.replication.contracts.levels import Levels
 from matchengine.testing import Venue
 from matchengine.venue.client.exchange import BUY, SELL
+from signed_requests import rest_request, signed_params
+from tiers import ci, nightly
 
 MARKET = """
 assets = { USD.decimals = 8, ACME.decimals = 8 }
@@ -57,9 +56,7 @@ class Bot(Trader):
 
     def message(self, method, **values):
         values = {name: str(value) for name, value in (ACME | values).items() if value is not None}
-        values |= {"apiKey": self.own_key.key, "timestamp": time.time_ns() // 1_000_000}
-        values["signature"] = signature_of(self.own_key.secret, payloads_of(values)[0])
-        return json.dumps({"method": method, "params": values})
+        return json.dumps({"method": method, "params": signed_params(self.own_key, **values)})
 
     async def by_socket(self, method, **values):
         async with connect(f"ws://{self.address}/ws-api/v3") as socket:
@@ -172,8 +169,13 @@ async def place_in_list(bot, order):
     return await bot.send("POST orderList/oco", **both, **own, **other)
 
 
-@pytest.mark.parametrize("route", [place, try_out, replace, place_by_socket, place_in_list])
-@pytest.mark.parametrize("is_strict", [True, False])
+OTHER_ROUTES = (try_out, replace, place_by_socket, place_in_list)
+
+
+@pytest.mark.parametrize(
+    ("is_strict", "route"),
+    [(False, place), *ci([(True, place)]), *nightly(product([True, False], OTHER_ROUTES))],
+)
 async def test_an_order_passes_at_each_announced_bound_and_fails_beyond_it(route, is_strict):
     strict = '{ market_max_quantity = "10", orders_per_10s = 0 }' if is_strict else "false"
     for rules in ("", NARROW):
@@ -201,7 +203,7 @@ async def test_the_minimum_of_a_market_order_is_at_the_average_price_or_the_midd
         assert (await place(bot, SALE | {"quantity": "0.05"}))["status"] == "FILLED"
 
 
-@pytest.mark.parametrize("start", ["12:00", "23:59"])
+@pytest.mark.parametrize("start", ["23:59", *nightly(["12:00"])])
 async def test_the_band_is_around_the_average_price_whatever_the_prices_of_the_day_are(start):
     file = f"venue.strict = true\n{MARKET}"
     async with Venue(file, clock_start=f"2030-01-07T{start}:00Z") as venue, venue.async_client("bob") as other:
@@ -249,18 +251,23 @@ async def test_of_requests_that_are_sent_together_only_the_announced_number_pass
         assert refused == [(-2038 if route == AMEND else -1013, f"Filter failure: {name}")] * 2
 
 
-@pytest.mark.parametrize("route", [try_out, replace, place_by_socket, place_in_list])
 @pytest.mark.parametrize(
-    ("name", "order"), [("MAX_NUM_ORDERS", BID), ("MAX_NUM_ALGO_ORDERS", STOP | {"stopPrice": 80})]
+    ("name", "order", "limit", "routes"),
+    [
+        ("MAX_NUM_ORDERS", BID, 1, [try_out, place_by_socket]),
+        # A list has two orders, and the order that a replacement cancels still counts.
+        ("MAX_NUM_ORDERS", BID, 2, [replace, place_in_list]),
+        ("MAX_NUM_ALGO_ORDERS", STOP | {"stopPrice": 80}, 1, OTHER_ROUTES),
+    ],
 )
-async def test_open_orders_count_on_every_route(route, name, order):
-    # A list has two orders, and the order that a replacement cancels still counts.
-    limit = 1 + (name == "MAX_NUM_ORDERS" and route in (replace, place_in_list))
+async def test_open_orders_count_on_every_route(name, order, limit, routes):
     async with market(f"{{ {name.lower()} = {limit} }}") as (bot, _):
-        await place(bot, order)
-        assert (await route(bot, order))["msg"] == f"Filter failure: {name}"
-        await bot.clear()
-        assert code_of(await route(bot, order)) is None
+        for route in routes:
+            await place(bot, order)
+            assert (await route(bot, order))["msg"] == f"Filter failure: {name}", route
+            await bot.clear()
+            assert code_of(await route(bot, order)) is None, route
+            await bot.clear()
 
 
 async def test_requests_that_wait_for_reads_or_for_their_turn_end_at_their_deadline(monkeypatch):
@@ -296,6 +303,7 @@ async def test_the_limits_of_an_account_are_in_its_own_filters():
         assert (await place(bot, BID))["msg"] == "Filter failure: EXCHANGE_MAX_NUM_ORDERS"
 
 
+@pytest.mark.ci
 async def test_the_limit_of_open_orders_holds_across_two_gateways():
     strict = StrictRules(filters=MarketFilters(max_num_orders=5))
     async with (
@@ -307,8 +315,8 @@ async def test_the_limit_of_open_orders_holds_across_two_gateways():
         assert len(await bot.ask("openOrders")) == 5
 
 
-@pytest.mark.parametrize("level", [CONDITIONS - 1, CONDITIONS])
-@pytest.mark.parametrize("name", [*COUNTED][:3])
+@pytest.mark.parametrize("level", [CONDITIONS - 1, *nightly([CONDITIONS])])
+@pytest.mark.parametrize("name", ["MAX_NUM_ORDERS", *nightly(["MAX_NUM_ALGO_ORDERS", "MAX_NUM_ORDER_LISTS"])])
 async def test_reads_replace_the_limits_of_open_orders_below_their_level(monkeypatch, level, name):
     found_at(monkeypatch, Levels(5, level))
     route, terms = COUNTED[name]
@@ -435,9 +443,9 @@ async def test_each_announced_rate_of_orders_holds_for_its_interval(seconds):
             seconds[0] = next_s
         used = (await bot.by_socket("order.place", **BID))["rateLimits"]
         assert used[:2] == [short | {"count": 1}, long | {"count": 1}] == await sign(bot, "GET rateLimit/order")()
-        request = signed_request("POST", "/api/v3/order", bot.own_key, **ACME, **BID)(bot.base)
-        with await asyncio.to_thread(urllib.request.urlopen, request) as response:
-            assert [response.headers[f"X-MBX-ORDER-COUNT-{interval}"] for interval in ("10S", "1D")] == ["2", "2"]
+        response = await asyncio.to_thread(rest_request("POST", "order", bot.own_key, **ACME, **BID).send, bot.address)
+        assert response.status == 200
+        assert [response.headers[f"X-MBX-ORDER-COUNT-{interval}"] for interval in ("10S", "1D")] == ["2", "2"]
 
 
 @pytest.mark.usefixtures("seconds")
@@ -537,7 +545,7 @@ async def test_only_a_strict_gateway_refuses_what_only_binance_refuses(is_strict
         assert status == ("EXPIRED_IN_MATCH" if is_strict else "FILLED")
 
 
-@pytest.mark.parametrize("strict", ["true", "false"])
+@pytest.mark.parametrize("strict", ["true", *nightly(["false"])])
 async def test_an_error_about_a_number_names_its_parameter(strict):
     async with market(strict) as (bot, _):
         for route, values, name in (
@@ -555,6 +563,7 @@ async def test_an_error_about_a_number_names_its_parameter(strict):
         assert code_of(await place(bot, BID | {"icebergQty": "0.0"})) is None
 
 
+@pytest.mark.ci
 async def test_every_decimal_number_has_eight_decimals():
     async with acme_trader() as trader:
         found = [await bot_day(trader)]

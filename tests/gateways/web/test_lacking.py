@@ -1,7 +1,6 @@
 """What Binance accepts and the venue does not gets an error that says so; what Binance refuses gets another."""
 
 import json
-import urllib.request
 
 import pytest
 from running_gateway import WebCaller, acme_trader, found_at, trade
@@ -13,6 +12,7 @@ from matchengine.gateways.web.operations import OPERATIONS
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.testing import Venue
+from signed_requests import Request
 
 STOP = BID | {"type": "STOP_LOSS_LIMIT", "stopPrice": 110}
 CANDLES = {"symbol": "ACME", "interval": "1d"}
@@ -90,7 +90,7 @@ def test_routes_parameters_and_values(caller):
 
 @pytest.mark.parametrize("header", [{"X-MBX-TIME-UNIT": "MICROSECOND"}, {"Accept": "application/sbe"}], ids=str)
 def test_headers(caller, header):
-    assert says_so(caller.request(urllib.request.Request(f"{caller.base}/api/v3/time", headers=header)))
+    assert says_so(caller.request(Request("GET", "/api/v3/time", header)))
 
 
 def test_methods_and_streams(caller):
@@ -110,6 +110,7 @@ def test_what_binance_refuses_keeps_its_error(caller):
     assert not any(map(says_so, errors))
 
 
+@pytest.mark.ci
 async def test_orders_that_need_a_higher_level_until_it_is_raised(monkeypatch):
     found_at(monkeypatch, Levels(5, 8))
     trailing = STOP | {"trailingDelta": 100}

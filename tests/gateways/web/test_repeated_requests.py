@@ -3,20 +3,10 @@
 import asyncio
 import json
 import shutil
-import time
 from functools import partial
 
 import pytest
-from running_gateway import (
-    KEYS,
-    RunningGateway,
-    acme_trader,
-    another_gateway,
-    found_at,
-    kill_leader,
-    running_market,
-    signed_request,
-)
+from running_gateway import KEYS, RunningGateway, acme_trader, another_gateway, found_at, kill_leader, running_market
 from websockets.asyncio.client import connect
 
 from matchengine import Levels
@@ -25,8 +15,9 @@ from matchengine.cluster.processes import ChildProcess, node_command
 from matchengine.gateways.web.call import Call
 from matchengine.gateways.web.keys import put_key
 from matchengine.gateways.web.parameters import Parameters
-from matchengine.gateways.web.signatures import ApiKey, payloads_of, sign
+from matchengine.gateways.web.signatures import ApiKey
 from matchengine.venue.client.exchange import SELL, ExchangeClient
+from signed_requests import rest_request, signed_params
 
 MARKET = {"symbol": "ACME", "side": "BUY", "type": "MARKET", "quantity": "3"}
 LIMIT = {**MARKET, "type": "LIMIT", "timeInForce": "GTC", "price": "90.00"}
@@ -42,8 +33,8 @@ class Trader:
 
     def sign(self, method, path, **values):
         """A function that sends the request to a gateway, with the same bytes each time."""
-        request = signed_request(method, f"/api/v3/{path}", self.key, recvWindow=60_000, **values)
-        return lambda gateway=self.gateway: asyncio.to_thread(gateway.request, request(gateway.base))
+        request = rest_request(method, path, self.key, recvWindow=60_000, **values)
+        return lambda gateway=self.gateway: asyncio.to_thread(gateway.request, request)
 
     async def held(self):
         return {row["asset"]: row["free"] for row in (await self.sign("GET", "account")())["balances"]}["ACME"]
@@ -57,6 +48,7 @@ async def offer(addresses):
         await seller.new_order("ACME", SELL, "1000", "100.00", cl_ord_id=1)
 
 
+@pytest.mark.ci
 async def test_each_kind_of_request_takes_effect_once():
     async with acme_trader(rules="") as gateway, another_gateway(gateway.directory, gateway.node) as other:
         await offer(gateway.node)
@@ -86,9 +78,7 @@ async def buy(trader, other):
 
 
 async def buy_by_websocket(trader, other):
-    now_ms = time.time_ns() // 1_000_000
-    values = {**MARKET, "newClientOrderId": "a", "apiKey": trader.key.key, "timestamp": now_ms, "recvWindow": 60_000}
-    values["signature"] = sign(trader.key.secret, payloads_of(values)[0])
+    values = signed_params(trader.key, **MARKET, newClientOrderId="a", recvWindow=60_000)
     answers = []
     for gateway in (trader.gateway, other):
         async with connect(f"ws://{gateway.address}/ws-api/v3") as api:
@@ -160,7 +150,7 @@ async def delist(trader, other):
     assert await order(other) == first
 
 
-@pytest.mark.parametrize("levels", [Levels(4, 7), Levels(5, 8)], ids=str)
+@pytest.mark.parametrize("levels", [Levels(5, 8), pytest.param(Levels(4, 7), marks=pytest.mark.nightly)], ids=str)
 async def test_accounts_with_one_secret_get_their_own_answers(levels, monkeypatch):
     found_at(monkeypatch, levels)
     async with acme_trader(rules="") as gateway:
@@ -170,10 +160,10 @@ async def test_accounts_with_one_secret_get_their_own_answers(levels, monkeypatc
 
         async def ask(accounts, method, path, **values):
             """The answers to the same signed bytes with the key of each account; repetitions get them again."""
-            request = signed_request(method, f"/api/v3/{path}", keys[1], recvWindow=60_000, **values)(gateway.base)
+            request = rest_request(method, path, keys[1], recvWindow=60_000, **values)
             answers = []
             for account in accounts * 2:
-                request.add_header("X-MBX-APIKEY", keys[account].key)
+                request.headers["X-MBX-APIKEY"] = keys[account].key
                 answers.append(without_detail(await asyncio.to_thread(gateway.request, request)))
             assert answers[: len(accounts)] == answers[len(accounts) :]
             return answers[: len(accounts)]
@@ -197,7 +187,7 @@ def test_keys_and_client_ids_are_those_of_earlier_gateways():
     )
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 async def test_the_first_answer_outlives_gateway_leader_and_log(tmp_path):
     async with running_market(tmp_path) as (cluster, gateway):
         await offer(cluster.addresses)

@@ -5,9 +5,10 @@ from types import SimpleNamespace
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
-from running_gateway import acme_trader, signed_request
+from running_gateway import acme_trader
 
 from matchengine.tools.up import clock
+from signed_requests import rest_request
 
 LIMIT = {"symbol": "ACME", "side": "BUY", "type": "LIMIT", "timeInForce": "GTC", "quantity": "3", "price": "90.00"}
 PAIR = {"symbol": "ACME", "side": "BUY", "quantity": "1", "belowType": "LIMIT_MAKER", "belowPrice": "80.00",
@@ -43,7 +44,7 @@ async def test_a_late_request_changes_nothing_and_a_late_repetition_gets_its_fir
         key = gateway.key(7)
 
         def sign(method, path, values):
-            return signed_request(method, f"/api/v3/{path}", key, recvWindow=WINDOW_MS, **values)(gateway.base)
+            return rest_request(method, path, key, recvWindow=WINDOW_MS, **values)
 
         def send(request):
             return asyncio.to_thread(gateway.request, request)
@@ -55,7 +56,7 @@ async def test_a_late_request_changes_nothing_and_a_late_repetition_gets_its_fir
         for change in CHANGES:
             request = sign(*change)
             assert (await send(request))["code"] == -1021, change
-            signed_ms = int(parse_qs(urlsplit(request.full_url).query)["timestamp"][0])
+            signed_ms = int(parse_qs(urlsplit(request.target).query)["timestamp"][0])
             # A test venue may judge the timestamp by its market's clock, which lags on a busy machine.
             assert node.deadline_ns / 1e6 == pytest.approx(signed_ms + WINDOW_MS, abs=2000), change
         assert await send(first) == placed

@@ -6,7 +6,7 @@ from urllib.parse import parse_qsl, quote
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed448 import Ed448PrivateKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from private_keys import pem_of, signed_by
+from private_keys import pem_of
 
 from matchengine.gateways.web.api_errors import ApiError
 from matchengine.gateways.web.parameters import Parameters, parse_form
@@ -19,6 +19,7 @@ from matchengine.gateways.web.signatures import (
     sign,
     unsigned,
 )
+from signed_requests import signature_of
 
 #: From Binance's documentation of signed endpoints.
 SECRET = "NhqPtmdSJYdKjVHjA7PZj4Mge3R5YNiP1e3UZjInClVN65XAbvqqM6A7H5fATj0j"
@@ -98,9 +99,10 @@ def test_times_may_have_microseconds(times, code):
 def test_a_public_key_takes_only_the_signature_of_its_private_key():
     private, other = Ed25519PrivateKey.generate(), Ed25519PrivateKey.generate()
     key = ApiKey("name", account=7, public_key=pem_of(private))
-    right = signed_by(private, BODY)
+    right = signature_of(private, BODY)
     assert account_of(f"{BODY}&signature={quote(right)}", key) == 7
-    for wrong in (signed_by(other, BODY), signed_by(private, QUERY), right.swapcase(), right[4:], "é", sign("", BODY)):
+    misplaced = signature_of(other, BODY), signature_of(private, QUERY)
+    for wrong in (*misplaced, right.swapcase(), right[4:], "é", sign("", BODY)):
         with pytest.raises(ApiError, match="Signature for this request is not valid"):
             account_of(f"{BODY}&signature={quote(wrong)}", key)
 

@@ -1,7 +1,6 @@
 """The routes under /sapi say what is true for the key, the account and the venue."""
 
 import asyncio
-import urllib.request
 from decimal import Decimal
 
 import pytest
@@ -9,6 +8,7 @@ from running_gateway import Trader, trade
 
 from matchengine.testing import Venue
 from matchengine.venue.client.exchange import BUY, ExchangeClient
+from signed_requests import Request
 
 #: COIN has no market, and ACME no assets.
 VENUE = """
@@ -69,7 +69,7 @@ async def test_the_coins_are_all_assets_and_the_names_in_markets(trader):
     assert await ask(trader, "v1/capital/config/getall", unknown="1") == coins
     # Some clients send their key with every request.
     for headers in {}, {"X-MBX-APIKEY": trader.own_key.key}:
-        unsigned = urllib.request.Request(f"{trader.base}/sapi/v1/capital/config/getall", headers=headers)
+        unsigned = Request("GET", "/sapi/v1/capital/config/getall", headers)
         assert await asyncio.to_thread(trader.request, unsigned) == []
 
 

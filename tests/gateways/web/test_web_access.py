@@ -3,13 +3,10 @@
 import asyncio
 import json
 import time
-from contextlib import closing
-from http.client import HTTPConnection
-from urllib.parse import urlencode
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
-from private_keys import pem_of, signed_by
+from private_keys import pem_of
 from running_gateway import KEYS, LIMIT, acme_trader, trade
 from websockets.asyncio.client import connect
 from websockets.exceptions import InvalidStatus
@@ -17,9 +14,9 @@ from websockets.exceptions import InvalidStatus
 from matchengine.gateways.web import order_session
 from matchengine.gateways.web.keys import issue_key, remove_key
 from matchengine.gateways.web.limits import IntervalCounts
-from matchengine.gateways.web.signatures import payloads_of, sign
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient
+from signed_requests import Key, rest_request, signed_params
 
 ORDER = {**LIMIT, "symbol": "ACME", "side": "BUY", "quantity": "1", "price": "5"}
 PRIVATE = Ed25519PrivateKey.generate()
@@ -29,13 +26,8 @@ def stamped(**values):
     return values | {"timestamp": time.time_ns() // 1000, "recvWindow": "60000.0"}
 
 
-def signature_of(key, payload):
-    return signed_by(PRIVATE, payload) if key.public_key else sign(key.secret, payload)
-
-
 def signed(key, **values):
-    values = stamped(apiKey=key.key, **values)
-    return values | {"signature": signature_of(key, payloads_of(values)[0])}
+    return signed_params(key, **stamped(**values))
 
 
 class Session:
@@ -53,15 +45,9 @@ class Session:
         return answer["result"] if answer["status"] == 200 else answer["error"]["code"]
 
 
-def request(address, method, path, key=None, headers=None, body=None, **values):
+def request(address, method, path, key=None, **values):
     """The status, the headers and the body of the answer."""
-    query = urlencode(stamped(**values) if key else values)
-    if key:
-        query, headers = f"{query}&{urlencode({'signature': signature_of(key, query)})}", {"X-MBX-APIKEY": key.key}
-    with closing(HTTPConnection(address, timeout=60)) as connection:
-        connection.request(method, f"{path if path[0] == '/' else '/api/v3/' + path}?{query}", body, headers or {})
-        answer = connection.getresponse()
-        return answer.status, answer.headers, json.load(answer)
+    return rest_request(method, path, key, **stamped(**values) if key else values).send(address)
 
 
 async def test_a_client_of_binance_finds_what_it_needs_and_nothing_is_ignored(monkeypatch):
@@ -73,7 +59,7 @@ async def test_a_client_of_binance_finds_what_it_needs_and_nothing_is_ignored(mo
             await operator.add_instrument("A@B", "0.01", "1")
             await operator.set_rules("A@B", phase=pb.PHASE_HALTED)
             await operator.set_limits(7, max_rate=50)
-        key = issue_key(keys, 7, public_key=pem_of(PRIVATE))
+        key = Key(issue_key(keys, 7, public_key=pem_of(PRIVATE)).key, PRIVATE)
         teacher = issue_key(keys, operator="teacher")
         await asyncio.to_thread(ask_by_rest, trader.address, key, teacher)
         await asyncio.to_thread(choose_markets, trader.address)
@@ -105,7 +91,7 @@ def ask_by_rest(address, key, teacher):
         ("GET", "time", {"headers": {"X-MBX-TIME-UNIT": "fortnight"}}, (400, -1194)),
         ("PUT", "order", {}, (405, -1020)),
     ):
-        status, headers, error = request(address, method, path, **more)
+        status, headers, error = rest_request(method, path)._replace(**more).send(address)
         assert (status, error["code"]) == wanted
     assert headers["Allow"] == "DELETE, GET, HEAD, POST"
 

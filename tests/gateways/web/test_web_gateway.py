@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import urllib.request
 
 from msgspec import structs
 from running_gateway import acme_trader, another_gateway
@@ -10,6 +9,7 @@ from websockets.asyncio.client import connect
 
 from matchengine.replication.client.admin import at_leader
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
+from signed_requests import Request
 
 LIMIT = {"symbol": "ACME", "type": "LIMIT", "timeInForce": "GTC", "quantity": "5"}
 
@@ -34,7 +34,7 @@ def refuse(gateway):
     assert gateway.get("/api/v3/klines?symbol=ACME&interval=7m")["code"] == -1120
     assert gateway.get("/api/v3/account")["code"] == -2014
     assert gateway.signed("GET", "/api/v3/account", structs.replace(key, secret="no"))["code"] == -1022
-    large = urllib.request.Request(f"{gateway.base}/api/v3/order", data=b"x" * 70_000, method="POST")
+    large = Request("POST", "/api/v3/order", body=b"x" * 70_000)
     assert gateway.request(large)["code"] == -1101
     assert gateway.signed("POST", "/api/v3/order", key, **LIMIT, side="BUY", price="0.001")["code"] == -1111
     assert gateway.signed("POST", "/api/v3/order/test", key, **LIMIT, side="BUY", price="1") == {}

@@ -6,15 +6,14 @@ import asyncio
 import contextlib
 import shutil
 import ssl
-import time
 
 import pytest
 
-from matchengine.gateways.fix.codec import Decoder, frame, pack
+from fix_client import LOGON, FixClient
+from matchengine.gateways.fix.codec import Decoder
 from matchengine.gateways.fix.fix_session import FixSession
 from matchengine.gateways.fix.link import FixLink
 from matchengine.gateways.fix.messages import DICTIONARY
-from matchengine.gateways.fix.times import format_time
 from matchengine.replication.auth import expiry
 from matchengine.replication.auth.contexts import server_contexts
 from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY, TlsDirectory
@@ -54,17 +53,17 @@ async def log_on(address, ours, directory, name):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(ours / AUTHORITIES)
     context.load_cert_chain(directory / CERTIFICATE, directory / KEY)
-    reader, writer = await asyncio.open_connection(*address, ssl=context)
-    # With TLS 1.3, a client hears of a refusal only when it reads.
-    now = format_time(time.time_ns())
-    writer.write(frame("A", pack([(49, name), (56, "EXCHANGE"), (34, 1), (52, now), (98, 0), (108, 30)])))
+    client = FixClient("{}:{}".format(*address), name, "EXCHANGE", context)
     try:
-        answer = await reader.read(1000)
+        await asyncio.to_thread(client.connect)
+        client.send("A", *LOGON)
+        # With TLS 1.3, a client hears of a refusal only when it reads.
+        answer = await asyncio.to_thread(client.next)
     except ssl.SSLError:
         return ""
     finally:
-        writer.close()
-    return "".join(message.type for message in Decoder().feed(answer))
+        client.disconnect()
+    return answer.type if answer else ""
 
 
 @pytest.fixture

@@ -8,8 +8,7 @@ import shutil
 import ssl
 import time
 from contextlib import asynccontextmanager, suppress
-from urllib.parse import urlencode, urljoin
-from urllib.request import Request
+from urllib.parse import urljoin
 
 import pytest
 from library_nodes import TIMEOUT_S
@@ -32,11 +31,11 @@ from matchengine.gateways.web.limits import DEFAULT_LIMITS
 from matchengine.gateways.web.operations import OPERATIONS
 from matchengine.gateways.web.operator_methods import OPERATOR_OPERATIONS
 from matchengine.gateways.web.server import listen, serving
-from matchengine.gateways.web.signatures import payloads_of, sign
 from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server import many_reports, subscribers
+from signed_requests import signed_params
 from tiers import ci
 
 
@@ -115,19 +114,16 @@ class WebClient:
 
     async def by_rest(self, name, key, values):
         operation = BY_NAME[name]
-        return await self.by_path(operation.method, urljoin("/api/v3/", operation.path), key, **values)
+        return await self.by_path(operation.method, operation.path, key, **values)
 
     async def by_path(self, method, path, key, **values):
-        if key is None:
-            return await asyncio.to_thread(self._http.request, Request(f"{self._http.base}{path}?{urlencode(values)}"))
         return await asyncio.to_thread(self._http.signed, method, path, key, **values)
 
     async def by_socket(self, name, key, values):
         if name.startswith("/"):
             return await self.by_rest(name, key, values)
         if key is not None:
-            values = values | {"apiKey": key.key, "timestamp": time.time_ns() // 1_000_000}
-            values["signature"] = sign(key.secret, payloads_of(values)[0])
+            values = signed_params(key, **values)
         await self.socket.send(json.dumps({"id": 1, "method": name, "params": values}))
         answer = json.loads(await self.socket.recv())
         return answer.get("result", answer.get("error"))
@@ -164,6 +160,7 @@ def test_every_route_of_the_web_gateway_has_a_row():
 
 
 @pytest.mark.parametrize("way", [WebClient.by_rest, WebClient.by_socket])
+@pytest.mark.ci
 async def test_a_key_works_while_its_trader_has_the_account_and_tells_of_no_other(certificates, tmp_path, way):
     async def ask_all(market, web, key):
         answers = {}

@@ -5,12 +5,11 @@ import contextlib
 import itertools
 import time
 from decimal import Decimal
-from urllib.parse import urlencode
 
 import aiohttp
 from tests.tools.drill.quick_drill import at_the_venue, pass_time
 
-from matchengine.gateways.web.signatures import payloads_of, sign
+from signed_requests import rest_request, signed_params
 
 SYMBOL = "BTCUSDT"
 BUY = {"side": "BUY", "type": "MARKET", "quantity": "1"}
@@ -36,7 +35,7 @@ class Careful:
 
     async def main(self):
         """Returns the exit code."""
-        async with aiohttp.ClientSession(self.url, headers={"X-MBX-APIKEY": self.key.key}) as self.session:
+        async with aiohttp.ClientSession(self.url) as self.session:
             self.tasks = []
             try:
                 self.at_start = await self.owned()
@@ -103,10 +102,9 @@ class Careful:
 
     async def call(self, method, path, **values):
         while True:
-            query = urlencode(self.stamped(values))
+            request = rest_request(method, path, self.key, **self.stamped(values))
             try:
-                address = f"/api/v3/{path}?{query}&signature={sign(self.key.secret, query)}"
-                async with self.session.request(method, address) as response:
+                async with self.session.request(method, request.target, headers=request.headers) as response:
                     answer = await response.json()
             except aiohttp.ClientError as error:
                 raise LostError from error
@@ -363,8 +361,7 @@ class Listens(Quotes):
         return {"method": "SUBSCRIBE", "params": ["btcusdt@trade"]}
 
     def to_user_data(self):
-        values = self.stamped({"apiKey": self.key.key})
-        values["signature"] = sign(self.key.secret, payloads_of(values)[0])
+        values = signed_params(self.key, **self.stamped({}))
         return {"method": "userDataStream.subscribe.signature", "params": values}
 
 

@@ -14,10 +14,10 @@ from websockets.exceptions import ConnectionClosedError, InvalidStatus
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web.server import listen
-from matchengine.gateways.web.signatures import payloads_of, sign
 from matchengine.tools.faults.interference import Interference
 from matchengine.tools.faults.kinds import DrillFault, DrillFaultKind, proxy_fault
 from matchengine.tools.faults.proxy import proxying
+from signed_requests import now_ms, signed_params
 
 BID = {"symbol": "ACME", "side": "BUY", "quantity": 1, "price": 5, "recvWindow": 60_000, **LIMIT}
 LOSS = DrillFault(DrillFaultKind.LOST_ANSWER, 0)
@@ -25,8 +25,7 @@ LOSS_WITH_ERROR = DrillFault(DrillFaultKind.LOST_ANSWER, 0, has_error=True)
 
 
 async def place(socket, bot, time_ms=0, method="order.place"):
-    values = {**BID, "apiKey": bot.own_key.key, "timestamp": time_ms or time.time_ns() // 1_000_000}
-    values["signature"] = sign(bot.own_key.secret, payloads_of(values)[0])
+    values = signed_params(bot.own_key, **BID, timestamp=time_ms or now_ms())
     await socket.send(json.dumps({"id": 5, "method": method, "params": values}))
 
 
@@ -176,6 +175,7 @@ async def test_a_stream_that_the_gateway_closes_is_broken():
         assert interference.traffic.streams[0].broken_s
 
 
+@pytest.mark.ci
 async def test_faults_meet_both_ways_to_the_gateway(caplog):
     async with acme_trader() as direct:
         bot, interference = Trader(direct.directory, *free_addresses(1), direct.node), Interference()

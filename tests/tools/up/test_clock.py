@@ -3,26 +3,23 @@
 import asyncio
 import json
 import time
-import urllib.request
 from contextlib import asynccontextmanager, contextmanager
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from itertools import takewhile
-from urllib.parse import urlencode
 
 import pytest
-from running_gateway import WebCaller
 from websockets.sync.client import connect
 
 from command_line import run_here
 from fix_client import FixClient
 from matchengine import BUY, SELL, InputError
 from matchengine.gateways.web.clocks import MovableClock
-from matchengine.gateways.web.signatures import payloads_of, sign
 from matchengine.testing import Venue
 from matchengine.tools.up.clock import StoredTime, VenueClock
 from matchengine.tools.venue_file.reading import read_venue
 from matchengine.v1 import exchange_pb2 as pb
+from signed_requests import rest_request, signed_params
 
 SECOND, MINUTE_MS, HOUR_MS = 10**9, 60_000, 3_600_000
 #: A Monday.
@@ -189,15 +186,12 @@ def venue():
 
 
 def get(venue, path, **values):
-    return WebCaller(None, venue.url.removeprefix("http://")).get(f"/api/v3/{path}?{urlencode(values)}")
+    return rest_request("GET", path, **values).send(venue.url).body
 
 
 def place(venue, timestamp, **values):
-    key, query = venue.keys["alice"], urlencode({**ORDER, **values, "timestamp": timestamp})
-    address = f"{venue.url}/api/v3/order?{query}&signature={sign(key.secret, query)}"
-    return WebCaller(None, "").request(
-        urllib.request.Request(address, headers={"X-MBX-APIKEY": key.key}, method="POST")
-    )
+    request = rest_request("POST", "order", venue.keys["alice"], **ORDER | values, timestamp=timestamp)
+    return request.send(venue.url).body
 
 
 def machine_ms():
@@ -216,6 +210,7 @@ def streams(venue, path):
         yield sent
 
 
+@pytest.mark.ci
 def test_an_advance_closes_each_candle_at_its_time_and_rolls_the_day(venue):
     with streams(venue, "/ws/btcusdt@kline_1m/btcusdt@kline_1h") as sent:
         venue.move_price("BTCUSDT", "100")
@@ -231,9 +226,10 @@ def test_an_advance_closes_each_candle_at_its_time_and_rolls_the_day(venue):
     day = get(venue, "ticker/24hr", symbol="BTCUSDT")
     assert (Decimal(day["lowPrice"]), day["closeTime"]) == (101, START_MS + 24 * HOUR_MS + MINUTE_MS)
     assert get(venue, "time") == {"serverTime": day["closeTime"]}
-    assert WebCaller(None, venue.url.removeprefix("http://")).get("/markets")["time"] == day["closeTime"]
+    assert get(venue, "/markets")["time"] == day["closeTime"]
 
 
+@pytest.mark.ci
 def test_a_control_returns_when_streams_and_caches_have_its_effects(venue):
     names = "btcusdt@bookTicker", "btcusdt@trade", "btcusdt@ticker", "btcusdt@kline_1m", "!miniTicker@arr"
     with streams(venue, f"/stream?streams={'/'.join(names)}") as sent:
@@ -255,15 +251,15 @@ def test_orders_expire_and_countdowns_end_at_their_times(venue):
             "BTCUSDT", BUY, "1", "100", cl_ord_id=hours, time_in_force=pb.TIME_IN_FORCE_GTD, expire_time=end
         )
     alice.send([pb.Command(account=1, cancel_all=pb.CancelAll(after=40 * 3600 * SECOND))])
-    values = {"apiKey": key.key, "timestamp": machine_ms()}
     with streams(venue, "/ws-api/v3") as sent:
-        sent("userDataStream.subscribe.signature", {**values, "signature": sign(key.secret, payloads_of(values)[0])})
+        sent("userDataStream.subscribe.signature", signed_params(key))
         venue.advance(days=400)
         events = [it["event"] for it in sent("ping", {}) if it["event"]["e"] == "executionReport"]
     assert [(it["E"], it["T"]) for it in events] == [(START_MS + hours * HOUR_MS,) * 2 for hours in (2, 30, 40)]
     assert alice.new_order("BTCUSDT", BUY, "1", "100", cl_ord_id="later")[0].exec_type == "0"
 
 
+@pytest.mark.ci
 def test_a_calendar_runs_its_auctions_for_longer_than_it_has_instants():
     text = """
     calendars.X.phases = ["09:00 opening-auction", "09:30 continuous", "16:00 closed"]
@@ -282,6 +278,7 @@ def test_a_calendar_runs_its_auctions_for_longer_than_it_has_instants():
 
 
 @pytest.mark.parametrize("start", [START, datetime(2020, 1, 1, tzinfo=UTC)])
+@pytest.mark.ci
 def test_bots_sign_with_any_clock_after_an_advance_and_a_repetition_is_not_executed(start):
     with Venue(clock_start=start) as venue:
         offset, first = get(venue, "time")["serverTime"] - machine_ms(), machine_ms()
@@ -298,6 +295,7 @@ def test_bots_sign_with_any_clock_after_an_advance_and_a_repetition_is_not_execu
 
 
 @pytest.mark.parametrize("start", [START, datetime(2020, 1, 1, tzinfo=UTC)])
+@pytest.mark.ci
 def test_a_repetition_is_not_executed_after_an_advance_and_a_restart(tmp_path, start):
     with Venue(clock_start=start, directory=tmp_path) as venue:
         first = machine_ms()
@@ -338,6 +336,7 @@ def test_orders_at_a_far_price_pass_once_the_average_price_has_followed(venue):
     assert place(venue, machine_ms(), price=99)["status"] == "NEW"
 
 
+@pytest.mark.ci
 def test_a_bot_that_asks_for_a_standing_time_before_each_request_can_send_equal_ones(venue):
     for count in 1, 2:
         timestamp = get(venue, "time")["serverTime"]

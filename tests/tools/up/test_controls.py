@@ -2,18 +2,17 @@
 
 import json
 import time
-import urllib.error
 import urllib.request
 from datetime import timedelta
 from decimal import Decimal
 
 import pytest
-from running_gateway import signed_request
 from websockets import ConnectionClosed
 from websockets.sync.client import connect
 
 from matchengine import BUY, DAY, SELL, RefusedError
 from matchengine.testing import Venue
+from signed_requests import rest_request
 
 FILE = """
 assets = {{ USD.decimals = 6, ACME.decimals = 0 }}
@@ -262,6 +261,7 @@ def test_an_advance_ends_a_day_order_and_leaves_the_controls_working(venue):
     "rules",
     ['min_amount = "5"\nlow_price = "1"\nprice_steps = "0:0.01 95:0.5"\nstatic_band = "9"\nreference_price = "100"'],
 )
+@pytest.mark.ci
 def test_a_bad_argument_is_named_with_its_value_and_rule_and_changes_nothing(venue):
     venue.set_book("ACME", bids=[("99", "1")])
     for call, error, text in [
@@ -296,32 +296,28 @@ def test_a_bad_argument_is_named_with_its_value_and_rule_and_changes_nothing(ven
 
 
 def place_a_bid(venue):
-    return get(signed_request("POST", "/api/v3/order", venue.keys["alice"], **BID)(venue.url))
+    return rest_request("POST", "order", venue.keys["alice"], **BID).send(venue.url)
 
 
 def test_the_next_order_is_executed_and_its_answer_is_lost(venue):
     venue.inject("lost-answer")
     with pytest.raises(ConnectionError):
         place_a_bid(venue)
-    assert place_a_bid(venue)["status"] == "NEW"
+    assert place_a_bid(venue).body["status"] == "NEW"
     venue.inject("lost-answer", error=True)
-    with pytest.raises(urllib.error.HTTPError, match="503") as raised:
-        place_a_bid(venue)
-    raised.value.close()
+    assert place_a_bid(venue).status == 503
     assert len(venue.open_orders("alice")) == 3
 
 
 def test_a_fault_lasts_until_the_venue_recovers_and_spares_the_page(venue):
     venue.inject("rate-limit", seconds=600)
-    with pytest.raises(urllib.error.HTTPError, match="429") as raised:
-        place_a_bid(venue)
-    raised.value.close()
+    assert place_a_bid(venue).status == 429
     urllib.request.urlopen(venue.url).close()
     venue.recover()
-    assert place_a_bid(venue)["status"] == "NEW"
+    assert place_a_bid(venue).body["status"] == "NEW"
     venue.inject("slow-answers", seconds=0.1)
     started = time.monotonic()
-    place_a_bid(venue)
+    assert place_a_bid(venue).status == 200
     assert time.monotonic() - started >= 0.1
 
 

@@ -5,17 +5,16 @@ import json
 import logging
 import os
 import subprocess
-import urllib.request
 from pathlib import Path
 
 import pytest
-from running_gateway import signed_request
 
 from command_line import run_here
 from matchengine.cluster.processes import PROGRAM
 from matchengine.gateways.web.signatures import ApiKey
 from matchengine.testing import Venue
 from matchengine.util import system
+from signed_requests import rest_request
 
 SECRETS = ("web-keys.json", "keys.csv", "operator-keys.csv")
 #: For a process and its children: every file is created for all to read, and stays so.
@@ -29,8 +28,7 @@ os.umask(0)
 
 
 def can_sign(key, url):
-    with urllib.request.urlopen(signed_request("GET", "/api/v3/account", key)(url), timeout=60) as response:
-        return "balances" in json.load(response)
+    return "balances" in rest_request("GET", "account", key).send(url).body
 
 
 def warnings_of(caplog):
