@@ -16,6 +16,7 @@ from matchengine.gateways.fix import gateway as gateway_module
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.venue.client.exchange import SELL, ExchangeReader
+from tiers import nightly
 
 LOST = "the gateway has lost the exchange: "
 
@@ -88,7 +89,9 @@ async def logout_text(client):
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("fault", ["packets are dropped", "the node has no majority", "an order is in flight"])
+@pytest.mark.parametrize(
+    "fault", ["the node has no majority", "an order is in flight", *nightly(["packets are dropped"])]
+)
 async def test_a_client_is_logged_out_and_misses_nothing(venue, exchange_node, monkeypatch, fault):  # noqa: F811
     monkeypatch.setattr(gateway_module, "_TIMEOUT_S", 3.0)
     async with venue() as here:

@@ -98,11 +98,12 @@ async def test_a_replacement_that_changes_a_term_is_rejected(market):
         (FLOATING, {835: "1"}, "PegMoveType(835) 1 is not the order's 0"),
     ]
     async with market() as session:
-        for number, (order, change, text) in enumerate(changes):
+        for number, (order, _, _) in enumerate(changes):
             assert (await session.send("D", f"a{number}", order))[150] == "0"
-            for _ in range(2):
+        for _ in range(2):
+            for number, (order, change, text) in enumerate(changes):
                 assert (await session.replace("b", f"a{number}", order | change))[: len(text)] == text
-                await session.move()
+            await session.move()
         assert not (await session.at.reader.order(cl_ord_id="b")).found
 
 

@@ -8,6 +8,7 @@ import pytest
 from running_gateway import Trader
 
 from matchengine.testing import Venue
+from tiers import nightly
 
 FILE = """
 extends = "binance"
@@ -48,17 +49,22 @@ def alice(market):
     return market
 
 
+FURTHER_SCENARIOS = [
+    ("STOP_LOSS_LIMIT", "BUY", (44_000, 500, 45_000), (37_000, 45_000, 46_000, 42_000), "44100"),
+    ("STOP_LOSS_LIMIT", "SELL", (39_000, 1000, 38_000), (41_500, 37_000, 41_000), "36900"),
+    ("TAKE_PROFIT_LIMIT", "SELL", (42_000, 750, 41_000), (41_500, 39_000, 45_000, 44_000, 46_500), "43012.5"),
+    ("STOP_LOSS_LIMIT", "SELL", (0, 700, 39_000), (42_000, 39_500, 45_500), "42315"),
+]
+
+
 @pytest.mark.parametrize(
     ("kind", "side", "terms", "path", "trigger"),
     [
-        ("STOP_LOSS_LIMIT", "BUY", (44_000, 500, 45_000), (37_000, 45_000, 46_000, 42_000), "44100"),
-        ("STOP_LOSS_LIMIT", "SELL", (39_000, 1000, 38_000), (41_500, 37_000, 41_000), "36900"),
-        ("TAKE_PROFIT_LIMIT", "BUY", (38_000, 850, 38_500), (42_000, 37_000, 39_000, 38_000), "40145"),
-        ("TAKE_PROFIT_LIMIT", "SELL", (42_000, 750, 41_000), (41_500, 39_000, 45_000, 44_000, 46_500), "43012.5"),
-        ("STOP_LOSS_LIMIT", "SELL", (0, 700, 39_000), (42_000, 39_500, 45_500), "42315"),
         ("STOP_LOSS", "SELL", (39_000, 1000, 0), (37_000,), "35100"),
+        ("TAKE_PROFIT_LIMIT", "BUY", (38_000, 850, 38_500), (42_000, 37_000, 39_000, 38_000), "40145"),
+        *nightly(FURTHER_SCENARIOS),
     ],
-    ids=[*"ABCDE", "the first trade at the stop price sets the mark"],
+    ids=["the first trade at the stop price sets the mark", *"CABDE"],
 )
 def test_a_scenario_of_trailing_stops(alice, kind, side, terms, path, trigger):
     given = {name: value for name, value in zip(("stopPrice", "trailingDelta", "price"), terms, strict=True) if value}

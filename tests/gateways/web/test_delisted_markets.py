@@ -2,6 +2,7 @@
 
 import asyncio
 
+import pytest
 from bot_day import ACME, BID, OCO, code_of, sign
 from kept_trades import START_MS, KeptTrades
 from running_gateway import acme_trader, another_gateway, trade
@@ -31,6 +32,7 @@ async def past_of(trader, order_id, list_id):
     }
 
 
+@pytest.mark.ci
 async def test_the_past_of_a_market_stays_and_its_streams_are_closed(monkeypatch):
     # The feed of the book outlives the market, and vouches for nothing.
     monkeypatch.setattr(shared_feed, "_LINGER_S", 600)

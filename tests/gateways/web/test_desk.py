@@ -71,6 +71,7 @@ def profits(ranking):
     return {row["account"]: row["profit"] for row in ranking["rows"]}
 
 
+@pytest.mark.ci
 def test_each_action_takes_effect_once_and_the_journal_has_who_did_it(desk):
     desk.list_acme()
     assert desk.do("instrument", **ACME, **FEES)["text"].startswith("done before")
@@ -230,6 +231,7 @@ def test_actions_are_found_by_time_and_in_bounded_searches(desk, monkeypatch):
     assert [line.partition("script  ")[2] for line in lines[1:]] == deposits[2:4]
 
 
+@pytest.mark.ci
 def test_a_list_of_actions_ends_where_the_journal_does_and_says_so(request, monkeypatch):
     shorten_journal(monkeypatch, 4096)
     desk = request.getfixturevalue("desk")
@@ -242,6 +244,7 @@ def test_a_list_of_actions_ends_where_the_journal_does_and_says_so(request, monk
     assert (printed.code, last in printed.out, "older actions: no longer kept" in printed.err) == (1, True, True)
 
 
+@pytest.mark.ci
 def test_profit_is_that_of_trades_after_fees_whatever_else_has_moved(desk):
     desk.list_acme()
     for account, asset, amount in (1, "USD", "10000"), (2, "USD", "10000"), (3, "ACME", "100"):
@@ -277,6 +280,7 @@ rank,account,name,profit,asset
     ]
 
 
+@pytest.mark.ci
 def test_other_quote_assets_count_at_their_marks_and_fees_in_the_base_asset_too(desk):
     client = desk.client
     for asset, decimals in ("USD", 2), ("BTC", 8), ("ETH", 8):

@@ -13,6 +13,7 @@ from matchengine.replication.client.channel_pool import Channels
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 
 
+@pytest.mark.ci
 async def test_the_level_before_conditions_has_the_same_answers(monkeypatch):
     async with acme_trader() as trader:
         expected = await bot_day(trader)
@@ -66,6 +67,7 @@ async def test_what_happens_just_before_a_command_counts(route, values, event, c
         assert [order["clientOrderId"] for order in await sign(trader, "GET openOrders")()] == ["a"]
 
 
+@pytest.mark.ci
 async def test_a_request_takes_effect_once_across_the_rise_of_the_level(monkeypatch):
     found_at(monkeypatch, Levels(4, 7))
     async with acme_trader() as trader:
@@ -104,7 +106,7 @@ async def test_an_order_that_was_rejected_for_its_symbol_does_not_exist():
         assert code_of(await sign(trader, "GET order", **A)()) == -2013
 
 
-@pytest.mark.parametrize("levels", [Levels(4, 7), Levels(5, 8)], ids=str)
+@pytest.mark.parametrize("levels", [Levels(5, 8), pytest.param(Levels(4, 7), marks=pytest.mark.nightly)], ids=str)
 async def test_a_list_with_a_wrong_term_enters_no_order(levels, monkeypatch):
     found_at(monkeypatch, levels)
     async with acme_trader() as trader:

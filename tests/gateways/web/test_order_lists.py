@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 from running_gateway import trade
 from test_order_parameters import ACME, OCO, SALE, ask, code_of
 from test_web_money import funded
@@ -19,6 +20,7 @@ def told(events):
     return [" ".join(str(event[name]) for name in ("lC" if event["e"] == "listStatus" else "xXcC")) for event in events]
 
 
+@pytest.mark.ci
 async def test_a_list_is_known_from_its_placement_to_its_end():
     async with funded() as (trader, other, address):
         await trade(address, 100)

@@ -90,6 +90,7 @@ async def test_no_route_takes_nonsense_for_a_parameter_or_one_that_it_does_not_k
             assert code_of(await ask(trader, route, **values)) is None, route
 
 
+@pytest.mark.ci
 async def test_parameters_have_their_effects():
     async with funded() as (trader, other, address):
         await trade(address, 100)

@@ -1,6 +1,7 @@
 """The page in a real browser, for a trader, an operator and an audience, on a desk and on a phone.
 
 It is one test, since a browser and a cluster are dear.  Each step begins with what those before it have left.
+The steps after the first trade run only at night.
 """
 
 import asyncio
@@ -14,6 +15,7 @@ from running_gateway import KEYS, running_market
 from matchengine.gateways.web.keys import issue_key, remove_key
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from missing import require_packages
+from tiers import nightly
 
 #: Markup, and the separator in the names of streams.
 SYMBOL = "<i>A@B"
@@ -223,7 +225,8 @@ async def buy_once_while_the_gateway_is_killed(trader, relay, gateway):
 
 @pytest.mark.ci
 @pytest.mark.timeout(600)
-async def test_a_trader_and_an_operator_use_the_page_on_a_desk_and_on_a_phone(tmp_path):
+@pytest.mark.parametrize("extent", ["the first trade", *nightly(["all steps"])])
+async def test_a_trader_and_an_operator_use_the_page_on_a_desk_and_on_a_phone(tmp_path, extent):
     require_packages("playwright")
     path = chromium()
     async with (
@@ -245,19 +248,20 @@ async def test_a_trader_and_an_operator_use_the_page_on_a_desk_and_on_a_phone(tm
         await trader.set_viewport_size(PHONE)
         await log_in(trader, key, secret)
         await buy_on_a_phone(trader)
-        await seller.market_order(SYMBOL, BUY, "0.00001", cl_ord_id=3)
-        await operator.set_viewport_size(PHONE)
-        await halt_and_block(operator, trader)
-        await see_the_ranking(operator)
-        await bust(operator, trader)
-        remove_key(tmp_path / KEYS, teacher.key)
-        await has(operator, "#key-form", "Logged out")
-        await operator.close()
+        if extent == "all steps":
+            await seller.market_order(SYMBOL, BUY, "0.00001", cl_ord_id=3)
+            await operator.set_viewport_size(PHONE)
+            await halt_and_block(operator, trader)
+            await see_the_ranking(operator)
+            await bust(operator, trader)
+            remove_key(tmp_path / KEYS, teacher.key)
+            await has(operator, "#key-form", "Logged out")
+            await operator.close()
 
-        await trader.set_viewport_size(DESK)
-        await see_the_market(trader, seller)
-        await manage_orders(trader)
-        await buy_once_while_the_gateway_is_killed(trader, relay, gateway)
+            await trader.set_viewport_size(DESK)
+            await see_the_market(trader, seller)
+            await manage_orders(trader)
+            await buy_once_while_the_gateway_is_killed(trader, relay, gateway)
         await click(trader, "Log out")
         await has(trader, "#key-panel", "Log in")
         assert secret not in await trader.evaluate("JSON.stringify([sessionStorage, localStorage, document.cookie])")

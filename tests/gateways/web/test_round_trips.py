@@ -11,6 +11,7 @@ from matchengine.replication.client.command_queue import CommandQueue
 from matchengine.replication.client.read_queue import ReadQueue
 from matchengine.testing import Venue
 from matchengine.venue.client.exchange import BUY, ExchangeClient
+from tiers import ci, nightly
 
 OLD_OCO = ACME | {"side": "SELL", "quantity": 1, "price": 110, "stopPrice": 80, "limitClientOrderId": "profit"}
 SIGNED = {
@@ -85,9 +86,10 @@ async def test_a_signed_request_is_one_round_trip(trips):
         assert await least_trips(trips, requests) == dict.fromkeys(SIGNED, 1)
 
 
-@pytest.mark.parametrize("open_orders", [0, 150])
 # After midnight, the day's prices do not include all trades of the average price.
-@pytest.mark.parametrize("start", ["12:00", "00:01"])
+@pytest.mark.parametrize(
+    ("start", "open_orders"), [*ci([("00:01", 150)]), *nightly([("00:01", 0), ("12:00", 150), ("12:00", 0)])]
+)
 async def test_an_order_at_a_strict_gateway_is_one_round_trip(trips, open_orders, start):
     file = "venue.strict = true\ninstruments.ACME = {}"
     async with Venue(file, clock_start=f"2030-01-07T{start}:00Z") as venue, asyncio.timeout(120):

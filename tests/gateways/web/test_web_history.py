@@ -19,6 +19,7 @@ from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 from matchengine.venue.exchange_machine import RecordedExchange
 
 
+@pytest.mark.ci
 async def test_a_new_gateway_pages_through_all_that_has_happened_before_it():
     async with acme_trader() as first:
         await trade(first.node, 11, 12, 13, 14, 15)
@@ -100,6 +101,7 @@ async def test_answers_events_and_queries_have_the_terms_and_fees_of_an_order():
             assert {name: order[name] for name in terms} == terms
 
 
+@pytest.mark.ci
 async def test_beyond_the_retention_every_route_says_since_when_the_record_is_complete(monkeypatch):
     shorten_journal(monkeypatch, 2**16)
     async with acme_trader() as trader, ExchangeClient(address := trader.node, account=9) as other:
@@ -169,7 +171,8 @@ async def test_a_gateway_goes_on_with_a_restored_cluster(tmp_path, caplog, monke
             sockets = [await streams.enter_async_context(trader.events())]
             sockets.append(await streams.enter_async_context(connect(f"ws://{trader.address}/ws/acme@depth5")))
             await sockets[1].recv()
-        await command("restore", backup, "--id", "new", "--address", address, "--data-dir", str(tmp_path / "new"))
+            # Before the old node stops: the streams wait only 10 s for a node, and a process may start more slowly.
+            await command("restore", backup, "--id", "new", "--address", address, "--data-dir", str(tmp_path / "new"))
         async with node_at(address, tmp_path / "new") as new:
             await trade(address, 13, 14)
             for socket in sockets:
