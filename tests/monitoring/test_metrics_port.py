@@ -65,12 +65,12 @@ async def test_calls_are_counted_by_their_status(exchange):
         found = samples(await MetricsPage(node).make())
     assert {name[1:]: count for name, count in found.items() if name[0] == "calls_total"} == {
         ("OK", "matchengine.v1.MarketData/Instruments"): 1,
-        ("OK", "matchengine.v1.Cluster/Status"): 1,  # the reader learns the identity of the cluster
+        ("OK", "matchengine.v1.Cluster/Status"): 2,  # a new reader learns the version, and the cluster's identity
         ("OK", "RaftAdmin/GetConfiguration"): 1,  # and its members
         ("NOT_FOUND", "matchengine.v1.MarketData/Depth"): 1,
         ("NOT_FOUND", "matchengine.v1.Feeds/Trades"): 1,
     }
-    assert (found["call_seconds_count",], found["role", "leader"], found["role", "follower"]) == (4, 1, 0)
+    assert (found["call_seconds_count",], found["role", "leader"], found["role", "follower"]) == (5, 1, 0)
 
 
 @pytest.mark.parametrize(
