@@ -1,6 +1,8 @@
-"""Bugs, each planted as a small patch of the product: the simulator has to find every one of them."""
+"""Bugs, each planted as a small patch of the product: the simulator has to catch each for its own reason."""
 
 from __future__ import annotations
+
+import re
 
 import pytest
 from planted_entry import ORDER_ENTRY
@@ -15,10 +17,13 @@ from planted_reads import READS
 from planted_requests import REQUESTS
 from planting import Planted, like, with_habits
 
+from matchengine.testing.simulator.invariants import CLEAR_STOP, PROGRESS, UNEXPECTED
 from matchengine.testing.simulator.simulation import Plan, Result, run
 from matchengine.testing.simulator.workloads import Workload
 
 PLANTED = (*KNOWN, *RAFT, *NODE, *ORDER_ENTRY, *GROUPED, *MARKET, *JOURNAL, *MONEY, *READS, *REQUESTS)
+#: Almost any mistake breaks one of these rules, so their names alone do not tell a bug from an accident.
+BROAD_RULES = (CLEAR_STOP, PROGRESS, UNEXPECTED)
 #: Most bugs are found sooner without binary order entry, delays that only save work, journals on disk, money,
 #: shared reads, clients that go from node to node, and gateways.
 plain = like(
@@ -32,7 +37,21 @@ plain = like(
 )
 
 
-def find(planted: Planted, workload: Workload | None = None, without: tuple[str, ...] = ()) -> Result:
+def check_caught(planted: Planted, workload: Workload | None = None, without: tuple[str, ...] = ()) -> None:
+    """Fail the test unless the first failure with the bug planted is the one that the plant names."""
+    if planted.caught_by in BROAD_RULES and not planted.saying:
+        pytest.fail(f"a plant that is caught by {planted.caught_by!r} has to name the complaint")
+    result = _search(planted, workload, without)
+    failure = result.failure
+    if failure is None:
+        pytest.fail(f"{planted.caught_by!r} saw nothing within {planted.seeds} seeds")
+    if failure.invariant != planted.caught_by:
+        pytest.fail(f"seed {result.plan.seed} breaks another rule than {planted.caught_by!r}: {failure}")
+    if not re.search(planted.saying, failure.text):
+        pytest.fail(f"seed {result.plan.seed} has another complaint than {planted.saying!r}: {failure}")
+
+
+def _search(planted: Planted, workload: Workload | None, without: tuple[str, ...]) -> Result:
     """The first run that fails with the bug planted, or the last one that does not."""
     with pytest.MonkeyPatch.context() as patch:
         planted.plant(patch)

@@ -44,21 +44,22 @@ GROUPED = (
                 "sorted(split_answers(outcome.result, len(sent)), key=lambda answer: answer[1] != 1)"}),
             (F.SUCCESSION, F.PAUSE),
             habits=like(grouping, session_limits=SessionLimits(answers_per_session=4))),
-    Planted("commands that wait are forgotten when an entry fails", "", "bounded memory",
+    Planted("commands that wait are forgotten when an entry fails", "", "order of commands",
             edited(GroupedCommands._settle, {
                 "self._unanswered -= len(sent)":
-                "self._unanswered -= len(sent); isinstance(outcome, Failure) and self._waiting.clear()"}),
+                "self._unanswered -= len(sent)\n    if isinstance(outcome, Failure):\n"
+                "        self._waiting, self._callbacks = [], []"}),
             (F.SUCCESSION, F.TRANSFER), habits=grouping, seed=1),
     Planted("a large command overtakes a small one of its session", "", "order of commands",
             edited(GroupedCommands.propose, {"if any(": "if not any("}), (F.SUCCESSION,),
             habits=like(grouping, group_limits=GroupLimits(large_bytes=200))),
     Planted("commands are gathered before the feature level allows it", "", "progress",
             edited(GroupedCommands.propose, {"level < GROUPED_COMMANDS": "False"}), (),
-            habits=like(grouping, library_levels=())),
+            habits=like(grouping, library_levels=()), saying="refused: .*MALFORMED"),
     # --- compressed commands ---
     Planted("commands are compressed before the feature level allows it", "", "progress",
             edited(GroupedCommands.propose, {"level >= COMPRESSED_COMMANDS": "True"}), (),
-            habits=like(compressing, library_levels=(GROUPED_COMMANDS,))),
+            habits=like(compressing, library_levels=(GROUPED_COMMANDS,)), saying="refused: .*MALFORMED"),
     Planted("compressed commands acknowledge nothing", "", "held answers",
             edited(SessionMachine._compressed, {
                 "self._command(entry, command)":

@@ -19,7 +19,7 @@ MARKET = (
             edited(Grants.execute, {
                 "_joined(_others(before) + named)":
                 "_joined(_others(before) + [(first, first) for first, _ in named])"}),
-            (F.KILL,), habits=trading, seed=36),
+            (F.KILL,), habits=trading, seed=3),
     Planted("traders may not act for the last account of a grant", "", "granted accounts",
             edited(Grants.covers, {"last <= ranges[at - 1][1]": "last < ranges[at - 1][1]"}),
             (F.KILL,), habits=trading, seed=1),
@@ -31,9 +31,9 @@ MARKET = (
     # --- instruments ---
     Planted("an instrument is delisted with its orders", "", "listed instruments",
             edited(MatchingEngine._relist, {"self._books.has_orders(listed.number)": "False"}),
-            (F.KILL,), habits=trading, seed=10),
+            (F.KILL,), habits=trading, seed=11),
     Planted("positions keep their numbers when the lot changes", "", "listed instruments",
-            edited(ratios, {"Unit.LOTS: lot": "Unit.LOTS: (1, 1)"}), (F.KILL,), habits=trading, seed=9),
+            edited(ratios, {"Unit.LOTS: lot": "Unit.LOTS: (1, 1)"}), (F.KILL,), habits=trading, seed=13),
     Planted("the sequence begins anew when a symbol is listed again", "", "feeds",
             edited(MatchingEngine._define, {"0 if before is None else before.number": "0"}),
             (F.KILL,), habits=trading, seed=9),

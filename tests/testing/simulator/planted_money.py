@@ -25,9 +25,9 @@ funded = like(
 )  # fmt: skip
 
 
-def bug(name, function, changes, seed=0, caught_by="money"):
+def bug(name, function, changes, seed=0, caught_by="money", saying=""):
     plant = several(replaced(matching_engine, "IS_COMPILED", False), edited(function, changes))
-    return Planted(name, "", caught_by, plant, (), nodes=1, steps=1200, habits=funded, seed=seed)
+    return Planted(name, "", caught_by, plant, (), nodes=1, steps=1200, habits=funded, seed=seed, saying=saying)
 
 
 MONEY = (
@@ -39,7 +39,7 @@ MONEY = (
     bug("a hold overwrites what is locked", Funds.hold,
         {"balance.locked += needed - before": "balance.free += balance.locked - before; balance.locked = needed"}),
     bug("OCO legs hold the sum of their holds", Funds.hold,
-        {"max(needed, own_hold(assets, leg))": "needed + own_hold(assets, leg)"}),
+        {"max(needed, own_hold(assets, leg))": "needed + own_hold(assets, leg)"}, seed=1),
     bug("an order that ends releases nothing", State.set_leaves, {"self.hold(order)": "leaves and self.hold(order)"}),
     bug("what has traded stays locked", State.set_leaves, {"self.hold(order)": "leaves or self.hold(order)"}),
     bug("a new price leaves the hold as it was", CommandFlow._replace, {"state.hold(order)": "pass"}, seed=5),
@@ -47,7 +47,7 @@ MONEY = (
     # --- settlement ---
     bug("a market buy spends more than its account has", Matching._payable,
         {"min(taker.leaves, most // price)": "taker.leaves"},
-        caught_by="clear stop"),  # no report can carry a balance below 0
+        caught_by="clear stop", saying="stops: OverflowError.*negative"),  # no report can carry a balance below 0
     bug("a buyer pays its limit, not the price of the trade", Funds.settle,
         {"(quote, base) if": "(quote // price * (order.price or price), base) if"}),
     bug("the fee account gets a fee that nobody has paid", Funds.settle,

@@ -61,10 +61,12 @@ NODE = (
     Planted("who proposed an entry is told what took its place", "", "unexpected error",
             several(edited(Replica._change_soft_state, {"if lost:": "if False:"}),
                     edited(Replica._settle, {"waiter.term == entry.term": "True"})),
-            (F.SUCCESSION,), habits=steady, seed=1),
+            (F.SUCCESSION,), habits=steady, seed=1, saying="ValueError.*session answer: 0 bytes"),
     Planted("a read does not wait for the machine", "thesis 6.4", "linearizable reads",
-            edited(Applier.wait_applied, {"self.applied >= index and ": ""}),
-            (F.SUCCESSION,), habits=steady),
+            several(edited(Applier.wait_applied, {"self.applied >= index and ": ""}),
+                    # Its loop would ask again without end, and no read would be answered.
+                    edited(linearizable_read.wait_readable, {"while node.applied": "if node.applied"})),
+            (F.SUCCESSION,), habits=steady, seed=1),
     Planted("a read sees the half of a command", "", "linearizable reads",
             several(edited(Applier._report_applied, {"if self.is_readable:": "if True:"}),
                     edited(Applier.wait_applied, {" and self.is_readable": ""}),
@@ -79,9 +81,9 @@ NODE = (
     Planted("entries that waited are applied behind a restored snapshot", "", "state-machine safety",
             edited(Applier.restore, {"self._queue.clear()": "pass"}), (F.SUCCESSION, F.HELD),
             habits=steady_tiny, seed=23),
-    Planted("a snapshot has the term of the first entry of its last batch", "", "durability",
+    Planted("a snapshot has the term of the first entry of its last batch", "", "log matching",
             edited(Applier._note, {"entries[-1].term": "entries[0].term"}), (F.SUCCESSION,), habits=steady_short,
-            seed=10),
+            seed=1),
     Planted("the members of a restored snapshot are not noted", "", "members of the log",
             edited(Applier._stand_at, {
                 "self._configuration = meta.configuration": "pass",
@@ -90,45 +92,47 @@ NODE = (
     Planted("a snapshot that is asked for during a restore is not answered", "", "progress",
             edited(Applier._start_restore, {
                 "self._answer_asked(meta)": "pass", "self._snapshot_if_due()": "pass"}),
-            (), 2, 1500, habits=like(steady_short, session_idle_us=600 * SECOND, client_count=1, grows=False), seed=8),
+            (), 2, 1500, habits=like(steady_short, session_idle_us=600 * SECOND, client_count=1, grows=False), seed=8,
+            saying="owes an operator a snapshot"),
     # --- files ---
     Planted("the first of several records of the vote is written", "", "durability",
             edited(Storage.perform, {"states[-1]": "states[0]"}), (F.SUCCESSION, F.AMBUSH), 5, habits=slow_disks,
             seed=7),
     Planted("a log that conflicts with a snapshot is kept at the start", "", "durability",
             edited(Storage._log_contains, {".term == snapshot.term": " is not None"}),
-            (F.SUCCESSION,), habits=steady_tiny, seed=11),
+            (F.SUCCESSION,), habits=steady_tiny, seed=16),
     Planted("one sync for several frames", "", "clear stop",
             edited(SegmentedLog._write, {
                 "self._fs.fdatasync(self._handle)":
                 "if batch[-1] is not self._pending[-1]:\n        return\n    self._fs.fdatasync(self._handle)"}),
-            (F.POWER, F.KILL), habits=many_frames, seed=2),
+            (F.POWER, F.KILL), habits=many_frames, seed=2, saying="refuses .*bytes changed after they were written"),
     Planted("the end of the log is recorded before it is synced", "", "clear stop",
             edited(SegmentedLog._write, {
                 "self._end.note(batch[-1].index, batch[-1].term)": "pass",
                 "self._fs.fdatasync(self._handle)":
                 "self._end.note(batch[-1].index, batch[-1].term)\n    self._fs.fdatasync(self._handle)"}),
-            (F.POWER,), habits=like(crowded, fault_gap_us=150 * MS)),
+            (F.POWER,), habits=like(crowded, fault_gap_us=150 * MS), saying="refuses .*but log-end says"),
     Planted("the end of the log is moved back after the log is cut", "", "clear stop",
             edited(SegmentedLog.truncate_from, {
                 "self._settle(max(index, self.first_index) - 1)": "pass",
                 "self._open_handle()": "self._open_handle()\n        self._settle(index - 1)"}),
-            (F.SUCCESSION, F.POWER), habits=steady, seed=4),
+            (F.SUCCESSION, F.POWER), habits=steady, seed=4, saying="refuses .*but log-end says"),
     Planted("the log loses a segment that no snapshot covers", "", "clear stop",
             edited(SegmentedLog.compact_to, {"[0].last <= index": "[0].first <= index"}),
-            (F.SUCCESSION,), habits=like(steady_short, think_us=20 * MS)),
+            (F.SUCCESSION,), habits=like(steady_short, think_us=20 * MS),
+            saying="refuses .*the newest good snapshot ends"),
     Planted("the name of the vote's file is not synced", "ALICE, OSDI 2014", "clear stop",
             edited(StableFile.save, {
                 "replace_file(self._fs, self._path, encode(state))":
                 "other = self._path.with_name('next')\n        replace_file(self._fs, other, encode(state))\n"
                 "        self._fs.rename(other, self._path)"}),
-            (F.POWER,), habits=like(fault_gap_us=400 * MS)),
+            (F.POWER,), habits=like(fault_gap_us=400 * MS), saying="refuses .*could vote twice"),
     # --- sessions ---
     Planted("a gap in the numbers of a session is accepted", "", "acknowledged commands kept",
             edited(SessionTable.admit, {"sequence != session.last + 1": "False"}), (F.SUCCESSION,), habits=steady),
     Planted("an acknowledgement takes one answer too many", "", "progress",
             edited(Session.acknowledge, {"self.acknowledged < sequence": "self.acknowledged <= sequence"}),
-            (F.SUCCESSION,), habits=steady, seed=1),
+            (F.SUCCESSION,), habits=steady, seed=1, saying="refused: .*ALREADY_ACKNOWLEDGED"),
     Planted("a session that ends leaves its bytes behind", "", "held answers",
             edited(SessionTable.close, {"self.answer_bytes -= session.answer_bytes": "pass"}),
             (F.SUCCESSION,), habits=like(steady, session_idle_us=SECOND), seed=2),
@@ -159,7 +163,7 @@ NODE = (
             edited(snapshot.snapshot_chunks, {
                 "list(table.endings.values()) if isinstance(table, BoundedTable) else []": "[]"}),
             (F.SUCCESSION, F.KILL),
-            habits=like(steady_short, session_idle_us=SECOND // 3, think_us=200 * MS, library_levels=(1, 2))),
+            habits=like(steady_short, session_idle_us=SECOND // 3, think_us=200 * MS, library_levels=(1, 2)), seed=8),
     Planted("no session ends because it is idle", "", "idle sessions end",
             replaced(SessionExpiry, "expire", nothing), (F.LOSS, F.KILL), steps=3000,
             habits=like(hasty, session_idle_us=2 * SECOND), seed=4),
@@ -172,7 +176,7 @@ NODE = (
             (F.SUCCESSION,), habits=steady_short, seed=1),
     Planted("restored orders do not end", "", "state-machine safety",
             around(ExchangeSnapshotReader, "endings", passed_over), (F.SUCCESSION,),
-            habits=steady_short, seed=1),
+            habits=steady_short, seed=3),
     Planted("the rules of instruments are not restored", "", "state-machine safety",
             around(ExchangeSnapshotReader, "rules", passed_over), (F.SUCCESSION,),
             habits=steady_short, seed=3),
@@ -192,9 +196,10 @@ NODE = (
     # --- clients ---
     Planted("a client whose session expired goes on with the same commands", "thesis 6.3", "exactly once",
             around(SessionDriver, "end", go_on_in_a_new_session),
-            (F.PARTITION,), habits=like(hasty, session_idle_us=SECOND, think_us=60 * MS), seed=5),
+            (F.PARTITION,), habits=like(hasty, session_idle_us=SECOND, think_us=60 * MS), seed=7),
     Planted("a client acknowledges what it has only sent", "", "progress",
             edited(CommandQueue.stream_ended, {
                 "self._written = 0": "self.acknowledged += self._written\n    self._written = 0"}),
-            (F.SUCCESSION, F.KILL), habits=like(steady, think_us=20 * MS), seed=1),
+            (F.SUCCESSION, F.KILL), habits=like(steady, think_us=20 * MS), seed=1,
+            saying="refused: .*ALREADY_ACKNOWLEDGED"),
 )  # fmt: skip

@@ -106,12 +106,12 @@ RAFT = (
                 "entry.index\n    behind = max(prev + len(request.entries), log.commit) + 1\n"
                 "    return behind if behind <= log.last_index else 0"}),
             (F.HELD, F.AMBUSH, F.PARTITION, F.DUPLICATION), habits=hasty, seed=2),
-    Planted("entries are compared with the log as it was before its cut", "", "committed in order",
+    Planted("entries are compared with the log as it was before its cut", "", "durable claims",
             edited(follower._receive_entries, {"request.entries, log.last_index)": "request.entries, last)"}),
             (F.SUCCESSION,), habits=steady, seed=1),
-    Planted("an append beyond the log's end is taken", "thesis 3.5", "durable claims",
+    Planted("an append beyond the log's end is taken", "thesis 3.5", "committed in order",
             edited(follower._agrees, {"(term is None and prev < core.log.first_index)": "term is None"}),
-            (F.SUCCESSION,), habits=steady, seed=1),
+            (F.SUCCESSION,), habits=steady, seed=12),
     Planted("what was durable counts for what takes its place", "", "durable claims",
             edited(RaftLog.truncate_from, {"self.durable = min(self.durable, index - 1)": "pass"}),
             (F.SUCCESSION,), habits=steady, seed=1),
@@ -122,10 +122,11 @@ RAFT = (
             edited(Outbox.release, {"n <= number": "n < number"}), (F.SUCCESSION,), habits=steady),
     Planted("a lost request keeps its place in the window", "", "progress",
             edited(Leadership.unanswered, {"progress.returned(request, self._core.now)": "pass"}),
-            (F.LOSS, F.BROKEN_STREAM), steps=4000, habits=like(one_request, hasty, client_count=1), seed=1),
+            (F.LOSS, F.BROKEN_STREAM), steps=4000, habits=like(one_request, hasty, client_count=1), seed=1,
+            saying="a client gets no answers"),
     Planted("committed entries still count as uncommitted", "", "progress",
             edited(Leadership._advance_commit, {"self.uncommitted_bytes -= ": ""}), (),
-            1, 1000, habits=tight, seed=1),
+            1, 1000, habits=tight, seed=1, saying="a client gets no answers"),
     Planted("a leader waits for ever for a follower that it cannot send a snapshot", "", "steps end",
             several(
                 edited(replication.replicate, {
@@ -137,7 +138,7 @@ RAFT = (
                 # It needs logs of two leaders that the one before them has not seen.
                 replaced(ambush, "_TWO_LEADERS", 1.0)),
             (F.SUCCESSION,), habits=like(narrow, fault_gap_us=500 * MS, think_us=40 * MS, disk_latency=(MS, 10 * MS)),
-            seed=30),
+            seed=32),
     # --- reads ---
     Planted("a read begins at the applied index", "thesis 6.4", "living sessions",
             edited(Leadership._begin_reads, {"self._core.log.commit": "self._core.log.applied"}), TRAPS, habits=hasty,
@@ -176,7 +177,7 @@ RAFT = (
             (F.HELD,), habits=overtaken_snapshots, seed=3),
     Planted("what was handed out before a snapshot is handed out again", "", "clear stop",
             edited(RaftLog.reset, {"self.durable = self.handed = ": "self.durable = "}),
-            (F.SUCCESSION,), habits=steady_short, seed=1),
+            (F.SUCCESSION,), habits=steady_short, seed=1, saying="stops: IndexError.*tuple index"),
     Planted("entries are handed to a machine that has them already", "", "own answers",
             edited(RaftLog.take_apply, {"self.handed + 1": "self.applied + 1"}), (), habits=hasty_tiny),
 )  # fmt: skip

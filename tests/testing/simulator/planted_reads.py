@@ -54,5 +54,5 @@ READS = (
             (F.DELAY, F.SLOW_LINK, *ELECTIONS), habits=hurried),
     Planted("the ids of reads that have ended are used again", "", "linearizable reads",
             edited(ReadQueue.add, {"self.last_id + 1": "max(self._open, default=0) + 1"}),
-            (F.SLOW_DISK, F.HANGING_DISK, F.PAUSE), habits=sharing, seed=19),
+            (F.SLOW_DISK, F.HANGING_DISK, F.PAUSE), habits=sharing, seed=22),
 )  # fmt: skip

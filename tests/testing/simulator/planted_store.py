@@ -34,7 +34,7 @@ STORE = (
             edited(Store.next_expiry, {"if not self.deadlines": "if True"}), (F.KILL,), steps=2000),
     Planted("a leader does not ask its timers again after a command", "", "timers fire",
             edited(Timers._next_due, {"self._applied != node.applied": "self._applied < 0"}),
-            (F.KILL,), steps=2000, seed=1),
+            (F.KILL,), steps=2000, seed=2),
     # --- watches ---
     Planted("a watch begins without a linearizable read", "", "ordered watches",
             edited(Watches.serve, {"await read_index(self._node)": "await wait_readable(self._node, 0)"}),

@@ -6,6 +6,7 @@ import ast
 import inspect
 import textwrap
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import ContextDecorator
 from functools import wraps
 from types import CodeType
 from typing import Any, NamedTuple
@@ -26,10 +27,10 @@ Habits = Callable[[World], None]
 
 
 class Planted(NamedTuple):
-    """A bug; ``caught_by`` names the rule that sees most of its histories first.
+    """A bug; ``caught_by`` names the rule that catches it, and ``saying`` is a pattern for that rule's complaint.
 
     ``faults``, ``nodes``, ``steps`` and ``habits`` are those of the runs that look for it, with the seeds from 0 up to
-    ``seeds``.  ``seed`` is one that finds it quickly, and a search begins with it.
+    ``seeds``.  ``seed`` is one in which that rule catches it early, and a search begins with it.
     """
 
     name: str
@@ -42,13 +43,31 @@ class Planted(NamedTuple):
     seeds: int = 40
     habits: Habits = lambda _world: None
     seed: int = 0
+    saying: str = ""
 
 
 # --- plants --------------------------------------------------------------------------------
 
 
+class NoSlips(ContextDecorator):
+    """Fails the test if planted code has a wrong name or a wrong call in it.
+
+    The product catches many errors and carries on, so a rule might see only what follows from the slip, and that can
+    look like the planted bug.  The failure of a test is no ``Exception``, so the product lets it pass.
+    """
+
+    def __enter__(self) -> None:
+        return None
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        if isinstance(error, AttributeError | ImportError | NameError | TypeError):
+            pytest.fail(f"the plant itself is broken: {error!r}")
+
+
 def replaced(owner: object, name: str, value: object) -> Plant:
     """A plant that puts ``value`` in the place of ``owner.name``."""
+    if inspect.isfunction(value):
+        value = NoSlips()(value)
     return lambda patch: patch.setattr(owner, name, value)
 
 
@@ -69,7 +88,12 @@ def edited(function: Any, changes: Mapping[str, str]) -> Plant:
     Each key of ``changes`` has to stand there exactly once, so that a row whose code has changed says so.
     """
     target = getattr(function, "fget", function)
-    return lambda patch: patch.setattr(target, "__code__", _code_with(target, changes))
+
+    def plant(patch: Patch) -> None:
+        patch.setitem(target.__globals__, NoSlips.__name__, NoSlips)
+        patch.setattr(target, "__code__", _code_with(target, changes))
+
+    return plant
 
 
 def _code_with(function: Any, changes: Mapping[str, str]) -> CodeType:
@@ -82,12 +106,21 @@ def _code_with(function: Any, changes: Mapping[str, str]) -> CodeType:
     (definition,) = tree.body
     assert isinstance(definition, ast.FunctionDef | ast.AsyncFunctionDef)
     definition.decorator_list = []
+    _guard_against_slips(definition)
     # The names of enclosing functions, and the class that super() needs, have to stay free.
     free = ast.arguments([], [ast.arg(name) for name in function.__code__.co_freevars], None, [], [], None, [])
     tree.body = [ast.FunctionDef("enclosing", free, [definition], [])]
     ast.increment_lineno(ast.fix_missing_locations(tree), function.__code__.co_firstlineno - 1)
     whole = compile(tree, function.__code__.co_filename, "exec")
     return next(code for code in _codes_in(whole) if code.co_name == function.__name__)
+
+
+def _guard_against_slips(definition: ast.AST) -> None:
+    """Put the body of the function, and of each function within it, under ``with NoSlips():``."""
+    for node in list(ast.walk(definition)):
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+            guard = ast.Call(ast.Name(NoSlips.__name__, ast.Load()), [], [])
+            node.body = [ast.With([ast.withitem(guard)], node.body)]
 
 
 def _codes_in(code: CodeType) -> Iterator[CodeType]:

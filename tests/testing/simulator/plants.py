@@ -47,7 +47,9 @@ from matchengine.replication.storage.log import SegmentedLog
 from matchengine.replication.storage.segment import Segment
 from matchengine.replication.storage.snapshot_file import SnapshotWriter
 from matchengine.replication.storage.stable import StableFile, encode
+from matchengine.testing.simulator.oracle import commands_in
 from matchengine.testing.simulator.witness import Witness
+from matchengine.util.answers import whole
 
 # --- term and vote ------------------------------------------------------------------------
 
@@ -200,6 +202,8 @@ def heartbeat_at_the_door(original: Callable[..., None], self: Replica, call: An
 
 def remember_transfer(original: Callable[..., None], self: Leadership) -> None:
     transfer = self.transfer
+    if transfer is not None and transfer.deadline == NEVER:
+        self.transfer = None  # only the flag is left: the operator has had the response
     original(self)
     if transfer is not None:
         LEFT[self._core] = transfer
@@ -209,11 +213,12 @@ def recall_transfer(original: Callable[..., None], self: Leadership, core: Core)
     original(self, core)
     left = LEFT.pop(core, None)
     if left is not None and left.target in self.peers:
-        left.deadline = 10**9
-        left._asked_at = 10**9
+        left.deadline = NEVER
+        left._asked_at = NEVER
         self.transfer = left
 
 
+NEVER = 10**9
 LEFT: WeakKeyDictionary[Core, Any] = WeakKeyDictionary()
 
 
@@ -362,7 +367,7 @@ def answer_shortly(
     session = self._table.sessions.get(command.session_id)
     is_known = session is not None and session.acknowledged < command.sequence <= session.last
     answer = original(self, entry, command, place)
-    return answer[: ANSWER.size] if is_known else answer
+    return whole(answer)[: ANSWER.size] if is_known else answer
 
 
 def renumber(self: CommandQueue[Any, Any]) -> None:
@@ -390,8 +395,9 @@ def ask_those_given(original: Callable[..., None], self: LeaderSearch, address: 
 def acknowledge_early(original: Callable[..., None], self: Replica, accepted: Any) -> None:
     """The proposer hears of its command as soon as it is in the leader's own log."""
     original(self, accepted)
-    waiting = self._waiting.pop(accepted.index)
-    waiting.done(_outcome(accepted.index))
+    (entry,) = self.core.log.slice(accepted.index, accepted.index)
+    if entry.type is EntryType.COMMAND and commands_in(entry.data):
+        self._waiting.pop(accepted.index).done(_outcome(accepted.index))
 
 
 def _outcome(index: int) -> Any:

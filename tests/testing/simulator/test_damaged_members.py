@@ -52,6 +52,7 @@ def test_what_is_in_flight_counts_as_done_and_as_not_done(world: World) -> None:
 
 
 @pytest.mark.ci
+@pytest.mark.usefixtures("clusters")
 def test_members_change_while_one_is_damaged(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: Counter[str] = Counter()
     change = Operator.change

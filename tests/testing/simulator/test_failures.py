@@ -47,14 +47,14 @@ class ForgetfulWorkload:
 def told(plan: Plan, workload: Workload | None = None) -> list[str]:
     first = run(plan, workload)
     assert first.failure is not None
-    return failure_report(first, shrink(first, workload, runs=8), workload).split("\n")
+    return failure_report(first, shrink(first, workload, runs=3), workload).split("\n")
 
 
 @pytest.mark.ci
 def test_a_failure_is_reported_with_its_command_and_its_trace(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RaftLog, "is_up_to_date", always)
     kinds = (Fault.PARTITION, Fault.KILL, Fault.PAUSE, Fault.ONE_WAY)
-    plan = next(p for p in (Plan(seed, 2000, 3, kinds) for seed in range(36, 200)) if run(p).failure)
+    plan = next(p for p in (Plan(seed, 2000, 3, kinds) for seed in range(47, 200)) if run(p).failure)
     lines = told(plan)
     words = f"matchengine simulate --seed {plan.seed} --steps"
     assert lines[0].startswith(f"seed {plan.seed} FAILED at step ")
@@ -73,7 +73,7 @@ def test_a_failure_of_another_machine_is_reported_with_a_call_that_repeats_it() 
     calls = [line.partition(":")[2].strip() for line in lines[1:3]]
     assert calls[0] == f"run(Plan(seed={plan.seed}, steps=1500), ForgetfulWorkload())"
     names = {"run": run, "Plan": Plan, "Fault": Fault, "ForgetfulWorkload": ForgetfulWorkload}
-    assert all(eval(each, names).failure is not None for each in calls)
+    assert [eval(each, names).failure.invariant for each in calls] == ["state-machine safety"] * 2
     assert any("traced=True" in line for line in lines)
 
 

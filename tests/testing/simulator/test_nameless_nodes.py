@@ -12,7 +12,7 @@ from matchengine.replication.raft import raft
 from matchengine.replication.raft.messages import RequestPreVote, TimeoutNow
 from matchengine.testing.simulator import Plan, run
 from matchengine.testing.simulator.simulated_network import Inbound, SimulatedNetwork
-from tiers import ci, nightly
+from tiers import nightly
 
 #: No node takes the address of another, which is all that tells these nodes apart.
 FAULTS = (
@@ -51,7 +51,7 @@ def simulate(patch, is_old, seed):
     return run(Plan(seed, steps=4000, nodes=3, faults=FAULTS))
 
 
-@pytest.mark.parametrize("seed", [0, *ci([1]), *nightly(range(2, 5))])
+@pytest.mark.parametrize("seed", [1, *nightly([0, 2, 3, 4])])
 @pytest.mark.parametrize("old", OLD_NODES)
 def test_every_rule_holds_with_nodes_that_announce_no_id(monkeypatch, old, seed):
     assert simulate(monkeypatch, OLD_NODES[old], seed).failure is None
@@ -60,4 +60,5 @@ def test_every_rule_holds_with_nodes_that_announce_no_id(monkeypatch, old, seed)
 @pytest.mark.ci
 def test_a_core_that_knows_no_node_by_its_address_is_noticed(monkeypatch):
     replaced(raft, "identified", lambda _core, received: received)(monkeypatch)
-    assert simulate(monkeypatch, OLD_NODES["all"], 0).failure is not None
+    failure = simulate(monkeypatch, OLD_NODES["all"], 0).failure
+    assert str(failure).startswith("progress: a client gets no answers")

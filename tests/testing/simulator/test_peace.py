@@ -7,12 +7,14 @@ import pytest
 from matchengine.testing.simulator import Fault, Plan, run, simulation
 from matchengine.testing.simulator.host import SimulatedHost
 from matchengine.testing.simulator.schedule import Schedule
+from tiers import nightly
 
 STRIKES_LATER = (Fault.POWER, Fault.KILL, Fault.SYNC_ERROR, Fault.WRITE_ERROR)
 
 
 @pytest.mark.ci
-def test_no_process_ends_after_the_last_fault(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("seed", [*range(3), *nightly(range(3, 8))])
+def test_no_process_ends_after_the_last_fault(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     ended: list[str] = []
     stop, fell = Schedule.stop, SimulatedHost.fell
 
@@ -28,6 +30,5 @@ def test_no_process_ends_after_the_last_fault(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(simulation._Simulation, "_ask_a_restarted_node", lambda _self: None)
     monkeypatch.setattr(Schedule, "stop", stop_and_look)
     monkeypatch.setattr(SimulatedHost, "fell", note)
-    for seed in range(8):
-        assert run(Plan(seed, 2000, faults=STRIKES_LATER)).failure is None
-        assert not ended, f"seed {seed}"
+    assert run(Plan(seed, 2000, faults=STRIKES_LATER)).failure is None
+    assert not ended

@@ -83,6 +83,7 @@ class Machines:
         return host
 
 
+@pytest.mark.ci
 @pytest.mark.parametrize("seed", [0, *nightly(range(1, 5))])
 def test_a_member_that_missed_a_replacement_gathers_no_majority_with_the_replacement(seed):
     """Its own configuration is of three, and two of their addresses answer; but a majority of those who are members

@@ -3,7 +3,7 @@
 from collections import Counter
 
 import pytest
-from planted import find, plain
+from planted import check_caught, plain
 from planted_routes import OUTAGES, ROUTES, forgetful
 from planting import like, with_habits
 
@@ -24,6 +24,4 @@ def test_every_rule_holds(monkeypatch):
 @pytest.mark.ci
 @pytest.mark.parametrize("planted", ROUTES, ids=lambda planted: planted.name)
 def test_a_planted_bug_is_found_by_its_rule(planted):
-    failure = find(planted).failure
-    assert failure is not None
-    assert failure.invariant == planted.caught_by, failure
+    check_caught(planted)

@@ -1,10 +1,13 @@
 """The simulator's rules on histories that are right, but look wrong at first sight."""
 
 from contextlib import nullcontext
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from planted import plain
+from planting import calm, like, nothing, with_habits
 
 from matchengine.replication.raft.messages import AppendEntries, AppendEntriesResponse, RequestVote
 from matchengine.replication.raft.types import (
@@ -17,12 +20,19 @@ from matchengine.replication.raft.types import (
     SnapshotMeta,
     Suffrage,
 )
+from matchengine.replication.sessions import SessionMachine
 from matchengine.testing.simulated_files import SimulatedFileSystem
+from matchengine.testing.simulator import simulation
+from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.invariants import Claims, InvariantError, Seen
 from matchengine.testing.simulator.journal_rules import KeptJournal
 from matchengine.testing.simulator.node_rules import ConfirmedReads, DurableClaims
-from matchengine.testing.simulator.rules import Durability
+from matchengine.testing.simulator.oracle import digest
+from matchengine.testing.simulator.rules import Durability, StateMachineSafety
 from matchengine.testing.simulator.simulation import Plan, run
+from matchengine.testing.simulator.timeline import SECOND
+from matchengine.testing.simulator.workloads import ExchangeWorkload
+from matchengine.testing.simulator.world import World
 from matchengine.venue.journal.journal import Journal
 
 MEMBERS = Configuration(tuple(Server(name, f"{name}:1", Suffrage.VOTER) for name in ("n1", "n2", "n3")))
@@ -119,15 +129,51 @@ def test_a_journal_may_lose_what_is_behind_the_snapshot_of_its_start(monkeypatch
         rule.ticked(process)
 
 
-@pytest.mark.ci
-def test_a_client_that_knows_only_removed_servers_is_not_waited_for():
-    """The only server that the clients were told of is removed after it has led for long; the other one goes on."""
-    result = run(Plan(128647780114, 14062, keep=(11, 23)))
-    assert result.failure is None
+@pytest.mark.parametrize("may_repair_time", [False, True])
+def test_a_journal_may_lack_a_batch_with_a_later_time_once_time_is_repaired(monkeypatch, may_repair_time):
+    """It is complete from the time 51 on, and lacks a batch of the time 70."""
+    journal = Journal.open(SimulatedFileSystem(), Path("/journal"))
+    journal.stand_at(5, 50)
+    monkeypatch.setattr(KeptJournal, "_count", lambda _self, _index: 1)
+    monkeypatch.setattr(KeptJournal, "_executed", lambda _self: [SimpleNamespace(time=70)])
+    rule = KeptJournal(SimpleNamespace(may_repair_time=may_repair_time), Seen(), None)
+    with nullcontext() if may_repair_time else pytest.raises(InvariantError, match="batch of the time 70"):
+        rule._check_ranges(SimpleNamespace(id="n1"), journal)
 
 
-@pytest.mark.ci
-def test_a_founder_does_not_return_with_an_empty_disk_under_its_old_id():
+@pytest.mark.parametrize("is_readable", [False, True])
+def test_a_restored_state_is_not_compared_half_way_through_the_next_command(is_readable):
+    """A node may begin a long command before the rule looks at what it has restored."""
+    process = SimpleNamespace(
+        id="n1",
+        sessions=SessionMachine(ExchangeWorkload().machine()),
+        replica=SimpleNamespace(applied=9, machine_is_readable=is_readable),
+    )
+    oracle = SimpleNamespace(digest=lambda _index: digest(process.sessions) + 1)
+    with pytest.raises(InvariantError, match="another state at 9") if is_readable else nullcontext():
+        StateMachineSafety(None, Seen(), oracle)._compare_restored(process)
+
+
+@pytest.mark.parametrize(("address", "is_waited_for"), [("n1:1", True), ("removed:1", False)])
+def test_a_client_that_knows_only_removed_servers_is_not_waited_for(monkeypatch, address, is_waited_for):
+    with_habits(like(plain, calm, learners=0))(monkeypatch)
+    monkeypatch.setattr(SimulatedClient, "take", nothing)
+    monkeypatch.setattr(SimulatedClient, "known_addresses", (address,))
+    monkeypatch.setattr(simulation, "RECOVERY_US", 5 * SECOND)
+    failure = run(Plan(0, steps=200, nodes=1, faults=())).failure
+    if is_waited_for:
+        assert "a client gets no answers" in failure.text
+    else:
+        assert failure is None
+
+
+def test_a_founder_does_not_return_with_an_empty_disk_under_its_old_id(monkeypatch):
     """It would receive the log in which it is alone, and elect itself; docs/reference/limits.md says so."""
-    keep = (3, 4, 5, 6, 7, 9, 11, 12, 13, 14, 18, 19, 23, 25, *range(28, 32), *range(34, 44))
-    assert run(Plan(479911780162, 14805, keep=keep)).failure is None
+    with_habits(like(plain, calm, grows=True, learners=0))(monkeypatch)
+    world = World(1, 3, ExchangeWorkload())
+    world.start()
+    while world.leader() is None or len(world.leader().process.core.membership.committed.voters()) < 3:
+        world.timeline.step()
+    replace = partial(world.operator._replace, world.leader(), chance=world.stream("test"))
+    assert not replace(world.hosts["n1"])
+    assert "n2 is removed, wiped and added again" in replace(world.hosts["n2"])

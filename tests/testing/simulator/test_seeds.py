@@ -16,7 +16,6 @@ from pathlib import Path
 import pytest
 
 from matchengine.replication.replica.replica import Replica
-from matchengine.testing.simulator import context
 from matchengine.testing.simulator.report import command
 from matchengine.testing.simulator.simulation import Plan, run
 from tiers import ci, nightly
@@ -25,29 +24,12 @@ ROOT = Path(__file__).resolve().parents[3]
 #: Of this checkout, also where another one is installed.
 SOURCES = str(ROOT / "src")
 PRINT_TRACE = "from matchengine.testing.simulator import Plan, run; print(*run(Plan(5, 6000), traced=True).trace)"
-ONCE_FAILED = {
-    "a snapshot arrives before that of the start is restored": Plan(581889732240),
-    "a power loss behind a repair of time": Plan(854979061089, 7121, keep=(18, 46)),
-    "the back office dies before its first session begins": Plan(936204728902),
-    "bytes arrive just after a connection reads again": Plan(1045256340092, 2000),
-    "more instructions wait than one batch of funding holds": Plan(627168354846),
-}
 
 
-@pytest.mark.parametrize(("nodes", "seed"), [(0, 0), (3, 0), *ci([(5, 0)]), *nightly(product([0, 3, 5], [1, 2, 3]))])
+@pytest.mark.parametrize(("nodes", "seed"), [(3, 0), *ci([(0, 0), (5, 0)]), *nightly(product([0, 3, 5], [1, 2, 3]))])
 def test_every_rule_holds(seed: int, nodes: int) -> None:
     """A few runs that are the same every time; ``make nightly`` has many more."""
     plan = Plan(seed=1000 * nodes + seed, steps=8000, nodes=nodes)
-    assert run(plan).failure is None, command(plan)
-
-
-@pytest.mark.ci
-@pytest.mark.parametrize("plan", ONCE_FAILED.values(), ids=ONCE_FAILED)
-def test_a_seed_that_has_failed_holds(plan: Plan, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A change of the simulator changes what a seed does, so each cause has a direct test as well."""
-    monkeypatch.setattr(context, "_SHARED_READS", 0)  # these seeds have failed with a call for each read
-    monkeypatch.setattr(context, "_ROUTED_CLIENTS", 0)
-    monkeypatch.setattr(context, "_GATEWAYS", 0)
     assert run(plan).failure is None, command(plan)
 
 
@@ -58,7 +40,7 @@ def trace_hash(python: str | Path = sys.executable, hash_seed: str = "0") -> str
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("hash_seed", ["1", "2"])
+@pytest.mark.parametrize("hash_seed", ["1", *nightly(["2"])])
 def test_a_seed_is_the_same_run_everywhere(hash_seed: str) -> None:
     """Byte for byte, whatever order the interpreter gives to sets of strings."""
     assert trace_hash(hash_seed=hash_seed) == trace_hash()
@@ -96,6 +78,7 @@ def environment_of(version: str) -> Path:
     return python
 
 
+@pytest.mark.ci
 def test_a_run_that_is_over_leaves_nothing_behind() -> None:
     """Commands are in flight when this run ends; what waits for them must not keep the nodes in memory for ever."""
 

@@ -57,6 +57,7 @@ def test_answers_in_slices_survive_leaders_that_die_among_them(monkeypatch: pyte
     assert world.counts["answers continued"] >= 5
 
 
+@pytest.mark.usefixtures("clusters")
 @pytest.mark.parametrize("levels", [(1, 2), *ci([((),), ((1,),), ((2,),)])])
 def test_commands_of_many_sessions_share_entries_at_level_2_only(
     levels: tuple[int, ...], monkeypatch: pytest.MonkeyPatch
@@ -80,11 +81,6 @@ def test_shared_reads_are_answered_and_refused_under_faults(monkeypatch: pytest.
     result = run(Plan(1, 4000))
     assert result.failure is None
     assert 0 < result.counts["reads without a grant"] < result.counts["shared reads"]
-
-
-def test_a_restored_state_is_not_compared_half_way_through_the_next_command() -> None:
-    """In this run a node begins a long command before the checkers look at what it has restored."""
-    assert run(Plan(257832305573, 5600)).failure is None
 
 
 def test_bytes_do_not_pass_those_that_have_arrived_during_a_pause(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -79,6 +79,7 @@ def test_subscribers_follow_changing_instruments_from_node_to_node() -> None:
     assert counts["commands without a grant"] > 50
 
 
+@pytest.mark.ci
 def test_money_moves_in_every_way_through_faults(monkeypatch: pytest.MonkeyPatch) -> None:
     with_habits(funded)(monkeypatch)
     wanted = {f"funding: {kind}" for kind in ("deposit", "transfer", "withdrawal_posted", "withdrawal_voided")}

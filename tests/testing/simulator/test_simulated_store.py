@@ -4,7 +4,7 @@ import secrets
 from collections import Counter
 
 import pytest
-from planted import find
+from planted import check_caught
 from planted_store import STALE_READS, STORE
 from store_workload import StoreWorkload
 
@@ -35,6 +35,4 @@ def test_every_rule_holds_on_fresh_seeds(_part):
 @pytest.mark.ci
 @pytest.mark.parametrize("planted", STORE, ids=lambda planted: planted.name)
 def test_a_planted_bug_is_found_by_its_rule(planted):
-    failure = find(planted, StoreWorkload(), ("linearizable reads",) if planted is STALE_READS else ()).failure
-    assert failure is not None
-    assert failure.invariant == planted.caught_by, failure
+    check_caught(planted, StoreWorkload(), ("linearizable reads",) if planted is STALE_READS else ())

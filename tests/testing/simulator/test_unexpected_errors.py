@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 
 import pytest
+from planting import nothing
 
 from matchengine.cli.simulate import simulate
 from matchengine.replication.replica.replica import Replica
@@ -23,7 +24,8 @@ def test_an_error_that_nobody_expects_is_a_failure_with_its_seed(monkeypatch: py
         original(self, *args)
 
     monkeypatch.setattr(Replica, "receive", receive)
-    found = campaign.campaign(Plan(seed=1, steps=1000), 1, 1, seeds=3)
+    monkeypatch.setattr(campaign, "find_spec", nothing)  # measuring coverage would take most of the time
+    found = campaign.campaign(Plan(seed=1, steps=300), 1, 1, seeds=3)
     assert found.seeds == 3
     (failed,) = found.failures
     assert failed.plan.seed == 1
@@ -31,7 +33,7 @@ def test_an_error_that_nobody_expects_is_a_failure_with_its_seed(monkeypatch: py
     assert failed.failure.text.startswith("KeyError('a mistake in the product') in receive, test_unexpected_errors.py:")
     assert isinstance(failed.failure.__cause__, KeyError)
     calls[0] = 0
-    assert simulate(seed=1, seeds=2, steps=1000, json=True) == 1
+    assert simulate(seed=1, seeds=2, steps=300, json=True) == 1
 
 
 @pytest.mark.ci

@@ -16,6 +16,7 @@ from matchengine.testing.simulator.version_1 import VERSION
 
 
 @pytest.mark.ci
+@pytest.mark.usefixtures("clusters")
 def test_nodes_start_on_files_of_the_first_version(monkeypatch: pytest.MonkeyPatch) -> None:
     seen: Counter[str] = Counter()
     cut, complete = Segment.cut, DataDir.complete
