@@ -7,6 +7,7 @@ from planting import LAGGING, LOSING, F, Planted, edited, like, nothing, replace
 from matchengine.replication.contracts.levels import GROUPED_COMMANDS
 from matchengine.replication.replica.applier import freeze
 from matchengine.testing.simulator.context import SmallSteps
+from matchengine.testing.simulator.timeline import MS
 from matchengine.venue.journal.block_files import JournalDirectory
 from matchengine.venue.journal.journal import Journal
 from matchengine.venue.journal.view import JournalView
@@ -43,5 +44,7 @@ JOURNAL = (
     Planted("a range is filled without its last entry", "", "journal",
             edited(whole_batches, {"part.index <= until": "part.index < until"}), LAGGING, habits=recording, seed=1),
     Planted("the last entry of a missing range is never asked for", "", "journal",
-            edited(JournalRepair.copy_from, {"min(gap.until, ": "min(gap.until - 1, "}), LAGGING, habits=recording),
+            edited(JournalRepair.copy_from, {"min(gap.until, ": "min(gap.until - 1, "}), LAGGING, steps=3000,
+            habits=like(recording, learners=0, client_count=2, think_us=400 * MS, fault_gap_us=300 * MS, grows=False),
+            saying="misses what another has"),
 )  # fmt: skip

@@ -1,24 +1,21 @@
 """The clients' way from node to node keeps its rules under faults, and each of those rules can fail."""
 
-from collections import Counter
-
 import pytest
 from planted import check_caught, plain
 from planted_routes import OUTAGES, ROUTES, forgetful
 from planting import like, with_habits
 
 from matchengine.testing.simulator import Plan, run
+from tiers import nightly
 
 
-def test_every_rule_holds(monkeypatch):
+@pytest.mark.parametrize("seed", [0, *nightly([2])])
+def test_every_rule_holds(monkeypatch, seed):
     with_habits(like(plain, forgetful))(monkeypatch)
-    counts = Counter()
-    for seed in range(3):
-        result = run(Plan(seed, 4000, 3, OUTAGES))
-        assert result.failure is None
-        counts.update(result.counts)
+    result = run(Plan(seed, 4000, 3, OUTAGES))
+    assert result.failure is None
     for what in ("routed reads", "routed responses", "quiet streams probed", "gaps believed", "routes given up"):
-        assert counts[what], what
+        assert result.counts.get(what), what
 
 
 @pytest.mark.ci

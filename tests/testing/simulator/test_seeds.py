@@ -26,7 +26,7 @@ SOURCES = str(ROOT / "src")
 PRINT_TRACE = "from matchengine.testing.simulator import Plan, run; print(*run(Plan(5, 6000), traced=True).trace)"
 
 
-@pytest.mark.parametrize(("nodes", "seed"), [(3, 0), *ci([(0, 0), (5, 0)]), *nightly(product([0, 3, 5], [1, 2, 3]))])
+@pytest.mark.parametrize(("nodes", "seed"), [(3, 0), *ci([(5, 0)]), *nightly([(0, 0), *product([0, 3, 5], [1, 2, 3])])])
 def test_every_rule_holds(seed: int, nodes: int) -> None:
     """A few runs that are the same every time; ``make nightly`` has many more."""
     plan = Plan(seed=1000 * nodes + seed, steps=8000, nodes=nodes)

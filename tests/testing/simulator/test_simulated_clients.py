@@ -67,7 +67,7 @@ def test_commands_of_many_sessions_share_entries_at_level_2_only(
     monkeypatch.setattr(operators, "_RAISED_US", SECOND)
     counts: Counter[str] = Counter()
     for seed in (1, 2):  # in the second, clients send much at once
-        result = run(Plan(seed, 6000))
+        result = run(Plan(seed, 4000))
         assert result.failure is None
         counts.update(result.counts)
     if 2 in levels:

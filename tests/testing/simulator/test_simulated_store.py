@@ -9,6 +9,7 @@ from planted_store import STALE_READS, STORE
 from store_workload import StoreWorkload
 
 from matchengine.testing.simulator import Plan, failure_report, run, shrink
+from tiers import nightly
 
 
 def counts_of(plan):
@@ -19,8 +20,9 @@ def counts_of(plan):
     return Counter(result.counts)
 
 
-def test_every_rule_holds():
-    counts = counts_of(Plan(1, steps=4000, nodes=3)) + counts_of(Plan(2, steps=4000, nodes=3))
+@pytest.mark.parametrize("seed", [1, *nightly([2])])
+def test_every_rule_holds(seed):
+    counts = counts_of(Plan(seed, steps=4000, nodes=3))
     for what in ("histories: yes", "fenced commands", "watched results", "commands of timers"):
         assert counts[what], what
 
