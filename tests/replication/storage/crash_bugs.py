@@ -314,98 +314,170 @@ def _never_complete(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(data_dir.DataDir, "complete", lambda _self: None)
 
 
-#: What is wrong, how, and the workloads in which it shows.
-BUGS: dict[str, tuple[Plant, tuple[str, ...]]] = {
+#: What is wrong, how, the workloads in which it shows, and a pattern for the complaint.
+BUGS: dict[str, tuple[Plant, tuple[str, ...], str]] = {
     "record of term and vote renamed before its sync": (
         lambda patch: _function_without(patch, stable, "replace_file", "fsync"),
         ("stable store",),
+        "term and vote is damaged",
     ),
     "record of term and vote renamed, its directory not synced": (
         lambda patch: _function_without(patch, stable, "replace_file", "fsync_dir"),
         ("stable store",),
+        "term and vote is gone",
     ),
     "record of term and vote written in place": (
         lambda patch: patch.setattr(stable, "replace_file", _write_in_place),
         ("stable store",),
+        "term and vote is damaged",
     ),
     "node.json written in place": (
         lambda patch: patch.setattr(data_dir, "replace_file", _write_in_place),
         ("creation",),
+        "node.json: .*truncated",
     ),
     "data directory made, its parent not synced": (
         lambda patch: _function_without(patch, data_dir, "make_directory", "fsync_dir"),
         ("creation",),
+        "term and vote are",
     ),
     "entries acknowledged before their sync": (
         lambda patch: _without(patch, SegmentedLog, "_write", "fdatasync"),
         ("append",),
+        "the log holds nothing",
     ),
-    "log written before term and vote": (_log_before_term, ("append", "truncate within a frame")),
-    "torn last frame taken for whole": (_body_unchecked, ("append", "append over segments")),
-    "torn last frame left standing": (_torn_tail_stays, ("append", "append over segments")),
+    "log written before term and vote": (
+        _log_before_term,
+        ("append", "truncate within a frame"),
+        "but the log has entries of term",
+    ),
+    "torn last frame taken for whole": (_body_unchecked, ("append", "append over segments"), "the log holds 1/1;"),
+    "torn last frame left standing": (
+        _torn_tail_stays,
+        ("append", "append over segments"),
+        "bytes changed after they were written",
+    ),
     "segment made under its own name, header not synced": (
         _create_segment_in_place,
         ("creation", "append over segments"),
+        "shorter than its header",
     ),
     "new segment's name not synced": (
         lambda patch: _without(patch, Segment, "_build", "fsync_dir"),
         ("append over segments",),
+        "there is no segment",
     ),
     "new segment renamed before its sync": (
         lambda patch: _without(patch, Segment, "_build", "fsync"),
         ("append over segments", "truncate within a frame"),
+        "shorter than its header",
     ),
-    "unfinished segment taken for one": (_temporaries_stay, ("truncate within a frame", "append over segments")),
-    "truncation in memory only": (_truncate_in_memory, ("truncate between frames",)),
-    "truncation in place": (_cut_in_place, ("truncate within a frame",)),
-    "truncation from the front": (_removal_from_the_front, ("truncate over segments",)),
+    "unfinished segment taken for one": (
+        _temporaries_stay,
+        ("truncate within a frame", "append over segments"),
+        "shorter than its header",
+    ),
+    "truncation in memory only": (
+        _truncate_in_memory,
+        ("truncate between frames",),
+        "bytes changed after they were written",
+    ),
+    "truncation in place": (_cut_in_place, ("truncate within a frame",), "the log holds nothing"),
+    "truncation from the front": (_removal_from_the_front, ("truncate over segments",), "the segment ends with"),
     "removed segments' names not synced": (
         lambda patch: _without(patch, SegmentedLog, "_remove", "fsync_dir"),
         ("truncate over segments", "snapshot install", "compaction"),
+        "the segment ends with",
     ),
-    "reset makes the new segment before it removes the old": (_reset_makes_first, ("snapshot install",)),
-    "compaction before the snapshot is durable": (_compaction_too_far, ("compaction",)),
+    "reset makes the new segment before it removes the old": (
+        _reset_makes_first,
+        ("snapshot install",),
+        "the segment ends with",
+    ),
+    "compaction before the snapshot is durable": (_compaction_too_far, ("compaction",), "newest good snapshot ends"),
     "snapshot renamed before its sync": (
         lambda patch: _without(patch, SnapshotWriter, "finish", "fsync"),
         ("snapshot retention", "compaction"),
+        "there is no snapshot",
     ),
-    "snapshot renamed before its end is written": (_publish_before_finish, ("snapshot retention",)),
+    "snapshot renamed before its end is written": (
+        _publish_before_finish,
+        ("snapshot retention",),
+        "there is no snapshot",
+    ),
     "snapshot's name not synced": (
         lambda patch: _function_without(patch, snapshots, "publish", "fsync_dir"),
         ("snapshot retention", "compaction"),
+        "had to stay are gone",
     ),
-    "retention before the new snapshot is there": (_retention_first, ("snapshot retention",)),
-    "retention of the oldest": (_retention_of_the_newest, ("snapshot retention",)),
-    "end of the log recorded before it is durable": (_end_before_entries, ("append", "append over segments")),
-    "end of the log not moved back": (_end_never_moved_back, ("truncate between frames",)),
-    "end of the log moved back after the truncation": (_end_moved_back_late, ("truncate between frames",)),
-    "end of the log moved back after the reset": (_end_moved_back_late, ("snapshot install over a conflict",)),
-    "end of the log moved back in one slot only": (_end_moved_back_in_one_slot, ("truncate within a frame",)),
+    "retention before the new snapshot is there": (_retention_first, ("snapshot retention",), "had to stay are gone"),
+    "retention of the oldest": (_retention_of_the_newest, ("snapshot retention",), "the newest snapshot is"),
+    "end of the log recorded before it is durable": (
+        _end_before_entries,
+        ("append", "append over segments"),
+        "log-end says",
+    ),
+    "end of the log not moved back": (_end_never_moved_back, ("truncate between frames",), "log-end says"),
+    "end of the log moved back after the truncation": (
+        _end_moved_back_late,
+        ("truncate between frames",),
+        "log-end says",
+    ),
+    "end of the log moved back after the reset": (
+        _end_moved_back_late,
+        ("snapshot install over a conflict",),
+        "log-end says",
+    ),
+    "end of the log moved back in one slot only": (
+        _end_moved_back_in_one_slot,
+        ("truncate within a frame",),
+        "log-end says",
+    ),
     "end of the log moved back, not synced": (
         lambda patch: _without(patch, LogEnd, "_write_both", "fdatasync"),
         ("truncate between frames", "truncate over segments"),
+        "log-end says",
     ),
     "record of the log's end renamed before its sync": (
         lambda patch: _function_without(patch, log_end, "replace_file", "fsync"),
         ("creation",),
+        "log-end: the file does not have",
     ),
     "directory complete before the record of term and vote has its name": (
         lambda patch: _function_without(patch, stable, "replace_file", "fsync_dir"),
         ("creation",),
+        "term and vote is gone",
     ),
     "log compared with the record, snapshots not": (
         lambda patch: patch.setattr(storage, "_covered", lambda _snapshots: 0),
         ("snapshot install",),
+        "log-end says",
     ),
-    "names left by a killed process not synced": (_start_does_not_sync_names, ("truncate between frames",)),
-    "frame left by a killed process not synced": (_frame_not_rewritten, ("append",)),
+    "names left by a killed process not synced": (
+        _start_does_not_sync_names,
+        ("truncate between frames",),
+        "there is no segment",
+    ),
+    "frame left by a killed process not synced": (_frame_not_rewritten, ("append",), "log-end says"),
 }
 
 #: Mistakes by which a loss passes in silence.
-LOSSES: dict[str, tuple[Plant, tuple[str, ...]]] = {
-    "end of the log not recorded": (lambda patch: patch.setattr(LogEnd, "note", lambda *_: None), ("append",)),
-    "log without a segment not compared with the record": (_lost_end_without_segments, ("append",)),
-    "record of the log's end not missed": (_no_record_needed, ("append", "append over segments")),
-    "record of term and vote not missed": (_no_vote_needed, ("stable store",)),
-    "directory never complete": (_never_complete, ("stable store", "append")),
+LOSSES: dict[str, tuple[Plant, tuple[str, ...], str]] = {
+    "end of the log not recorded": (
+        lambda patch: patch.setattr(LogEnd, "note", lambda *_: None),
+        ("append",),
+        "silence: .* are gone",
+    ),
+    "log without a segment not compared with the record": (
+        _lost_end_without_segments,
+        ("append",),
+        "silence: .* are gone",
+    ),
+    "record of the log's end not missed": (
+        _no_record_needed,
+        ("append", "append over segments"),
+        "silence: .* are gone",
+    ),
+    "record of term and vote not missed": (_no_vote_needed, ("stable store",), "silence: term and vote"),
+    "directory never complete": (_never_complete, ("stable store", "append"), "silence: term and vote"),
 }

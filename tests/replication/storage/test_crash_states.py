@@ -1,5 +1,7 @@
 """After a crash at any call, in whatever state it leaves the disk, the stores have all that they had acknowledged."""
 
+import re
+
 import msgspec
 import pytest
 from crash_bugs import BUGS, LOSSES
@@ -67,25 +69,25 @@ def test_every_crash_before_and_during_an_upgrade_is_survived(name, program, eff
 
 def test_an_upgrade_in_place_is_found(monkeypatch):
     BUGS["truncation in place"][0](monkeypatch)
-    with pytest.raises(CrashError):
+    with pytest.raises(CrashError, match="log-end says"):
         Explorer("upgraded in place", SEARCH).power_losses(WORKLOADS["append"], version_1)
 
 
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_planted_bug_is_found(bug, monkeypatch, record_property):
-    plant, names = BUGS[bug]
+    plant, names, complaint = BUGS[bug]
     plant(monkeypatch)
-    find(names, (Explorer.power_losses, Explorer.kills), record_property)
+    find(names, (Explorer.power_losses, Explorer.kills), complaint, record_property)
 
 
 @pytest.mark.parametrize("bug", LOSSES)
 def test_a_planted_bug_that_hides_a_loss_is_found(bug, monkeypatch, record_property):
-    plant, names = LOSSES[bug]
+    plant, names, complaint = LOSSES[bug]
     plant(monkeypatch)
-    find(names, (Explorer.losses,), record_property)
+    find(names, (Explorer.losses,), complaint, record_property)
 
 
-def find(names, ways, record_property):
+def find(names, ways, complaint, record_property):
     tried = 0
     for way in ways:
         for name in names:
@@ -93,6 +95,8 @@ def find(names, ways, record_property):
             try:
                 way(explorer, WORKLOADS[name])
             except CrashError as failure:
+                if not re.search(complaint, str(failure)):
+                    raise
                 tried += explorer.counts.tried
                 record_property("found", f"found after {tried:,} states, {failure.headline}")
                 return
