@@ -47,7 +47,7 @@ IN_PARALLEL = -n $$((2 * $(WORKERS))) --dist=worksteal
 CHAOS_RUNS := tests/tools/chaos/test_chaos_run.py
 
 .PHONY: help venv kernel up demo demo-web demo-notebook docs test test-ci test-nightly nightly sim chaos fuzz hostile \
-	check check-proto format proto proto-go engine notebook screenshot bench wheel lowest install clean
+	check check-proto format proto proto-go engine notebook screenshot bench wheel lowest tags install clean
 
 help:
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-8s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -123,7 +123,7 @@ nightly: $(COMPILED) ## Run fresh seeds, long chaos, more old versions, trading 
 	tests/install.sh system
 	tests/install.sh clients go java nginx nautilus hummingbot node-binance xchange
 	tests/install.sh wine qemu
-	$(MAKE) -j1 --keep-going sim test-nightly hostile fuzz chaos
+	$(MAKE) -j1 --keep-going sim test-nightly lowest hostile fuzz chaos
 
 sim: $(COMPILED)
 	$(BIN)/matchengine simulate --seeds $(SEEDS) --steps 20000 --workers $(WORKERS)
@@ -140,13 +140,14 @@ fuzz: $(COMPILED)
 hostile: $(COMPILED)
 	PYTHONPATH=tests/hostile $(BIN)/python tests/hostile/run_hostile.py --seconds $(ATTACK_SECONDS)
 
-check: $(COMPILED) check-proto ## Check format, lint, types, imports and generated code
+check: $(COMPILED) check-proto ## Check format, lint, types, imports, generated code and the rules of the house
 	$(BIN)/ruff format --check
 	$(BIN)/ruff check
 	$(BIN)/mypy --platform linux
 	$(BIN)/mypy --platform win32 --cache-dir .mypy_cache/win32
 	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin
 	$(BIN)/lint-imports
+	$(PYTEST) -q -m "" tests/lint
 
 check-proto: $(STAMP)
 	@rm -rf $(GENERATED) && mkdir -p $(GENERATED)
@@ -196,6 +197,15 @@ wheel: $(COMPILED)
 
 lowest: $(COMPILED)
 	$(BIN)/python tests/house/try_lowest.py
+
+# The table of releases names the commits. A tag without a message needs no identity, and is the same in every clone.
+tags:
+	@sed -nE 's/^\| ([0-9.]+) \| `([0-9a-f]+)` .*/v\1 \2/p' docs/reference/releases.md | while read -r tag commit; do \
+		git rev-parse -q --verify "$$commit^{commit}" >/dev/null \
+			|| { echo "make: this clone lacks $$commit, the commit of $$tag; run git fetch --unshallow" >&2; exit 1; }; \
+		test -n "$$(git tag --list "$$tag" --points-at "$$commit")" || git tag "$$tag" "$$commit"; \
+		echo "$$tag $$commit"; \
+	done
 
 install: ## Install the commands into PREFIX (default ~/.local); EXTRAS=web,data,kafka,postgres adds the exporters
 	@echo "make: installing into $(PREFIX) and compiling the matching kernel, which takes about a minute ..."

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import logging
+import operator
 import os
 import shutil
 import signal
@@ -19,10 +20,15 @@ from grpc_loop import GrpcLoop
 from matchengine.cli.kernel_build import is_stale
 from matchengine.replication.host.run_node import tune_interpreter
 from matchengine.tools.chaos.sandbox import what_is_missing
+from matchengine.util.scratch import scratch_path
+from tiers import Cost, broken_rule, tier_of
 
 ROOT = Path(__file__).resolve().parents[1]
 #: An empty value leaves out the tests that read recorded data.
 DATA = os.environ.get("MATCHENGINE_DATA", "../shared/data")
+#: The scans of the source, which ``make check`` runs.
+collect_ignore = ["lint"]
+STARTED = pytest.StashKey[Cost]()
 
 # A red test must be red for everybody, and a busy machine must not make one: no deadline, the same examples
 # everywhere.  HYPOTHESIS_PROFILE=explore looks for new ones.
@@ -66,9 +72,27 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         items[:] = [item for item in items if "shared_data" not in item.fixturenames]
 
 
+def marks_of(item: pytest.Item) -> set[str]:
+    return {mark.name for mark in item.iter_markers()}
+
+
+def spent() -> Cost:
+    times = os.times()
+    return Cost(times.user + times.system + times.children_user + times.children_system, times.elapsed)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item: pytest.Item) -> None:
+    item.stash[STARTED] = spent()
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Iterator[None]:
-    return failed_if_skipped(item.config, (yield))
+    report = yield
+    if report.when == "teardown" and item.path.parent.name not in collect_ignore:
+        cost = Cost(*map(operator.sub, spent(), item.stash[STARTED]))
+        report.broken_rule = broken_rule(tier_of(marks_of(item)), cost)
+    return failed_if_skipped(item.config, report)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -86,6 +110,16 @@ def failed_if_skipped(config, report):
 def anyio_backend() -> tuple[str, dict[str, object]]:
     """anyio's plugin runs the async tests and fixtures, on asyncio only."""
     return "asyncio", {"loop_factory": GrpcLoop}
+
+
+@pytest.fixture
+def tmp_path(tmp_path: Path, request: pytest.FixtureRequest) -> Path:
+    """Nothing in the directory of a quick test waits for the disk, unless the test is marked ``synced``."""
+    if tier_of(marks_of(request.node)) != "quick" or "synced" in marks_of(request.node):
+        return tmp_path
+    scratch = scratch_path(tmp_path / "tmp")
+    scratch.mkdir(0o700)
+    return scratch
 
 
 @pytest.fixture(autouse=True)
@@ -109,17 +143,25 @@ def shared_data() -> Path:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Print what tests have counted: ``record_property("counted", text)``."""
-    lines = [
+    """Print what tests have counted with ``record_property("counted", text)``, and the tests that are too slow.
+
+    A slow test does not fail, because a busy machine must not make a test red.
+    """
+    counted = [
         f"{report.nodeid.rpartition('::')[2]}: {value}"
         for report in terminalreporter.getreports("passed")
         for name, value in report.user_properties
         if name == "counted"
     ]
-    if lines:
-        terminalreporter.section("counted")
-        for line in sorted(lines):
-            terminalreporter.write_line(line)
+    too_slow = [
+        f"{report.nodeid}: {report.broken_rule}"
+        for report in terminalreporter.getreports("")
+        if getattr(report, "broken_rule", "")
+    ]
+    for title, lines in ("counted", counted), ("too slow for their tier", too_slow):
+        if lines:
+            terminalreporter.section(title)
+            terminalreporter.write_line("\n".join(sorted(lines)))
 
 
 @pytest.fixture(scope="session")

@@ -1,8 +1,38 @@
-"""Puts single cases of a parametrized test into a later tier: ``[0, *nightly(range(1, 20))]``."""
+"""The tiers of the tests: how long a test of each may take, and how single cases get into a later tier.
+
+``[0, *nightly(range(1, 20))]`` as the cases of a parametrized test runs all but the first at night.
+"""
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 import pytest
+
+
+class Cost(NamedTuple):
+    """Seconds that a test takes with its fixtures.  The CPU time includes the processes that it has waited for."""
+
+    cpu_s: float
+    elapsed_s: float
+
+
+#: The elapsed time allows for the other workers on the same processor.
+MAX_COSTS = {"quick": Cost(1.5, 10), "ci": Cost(180, 360)}
+
+
+def tier_of(marks):
+    return next((tier for tier in ("nightly", "ci") if tier in marks), "quick")
+
+
+def broken_rule(tier, cost):
+    """How a test of this cost breaks the rule of its tier; empty if it does not."""
+    limit = MAX_COSTS.get(tier, cost)
+    if cost.cpu_s > limit.cpu_s:
+        return f"{cost.cpu_s:.1f} s of CPU time, and a {tier} test may take {limit.cpu_s} s"
+    if cost.elapsed_s > limit.elapsed_s:
+        return f"{cost.elapsed_s:.1f} s, and a {tier} test may take {limit.elapsed_s} s"
+    return ""
 
 
 def ci(cases):
@@ -13,12 +43,10 @@ def nightly(cases):
     return _marked(cases, pytest.mark.nightly)
 
 
-def nightly_between(cases):
-    """The first and the last case stay in their tier, such as the oldest and the newest release."""
-    cases = list(cases)
-    if len(cases) < 3:
-        return cases
-    return [cases[0], *nightly(cases[1:-1]), cases[-1]]
+def nightly_but_last(cases):
+    """Only the last case stays in its tier, such as the newest release."""
+    *earlier, last = cases
+    return [*nightly(earlier), last]
 
 
 def _marked(cases, mark):

@@ -31,6 +31,7 @@ def in_seconds(seconds):
     return (datetime.now(UTC) + timedelta(seconds=seconds)).isoformat()
 
 
+@pytest.mark.ci
 def test_a_trading_day_on_the_command_line(here):
     added = run_here("instrument", "add", "ACME", "--tick", "0.05", "--lot", "1", *here)
     assert (added.code, added.out) == (0, "ACME is instrument 1\n")
@@ -62,6 +63,7 @@ def test_a_trading_day_on_the_command_line(here):
     assert unknown.err.startswith("matchengine: order 1 of account 1 is not open: canceled, cum ")
 
 
+@pytest.mark.ci
 def test_open_orders_are_changed_and_looked_at_on_the_command_line(address):
     here = ("--target", f"multi:///{address}")
     run_here("instrument", "add", "ACME", "--tick", "0.05", "--lot", "1", *here)
@@ -95,6 +97,7 @@ def test_open_orders_are_changed_and_looked_at_on_the_command_line(address):
         assert (gone.code, gone.err) == (1, "matchengine: order 1 of account 1 was replaced; it is open as order 2\n")
 
 
+@pytest.mark.ci
 def test_an_instrument_is_changed_and_delisted_on_the_command_line(here):
     run_here("instrument", "add", "ACME", *here)
     run_here("submit", "ACME", "buy", "5", "10.10", "--id", 1, *here)
@@ -115,6 +118,7 @@ def test_an_instrument_is_changed_and_delisted_on_the_command_line(here):
     assert run_here("instrument", "list", *here).out.count("delisted") == 2
 
 
+@pytest.mark.ci
 def test_orders_of_every_kind_on_the_command_line(here):
     run_here("instrument", "add", "ACME", *here)
     run_here("submit", "ACME", "sell", "30", "10.10", "--id", 1, "--until", in_seconds(3600), *here)
@@ -172,6 +176,7 @@ REJECTS = [
 ]
 
 
+@pytest.mark.ci
 def test_rejects_are_named_and_change_nothing(here):
     run_here("instrument", "add", "ACME", "--tick", "0.05", *here)
     for order, reason in REJECTS:
@@ -224,6 +229,7 @@ def test_settings_that_cannot_work_are_named(options, text, tmp_path):
 
 
 @pytest.mark.parametrize("is_cluster_older", [False, True])
+@pytest.mark.ci
 def test_an_amendment_keeps_the_protections_that_it_does_not_name(run, monkeypatch, is_cluster_older):
     if is_cluster_older:
         for module in orders, levels:
@@ -259,6 +265,7 @@ def owned(run, whose="--all-accounts"):
     return {(row["account"], row["asset"]): (row["free"], row["locked"]) for row in rows}
 
 
+@pytest.mark.ci
 def test_a_script_that_runs_again_never_pays_twice(run):
     script = [
         "deposit 1-2 USD 100 --source bank --number 1",
@@ -278,6 +285,7 @@ def test_a_script_that_runs_again_never_pays_twice(run):
     assert all(row in status for row in ("USD 140.00", "bank 7", "bank 6 2 USD 5.00"))
 
 
+@pytest.mark.ci
 def test_a_frozen_account_is_shown_and_pays_nothing(run):
     run("deposit 4 USD 10")
     run("withdraw 4 USD 3 --source desk --number 1")
@@ -290,6 +298,7 @@ def test_a_frozen_account_is_shown_and_pays_nothing(run):
     run("transfer 4 5 USD 1")
 
 
+@pytest.mark.ci
 def test_a_trade_moves_funds_and_its_bust_moves_them_back(run):
     assert "ACME is delisted again: UNITS_DO_NOT_FIT" in run(
         "instrument add ACME --tick 0.001 --base ACME --quote USD", 1

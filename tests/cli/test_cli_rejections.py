@@ -41,6 +41,7 @@ def run():
         yield lambda command: run_here(*command.split(), "--addresses", venue.address)
 
 
+@pytest.mark.ci
 def test_a_rejected_command_says_what_is_wrong(run):
     assert run("instrument set ACME --low-price 0.50 --high-price 2.00 --max-quantity 9").code == 0
     assert run("account set 1 ACME --max-order-quantity 7").code == 0

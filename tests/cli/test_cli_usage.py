@@ -156,6 +156,7 @@ def commands_below(parent, words=("matchengine",)):
             yield from commands_below(parent[name], (*words, name))
 
 
+@pytest.mark.ci
 def test_the_help_of_every_command_has_an_example_and_explains_every_option():
     import_commands()
     commands = dict(commands_below(app))

@@ -60,6 +60,7 @@ def test_no_address_is_given_out_twice():
     assert len(set(one_by_one)) == 300
 
 
+@pytest.mark.ci
 def test_processes_that_start_at_the_same_port_get_different_addresses():
     program = f"""
 from matchengine.cluster import processes

@@ -119,6 +119,7 @@ def test_what_never_was_cannot_be_imported(line):
         execute(line)
 
 
+@pytest.mark.ci
 def test_no_document_has_an_old_spelling():
     moved = compat.MOVED.keys() - {"matchengine.client", "matchengine.service"}  # these have lost submodules only
     spellings = [re.escape(old.replace(":", ".")) + r"\b(?!\.\w)" for old in moved]
@@ -156,6 +157,7 @@ async def cluster(tmp_path):
     await nodes.stop()
 
 
+@pytest.mark.ci
 async def test_a_node_executes_proposals_in_their_order(cluster):
     node = await cluster.leader()
     with deprecated("Node.propose"):

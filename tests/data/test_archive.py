@@ -210,6 +210,7 @@ def test_an_archive_without_rows_has_a_gap_as_well(known_from):
     assert gaps(fs, feed) == gaps(fs, feed) == [(0, known_from)]
 
 
+@pytest.mark.ci
 def test_no_crash_hides_a_gap():
     feed = RecordedFeed()
     feed.known_from = 85
@@ -408,6 +409,7 @@ def test_amounts_that_fit_no_decimal_type_together_become_texts(directory, amoun
         assert pa.types.is_string(fees.type) == is_text
 
 
+@pytest.mark.ci
 def test_all_files_get_more_decimal_places_even_if_a_crash_interrupts_it():
     finer = trade_table([pb.Trade(trade_id=61, price="1.255", quantity="1", exchange_time=2 * MIDNIGHT_NS)])
     for step in count(1):

@@ -21,6 +21,7 @@ from matchengine.exchange.types import Reason
 COMPARED = ["bots", "fix", "batches", "engine", "keys"]
 
 
+@pytest.mark.ci
 def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule():
     *batches, last = flow.generated_flow(5_000).batches[flow.VENUE]
     assert max(map(len, batches)) <= MAX_BATCH_BYTES
@@ -41,6 +42,7 @@ def test_the_flow_of_a_venue_uses_its_features_and_breaks_no_rule():
     assert venue.totals()[0] == 0
 
 
+@pytest.mark.ci
 def test_the_deep_flow_keeps_its_books_and_its_trades_when_it_repeats():
     book, batches = deep_flow.deep_flow(10_000)
     assert max(map(len, book + batches)) <= MAX_BATCH_BYTES
@@ -202,6 +204,7 @@ def earlier(tmp_path, monkeypatch):
     return str(tmp_path / "b9d11634")
 
 
+@pytest.mark.ci
 def test_every_block_is_written_and_a_run_without_a_release_keeps_the_comparisons(changed, earlier, tmp_path):
     bench.main(["--beside", earlier, "--write"])
     bench.main(["extra", "--beside", earlier, "--write"])
@@ -318,15 +321,25 @@ def test_a_release_runs_its_own_source(tmp_path):
     assert subprocess.check_output(command, text=True) == "earlier\n"
 
 
-@pytest.mark.ci
-@pytest.mark.timeout(400)
-def test_the_parts_run():
-    """Except those that need other programs.  This version stands in for an earlier one."""
-    parts = [part for part in bench.PARTS if part not in ("etcd", "exchange_core")]
+def quick_run(parts):
+    """This version stands in for an earlier one."""
     command = [sys.executable, "-m", "benchmarks", "--quick", "--beside", ROOT, *parts]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0 and "FAILED" not in done.stderr, done.stderr
     assert re.findall(r"^(\w+)\n\| ", done.stdout, re.MULTILINE) == parts
+    return done
+
+
+@pytest.mark.ci
+def test_a_part_runs_beside_another_version():
+    assert f"| beside {ROOT.name} |" in quick_run(["fix"]).stdout
+
+
+@pytest.mark.nightly
+@pytest.mark.timeout(400)
+def test_the_parts_run():
+    """Except those that need other programs."""
+    done = quick_run([part for part in bench.PARTS if part not in ("etcd", "exchange_core")])
     assert done.stdout.count(f"| beside {ROOT.name} |") == len(COMPARED)
     for _, (row, _) in pages.HEADLINES.values():
         assert re.search(rf"^\| {row} \| [1-9]", done.stdout, re.MULTILINE)

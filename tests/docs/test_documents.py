@@ -54,6 +54,7 @@ def unknown_words(line):
     return [word for word in rest if (word.startswith("--") or not arguments) and word not in known]
 
 
+@pytest.mark.ci
 def test_the_prose_names_existing_commands_and_options():
     assert unknown_words("matchengine submit ACME --price --prise") == ["--prise"]
     assert unknown_words("matchengine member ad") == ["ad"]
@@ -115,6 +116,7 @@ def test_links_lead_somewhere(page):
 
 
 @pytest.mark.parametrize("source", GENERATED, ids=lambda source: GENERATED[source].place)
+@pytest.mark.ci
 def test_links_of_generated_pages_lead_somewhere(source):
     assert broken_links(GENERATED[source].make(), source, ROOT) == []
 

@@ -27,12 +27,14 @@ def test_the_configuration_has_the_settings_that_a_file_may_have(capsys):
     assert sorted(described) == sorted(printed)
 
 
+@pytest.mark.ci
 def test_every_command_is_described():
     text = pages.command_line()
     assert [name for name in app if not name.startswith("-") and f"\n## matchengine {name}\n" not in text] == []
     assert [title for title in COMMANDS if f"\n**{title}**:\n" not in text] == []
 
 
+@pytest.mark.ci
 def test_variables_have_the_names_that_the_program_reads(monkeypatch):
     named = re.findall(r"--listen STR`.*\[env: (\w+)\]", pages.command_line())
     assert len(named) == 1

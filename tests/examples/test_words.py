@@ -48,6 +48,7 @@ def test_the_longest_come_first(tracker_of, words, best):
 
 
 @given(st.lists(LINES, max_size=12))
+@pytest.mark.ci
 def test_the_order_of_adding_does_not_matter(tracker_of, words):
     rule = sorted([*words, b"", b"", b""], key=lambda word: (-len(word), word))
     assert list(tracker_of(*words).words) == rule[:3]

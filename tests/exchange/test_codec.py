@@ -93,6 +93,7 @@ def test_malformed_bytes_are_refused(function, data, message):
         function(data)
 
 
+@pytest.mark.ci
 def test_only_codecs_and_engines_use_the_layout_of_records():
     records = {"BATCH_HEADER", "ANSWER_HEADER", "COMMAND", "TERMS", "REPORT"}
     users = {

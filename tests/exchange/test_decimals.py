@@ -103,6 +103,7 @@ def test_what_is_formatted_is_parsed_back(steps, decimals, step):
 
 
 @given(st.text(max_size=80))
+@pytest.mark.ci
 def test_any_text_has_an_answer(text):
     value, reason = parse_price(STOCK, text)
     assert (value > 0) is (reason is Reason.NONE)

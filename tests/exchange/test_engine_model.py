@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from itertools import chain
 
+import pytest
 from exchange_tools import (
     BATCH_HEADER,
     COMMAND,
@@ -138,6 +139,7 @@ whole_commands = commands.filter(lambda records: records[-COMMAND.size] != Comma
 @every_build
 @given(st.lists(whole_commands, max_size=80), st.data())
 @settings(max_examples=60)
+@pytest.mark.ci
 def test_state_hash_and_reports_do_not_depend_on_batches(build, records, data):
     one, many = listed(build(), 2), listed(build(), 2)
     at_once = reports(one.execute(batch(*records), 7))
@@ -154,6 +156,7 @@ def test_state_hash_and_reports_do_not_depend_on_batches(build, records, data):
 @every_build
 @given(st.lists(commands, max_size=60), st.lists(commands, max_size=40), st.integers(1, 70))
 @settings(max_examples=60)
+@pytest.mark.ci
 def test_a_restored_engine_behaves_the_same(build, before, after, chunk):
     engine = listed(build(), 2)
     engine.execute(batch(*before), 12345)

@@ -60,6 +60,7 @@ def test_where_sweeps_activate_stops(seed):
 
 
 @needs_kernel
+@pytest.mark.ci
 def test_where_texts_are_forgotten():
     compare(0, batches=16, forgets_texts=True)
 
@@ -97,7 +98,8 @@ def test_the_histories_reach_every_report_about_an_order():
 
 
 @needs_kernel
-@pytest.mark.parametrize("part", [0, *ci(range(1, 4))])
+@pytest.mark.parametrize("part", range(4))
+@pytest.mark.ci
 def test_after_a_damaged_snapshot(part):
     accepted = 0
     for seed in range(240 * part, 240 * (part + 1)):

@@ -65,6 +65,7 @@ def random_demand(chance, name):
 
 
 @pytest.mark.parametrize("level", [NEWEST_LEVEL, 3, 4])
+@pytest.mark.ci
 def test_what_was_demanded_trades_or_nothing_does(level):
     fills, parts = 0, 0
     for seed in range(250):

@@ -171,6 +171,7 @@ changes = st.builds(SessionChange, st.sampled_from(SessionAction), st.sampled_fr
 
 
 @given(st.lists(changes, max_size=12), st.lists(changes, max_size=3))
+@pytest.mark.ci
 def test_a_snapshot_goes_on_where_it_was_taken(before, after):
     engine, copy, reference = MatchingEngine(), MatchingEngine(), ReferenceEngine()
     for each in before:

@@ -68,6 +68,7 @@ edges = st.sampled_from(((0, 0), (0, LAST_ACCOUNT), (LAST_ACCOUNT, LAST_ACCOUNT)
 
 
 @given(st.lists(st.tuples(st.booleans(), st.lists(ranges | edges, max_size=4)), max_size=12))
+@pytest.mark.ci
 def test_a_trader_has_what_was_granted_and_not_revoked_since(changes):
     engine, expected = MatchingEngine(), set()
     universe = {*range(32), LAST_ACCOUNT}

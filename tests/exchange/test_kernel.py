@@ -72,6 +72,7 @@ crowds = st.lists(st.one_of(rests, rests, rests, rests, moves, cancels, cancels,
 @needs_kernel
 @given(crowds)
 @settings(max_examples=60)
+@pytest.mark.ci
 def test_crowded_queues_equal_the_reference(records):
     engine, reference = listed(MatchingEngine(), 2), listed(ReferenceEngine(), 2)
     assert reports(engine.execute(batch(*records), 0)) == reports(reference.execute(batch(*records), 0))

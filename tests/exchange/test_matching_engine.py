@@ -118,6 +118,7 @@ def test_a_symbol_is_taken_once():
 
 
 @every_build
+@pytest.mark.ci
 def test_the_number_of_instruments_is_bounded(build):
     engine = listed(build(), MAX_INSTRUMENTS)
     assert instrument_answer(engine.execute(instrument_batch(b"MORE"), 0)) == (0, Reason.TOO_MANY_INSTRUMENTS)

@@ -95,6 +95,7 @@ def test_an_installation_from_git_starts_an_exchange_at_which_the_bot_buys(reade
     assert up.returncode == 0
 
 
+@pytest.mark.nightly
 def test_the_notebook_opens(reader):
     notebook, _ = run_by(__file__, "docs/guides/data.md")
     with subprocess.Popen(["bash", "-c", notebook.text], **reader, stderr=subprocess.PIPE, process_group=0) as shell:
@@ -119,12 +120,14 @@ def test_the_commands_for_contributors_change_nothing_in_a_clean_checkout(reader
     assert " passed in " in printed(reader, f"{installed}; git init -q; git add .\n{block.text}git diff --exit-code")
 
 
+@pytest.mark.nightly
 def test_the_commands_are_installed_into_the_home_directory(reader, tmp_path):
     (install,) = run_by(__file__, "docs/guides/tutorial.md")
     found = printed(reader, f"{install.text}matchengine --version\ncommand -v matchengine")
     assert found.splitlines()[-1] == str(tmp_path / ".local" / "bin" / "matchengine")
 
 
+@pytest.mark.nightly
 def test_the_library_and_its_tables_are_installed_into_an_environment(reader):
     (library,), (_, tables) = run_by(__file__, "docs/guides/library.md"), run_by(__file__, "docs/guides/data.md")
     printed(reader, f"{library.text}python -c 'from matchengine import Machine, Node'")

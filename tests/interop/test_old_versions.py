@@ -34,7 +34,7 @@ def test_an_old_version_is_elected_with_the_vote_of_ours(cluster, old, ours):
     cluster.check_logs()
 
 
-@each_pair(("go-1.1.2", "py"))
+@each_pair()
 def test_two_of_an_old_version_and_one_of_ours(cluster, old, ours):
     """Whichever kind leads may be killed, and the others find a leader, though old ones know no pre-vote."""
     cluster.found([old, ours, old])

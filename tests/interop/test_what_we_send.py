@@ -221,6 +221,7 @@ def judged(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[JudgedCluster]]:
     return clusters
 
 
+@pytest.mark.ci
 def test_nothing_that_we_send_breaks_a_rule(judged: list[JudgedCluster]) -> None:
     for seed in SEEDS:
         chaos.run_seed(seed)

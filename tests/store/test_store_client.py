@@ -93,6 +93,7 @@ async def test_watches_show_a_key_until_its_lease_expires_without_any_command(st
                     pass
 
 
+@pytest.mark.ci
 async def test_a_lease_is_renewed_until_its_block_ends(store, machine):
     async with store.lease(ttl_s=2) as lease:
         await store.put("k", "v", lease=lease)
@@ -180,12 +181,14 @@ async def test_close_can_be_cancelled_although_the_cluster_does_not_answer(store
             await until(closing.cancelled)
 
 
+@pytest.mark.ci
 async def test_a_holder_learns_of_a_revocation_at_its_next_renewal(store):
     async with store.lock("job", ttl_s=1.5) as held:
         await store.revoke(held.token)
         assert await held.wait_lost(TIMEOUT_S)
 
 
+@pytest.mark.ci
 async def test_a_holder_that_cannot_reach_the_cluster_loses_the_lock_in_time(cluster, store, monkeypatch):
     monkeypatch.setattr("matchengine.store.client._SHORT_WAIT_S", 0)
     async with store.lock("job", ttl_s=0.3) as held:

@@ -64,6 +64,7 @@ def test_all_keys_and_both_apis_share_the_weight_of_an_address_until_it_is_banne
 
 
 @pytest.mark.parametrize("fixture", ["venue", "binance"])
+@pytest.mark.ci
 def test_a_cancellation_with_a_frozen_timestamp_leaves_no_order_open(request, fixture):
     venue = request.getfixturevalue(fixture)
     venue.move_price("BTCUSDT", "60000")

@@ -98,6 +98,7 @@ def test_every_small_history_is_judged_as_by_trying_all_orders(history) -> None:
 
 @settings(max_examples=300)
 @given(histories())
+@pytest.mark.ci
 def test_an_explanation_is_true(history) -> None:
     judgement = check(Register(), history)
     why = judgement.explanation
@@ -153,6 +154,7 @@ def concurrent_history(seed: int, operations: int, clients: int = 6):
     return history
 
 
+@pytest.mark.ci
 def test_long_histories_take_few_steps_and_one_wrong_answer_is_found() -> None:
     history = concurrent_history(seed=7, operations=3000)
     judgement = check(Register(), history, max_steps=60_000)

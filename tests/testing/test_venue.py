@@ -84,6 +84,7 @@ def test_orders_by_fix_rest_and_client_meet_in_one_book(caplog):
     assert [record for record in caplog.records if record.levelno >= logging.ERROR] == []
 
 
+@pytest.mark.ci
 async def test_two_venues_answer_async_and_blocking_calls_from_one_loop(caplog):
     async with Venue() as one, Venue() as other, one.async_client("bob") as bob, other.async_reader(1) as reader:
         async with connect(f"{one.ws_url}/ws-api/v3") as api:
@@ -105,6 +106,7 @@ def test_a_file_for_up_gives_its_market_but_not_its_nodes_and_ports(tmp_path):
     assert [path.name for path in tmp_path.iterdir()] == ["venue.toml"]
 
 
+@pytest.mark.ci
 def test_a_directory_keeps_the_venue_and_has_one_at_a_time(tmp_path):
     with Venue(directory=tmp_path) as venue:
         buy_one(venue)

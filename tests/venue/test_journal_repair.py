@@ -149,6 +149,7 @@ async def venue(nodes, monkeypatch):  # noqa: F811 - the fixture
 
 @on_each_backend
 @pytest.mark.parametrize("level", [None, Levels(0, 0)])
+@pytest.mark.ci
 async def test_a_restart_behind_a_snapshot_forgets_nothing(venue, level):
     await venue.start("a", feature_level=level)
     await venue.trade()
@@ -161,6 +162,7 @@ async def test_a_restart_behind_a_snapshot_forgets_nothing(venue, level):
 
 
 @on_each_backend
+@pytest.mark.ci
 async def test_new_and_absent_members_copy_what_a_snapshot_has_skipped(venue, monkeypatch):
     monkeypatch.setattr(journal_repair, "TABLE_BYTES", 1)
     await venue.start("a")
@@ -183,6 +185,7 @@ async def test_new_and_absent_members_copy_what_a_snapshot_has_skipped(venue, mo
 
 
 @on_each_backend
+@pytest.mark.ci
 async def test_damage_is_found_without_a_reader_and_repaired_when_a_node_has_the_range(venue, caplog):
     await venue.start("a")
     await venue.join("b")
@@ -197,6 +200,7 @@ async def test_damage_is_found_without_a_reader_and_repaired_when_a_node_has_the
     await venue.has_everything("a")
 
 
+@pytest.mark.ci
 async def test_a_range_that_nobody_has_stays_missing_and_is_asked_for_less_and_less_often(venue, monkeypatch, caplog):
     rounds, copy = [], journal_upkeep._copy_from_members
 
@@ -216,6 +220,7 @@ async def test_a_range_that_nobody_has_stays_missing_and_is_asked_for_less_and_l
 
 
 @on_each_backend
+@pytest.mark.ci
 async def test_a_journal_that_all_members_have_lost_is_a_loss_and_is_copied_when_it_returns(venue):
     await venue.start("a")
     await venue.join("b")
@@ -228,6 +233,7 @@ async def test_a_journal_that_all_members_have_lost_is_a_loss_and_is_copied_when
     await venue.has_everything("a")
 
 
+@pytest.mark.ci
 async def test_a_loss_is_no_beginning_for_a_new_member_nor_beside_a_member_without_a_journal(venue):
     await venue.start("a")
     await venue.join("off", retention=None)
@@ -240,6 +246,7 @@ async def test_a_loss_is_no_beginning_for_a_new_member_nor_beside_a_member_witho
     assert lost(await venue.given_up("b")) == lost(await venue.given_up("a")) != ()
 
 
+@pytest.mark.ci
 async def test_members_that_have_lost_their_journals_give_up_what_a_third_has_dropped(venue):
     await venue.start("a", retention=None)
     await venue.trade()
@@ -255,6 +262,7 @@ async def test_members_that_have_lost_their_journals_give_up_what_a_third_has_dr
         assert (await venue.trade_ids(name))[0][0] == 3
 
 
+@pytest.mark.ci
 async def test_an_accepted_loss_is_not_missing_on_any_member_and_is_still_copied(venue):
     await venue.start("a")
     await venue.join("b")
@@ -272,6 +280,7 @@ async def test_an_accepted_loss_is_not_missing_on_any_member_and_is_still_copied
     await until(lambda: not venue.journal("a").view.accepted)  # another loss of these entries is a new one
 
 
+@pytest.mark.ci
 async def test_no_loss_is_accepted_while_a_member_may_have_the_entries(venue):
     await venue.start("a")
     await venue.join("b")
@@ -310,6 +319,7 @@ async def test_commands_name_a_loss_and_status_and_backup_succeed_once_it_is_acc
     assert (audit.code, f"{entries}: not confirmed: missing" in audit.out) == (4, True)
 
 
+@pytest.mark.ci
 async def test_entries_from_a_time_with_the_journal_off_are_no_loss(venue):
     await venue.start("a")
     for retention in (None, UNLIMITED):
@@ -322,6 +332,7 @@ async def test_entries_from_a_time_with_the_journal_off_are_no_loss(venue):
     assert gap_lines(await venue.status("a"))[0].endswith("which no member has recorded")
 
 
+@pytest.mark.ci
 async def test_a_damaged_checkpoint_is_shown_until_it_is_copied_again(venue):
     await venue.start("a", retention=None)
     await venue.trade()
@@ -403,6 +414,7 @@ async def test_a_disk_that_is_smaller_than_the_retention_is_told_at_the_start(ve
     await until(lambda: "make room, or lower --journal-size" in caplog.text)
 
 
+@pytest.mark.ci
 async def test_a_recovery_keeps_the_journal(venue):
     node = await venue.start("a")
     await venue.trade()

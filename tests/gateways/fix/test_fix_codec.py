@@ -88,6 +88,7 @@ FIELDS = st.tuples(
 
 
 @given(st.lists(st.tuples(st.sampled_from("0123456789ADFGHqj*"), st.lists(FIELDS, max_size=6)), max_size=8))
+@pytest.mark.ci
 def test_no_message_breaks_a_session(messages):
     session = FixSession("B", "A", DICTIONARY)
     connection = FixConnection({"A": session}, NOW)

@@ -64,6 +64,7 @@ def market(desk, monkeypatch):  # noqa: F811 - a fixture
     return start
 
 
+@pytest.mark.ci
 async def test_a_replacement_may_repeat_all_terms(market):
     async with market() as session:
         for number, order in enumerate((LIMIT, ICEBERG, STOP, TRAILING, FLOATING, LEAST)):
@@ -78,6 +79,7 @@ async def test_a_replacement_may_repeat_all_terms(market):
             session.looks = 0
 
 
+@pytest.mark.ci
 async def test_a_replacement_that_changes_a_term_is_rejected(market):
     changes = [
         (LIMIT, {59: "0"}, "TimeInForce(59) 0 is not the order's 1, and a replacement cannot change it; cancel the"),

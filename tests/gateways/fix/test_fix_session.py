@@ -319,6 +319,7 @@ def test_a_business_message_reject_has_no_answer():
     assert line.say("1", 3, (112, "next")) == ["0 2"]
 
 
+@pytest.mark.ci
 def test_a_client_that_asks_for_too_much_is_disconnected():
     line = Line()
     for _ in range(2_000):

@@ -130,6 +130,7 @@ def venue(trading, exchange_node, monkeypatch):
     return start
 
 
+@pytest.mark.ci
 async def test_a_refused_logon_says_why_and_disturbs_no_gateway(venue, caplog):
     caplog.set_level(logging.INFO)
     known = {553: "alice", 554: "secret"}
@@ -159,6 +160,7 @@ async def test_a_refused_logon_says_why_and_disturbs_no_gateway(venue, caplog):
     assert "secret" not in caplog.text
 
 
+@pytest.mark.ci
 async def test_a_number_that_climbs_opens_no_gateway_until_a_reset(venue):
     async with venue(level=4) as here:
         await here.log_on()

@@ -66,6 +66,7 @@ FURTHER_SCENARIOS = [
     ],
     ids=["the first trade at the stop price sets the mark", *"CABDE"],
 )
+@pytest.mark.ci
 def test_a_scenario_of_trailing_stops(alice, kind, side, terms, path, trigger):
     given = {name: value for name, value in zip(("stopPrice", "trailingDelta", "price"), terms, strict=True) if value}
     lasting = {"timeInForce": "GTC"} if "price" in given else {}

@@ -132,6 +132,7 @@ def test_each_action_takes_effect_once_and_the_journal_has_who_did_it(desk):
     assert [each | {"time": each["time"] // 10**6} for each in printed] == told
 
 
+@pytest.mark.ci
 def test_a_mistake_is_named_and_leaves_nothing_behind(desk):
     desk.list_acme()
     other = ACME | {"symbol": "OTHER"}

@@ -22,7 +22,7 @@ from matchengine.replication.contracts.levels import Levels
 from matchengine.testing import Venue
 from matchengine.venue.client.exchange import BUY, SELL
 from signed_requests import rest_request, signed_params
-from tiers import ci, nightly
+from tiers import nightly
 
 MARKET = """
 assets = { USD.decimals = 8, ACME.decimals = 8 }
@@ -174,8 +174,9 @@ OTHER_ROUTES = (try_out, replace, place_by_socket, place_in_list)
 
 @pytest.mark.parametrize(
     ("is_strict", "route"),
-    [(False, place), *ci([(True, place)]), *nightly(product([True, False], OTHER_ROUTES))],
+    [(False, place), (True, place), *nightly(product([True, False], OTHER_ROUTES))],
 )
+@pytest.mark.ci
 async def test_an_order_passes_at_each_announced_bound_and_fails_beyond_it(route, is_strict):
     strict = '{ market_max_quantity = "10", orders_per_10s = 0 }' if is_strict else "false"
     for rules in ("", NARROW):
@@ -317,6 +318,7 @@ async def test_the_limit_of_open_orders_holds_across_two_gateways():
 
 @pytest.mark.parametrize("level", [CONDITIONS - 1, *nightly([CONDITIONS])])
 @pytest.mark.parametrize("name", ["MAX_NUM_ORDERS", *nightly(["MAX_NUM_ALGO_ORDERS", "MAX_NUM_ORDER_LISTS"])])
+@pytest.mark.ci
 async def test_reads_replace_the_limits_of_open_orders_below_their_level(monkeypatch, level, name):
     found_at(monkeypatch, Levels(5, level))
     route, terms = COUNTED[name]
@@ -386,6 +388,7 @@ async def followed_market():
         yield bot, other
 
 
+@pytest.mark.ci
 async def test_followed_filters_change_with_the_rules():
     async with followed_market() as (bot, other):
         await other.set_rules("ACME", min_amount="500")
@@ -429,6 +432,7 @@ def seconds(monkeypatch):
     return now
 
 
+@pytest.mark.ci
 async def test_each_announced_rate_of_orders_holds_for_its_interval(seconds):
     async with market("{ orders_per_10s = 2, orders_per_day = 4 }") as (bot, _):
         weight, short, long = (await bot.ask("exchangeInfo"))["rateLimits"]
@@ -449,6 +453,7 @@ async def test_each_announced_rate_of_orders_holds_for_its_interval(seconds):
 
 
 @pytest.mark.usefixtures("seconds")
+@pytest.mark.ci
 async def test_of_orders_that_are_sent_together_only_the_announced_rate_passes():
     async with market("{ orders_per_10s = 3 }") as (bot, _):
         answers = await asyncio.gather(*(route(bot, BID) for route in (place, place_by_socket) * 4))
@@ -456,6 +461,7 @@ async def test_of_orders_that_are_sent_together_only_the_announced_rate_passes()
 
 
 @pytest.mark.usefixtures("seconds")
+@pytest.mark.ci
 async def test_the_first_fill_of_an_order_gives_its_place_back():
     async with market("{ orders_per_10s = 2 }") as (bot, other):
         assert [(await place(bot, SALE | {"quantity": 1}))["status"] for _ in range(4)] == ["FILLED"] * 4
@@ -530,6 +536,7 @@ STRICTLY_WRONG = (
 
 
 @pytest.mark.parametrize("is_strict", [True, False])
+@pytest.mark.ci
 async def test_only_a_strict_gateway_refuses_what_only_binance_refuses(is_strict):
     async with market(str(is_strict).lower()) as (bot, _):
         for route, values, code in STRICTLY_WRONG:

@@ -83,6 +83,7 @@ def test_keys_that_are_issued_at_the_same_time_are_all_kept(tmp_path, monkeypatc
     assert {key.key for key in read_keys(tmp_path / "keys")} == {key.key for key in issued}
 
 
+@pytest.mark.synced
 def test_a_full_disk_leaves_the_keys_as_they_were_and_no_other_file(tmp_path, monkeypatch):
     path = tmp_path / "keys"
     key = issue_key(path, 7)
@@ -97,6 +98,7 @@ def test_a_full_disk_leaves_the_keys_as_they_were_and_no_other_file(tmp_path, mo
     assert [*tmp_path.iterdir()] == [path]
 
 
+@pytest.mark.synced
 def test_new_and_revoked_keys_survive_a_loss_of_power(tmp_path, monkeypatch):
     path, synced = tmp_path / "new" / "keys", []
     monkeypatch.setattr(os, "fsync", lambda handle: synced.append((os.fstat(handle).st_ino, len(read_keys(path)))))

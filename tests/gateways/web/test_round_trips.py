@@ -79,6 +79,7 @@ async def least_trips(trips, requests):
     return {name: min(each) for name, each in counts.items()}
 
 
+@pytest.mark.ci
 async def test_a_signed_request_is_one_round_trip(trips):
     async with acme_trader() as trader:
         await open_market(trader.node)
@@ -90,6 +91,7 @@ async def test_a_signed_request_is_one_round_trip(trips):
 @pytest.mark.parametrize(
     ("start", "open_orders"), [*ci([("00:01", 150)]), *nightly([("00:01", 0), ("12:00", 150), ("12:00", 0)])]
 )
+@pytest.mark.ci
 async def test_an_order_at_a_strict_gateway_is_one_round_trip(trips, open_orders, start):
     file = "venue.strict = true\ninstruments.ACME = {}"
     async with Venue(file, clock_start=f"2030-01-07T{start}:00Z") as venue, asyncio.timeout(120):

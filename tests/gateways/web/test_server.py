@@ -122,6 +122,7 @@ async def test_unusual_requests_get_a_response_and_no_line_in_the_log(tmp_path, 
     assert not caplog.text
 
 
+@pytest.mark.ci
 async def test_a_client_has_to_finish_the_body_of_its_request(tmp_path, monkeypatch):
     monkeypatch.setattr(application, "_BODY_TIMEOUT_S", 0.01)
 

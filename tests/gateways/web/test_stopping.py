@@ -14,7 +14,6 @@ from matchengine.gateways.web import connection, server
 from matchengine.gateways.web.gateway import Settings, WebGateway
 from matchengine.gateways.web.keys import KeyFile
 from matchengine.gateways.web.server import listen, serving
-from tiers import ci
 
 REQUESTS = {
     "ws-api/v3": {"id": 1, "method": "exchangeInfo"},
@@ -32,7 +31,8 @@ async def rest_of(socket):
         return messages, socket.close_code
 
 
-@pytest.mark.parametrize("is_in_time", [True, *ci([False])], ids=["the cluster answers", "the time is up"])
+@pytest.mark.parametrize("is_in_time", [True, False], ids=["the cluster answers", "the time is up"])
+@pytest.mark.ci
 async def test_each_request_in_flight_gets_its_result_or_an_error(tmp_path, monkeypatch, is_in_time):
     begun = asyncio.Queue()
     may_answer = asyncio.Event()

@@ -50,6 +50,7 @@ def request(address, method, path, key=None, **values):
     return rest_request(method, path, key, **stamped(**values) if key else values).send(address)
 
 
+@pytest.mark.ci
 async def test_a_client_of_binance_finds_what_it_needs_and_nothing_is_ignored(monkeypatch):
     monkeypatch.setattr(order_session, "IntervalCounts", lambda length_s: IntervalCounts(length_s, lambda: 0))
     async with acme_trader() as trader:

@@ -3,6 +3,7 @@
 import asyncio
 import json
 
+import pytest
 from msgspec import structs
 from running_gateway import acme_trader, another_gateway
 from websockets.asyncio.client import connect
@@ -14,6 +15,7 @@ from signed_requests import Request
 LIMIT = {"symbol": "ACME", "type": "LIMIT", "timeInForce": "GTC", "quantity": "5"}
 
 
+@pytest.mark.ci
 async def test_a_gateway_keeps_its_rules_and_nothing_else():
     async with acme_trader(rules="") as gateway:
         await asyncio.to_thread(refuse, gateway)

@@ -65,6 +65,7 @@ async def page(trader, path, start, name):
         assert await trader.ask(path, limit=2, **values) == wanted, (path, values)
 
 
+@pytest.mark.ci
 async def test_answers_events_and_queries_have_the_terms_and_fees_of_an_order():
     terms = {"type": "STOP_LOSS_LIMIT", "timeInForce": "DAY", "stopPrice": "150.00000000", "price": "151.00000000"}
 

@@ -14,6 +14,7 @@ from tests.integration.kubernetes.control_plane import PATH, PROGRAMS, ROOT, Con
 from matchengine.cli.node import node
 from matchengine.tools.chaos.sandbox import run_inside
 from postgres_server import postgres_server
+from tiers import nightly
 
 pytestmark = pytest.mark.ci
 
@@ -131,7 +132,7 @@ def test_an_api_server_accepts_the_chart_and_refuses_mistakes(tmp_path):
 
 
 @pytest.mark.usefixtures("namespaces", "go_programs")
-@pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
+@pytest.mark.parametrize("engine", ["matchengine", *nightly(["hashicorp"])])
 def test_the_pods_live_through_the_manual(engine, tmp_path, capfd):
     script = ROOT / "tests/integration/kubernetes/scenario.py"
     with postgres_server() as server:

@@ -36,6 +36,7 @@ async def test_a_connection_learns_how_many_calls_it_may_open(node):
 
 
 @pytest.mark.parametrize("has_ended", [False, True])
+@pytest.mark.ci
 async def test_a_call_without_its_request_is_ended(node, monkeypatch, has_ended):
     monkeypatch.setattr(guard, "_REQUEST_S", 1000 if has_ended else 0.01)
     expected = "the call has ended without one" if has_ended else "it has not arrived within 0.01 s"

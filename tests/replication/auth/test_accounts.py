@@ -63,6 +63,7 @@ async def ordered(client, cl_ord_id):
     return report.reason or "accepted"
 
 
+@pytest.mark.ci
 async def test_a_revocation_holds_on_every_node_at_once_and_after_a_restart(certificates, tmp_path):
     exchange = Exchange(certificates, tmp_path)
 
@@ -97,6 +98,7 @@ async def test_a_revocation_holds_on_every_node_at_once_and_after_a_restart(cert
             assert [each.trader for each in (await reader.grants()).traders] == ["tom"]
 
 
+@pytest.mark.ci
 async def test_a_revocation_cuts_the_log_in_two_while_orders_arrive_and_the_leader_stops(certificates, tmp_path):
     """No order of the trader is executed behind the revocation, however long it was in flight."""
     exchange = Exchange(certificates, tmp_path)

@@ -58,6 +58,7 @@ def test_an_authority_whose_key_is_another_signs_nothing_and_can_be_replaced(aut
     assert read_credentials(directory / "a").identity == NODE
 
 
+@pytest.mark.synced
 def test_each_file_is_durable_before_the_next_is_written(authority_module, tmp_path, monkeypatch):
     synced, made = [], tmp_path / "certs"
     monkeypatch.setattr(os, "fsync", lambda handle: synced.append(os.fstat(handle).st_ino))

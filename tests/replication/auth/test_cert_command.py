@@ -119,6 +119,7 @@ def test_what_is_refused_says_why(cert, line, code, words):
     assert (found, words in " ".join(text.replace("│", " ").split())) == (code, True)
 
 
+@pytest.mark.ci
 def test_an_authority_is_replaced_in_steps(cert):
     for line in ("ca", "client alice --role trader", "client bob --role trader", "ca --renew", "show"):
         assert cert(line)[0] == 0

@@ -43,6 +43,7 @@ async def restart(cluster, name):
         await client.query(Words.count, "word")
 
 
+@pytest.mark.ci
 async def test_the_authority_is_replaced_while_clients_trade(own_certificates, authority_module, tmp_path, look_always):
     before = shutil.copytree(own_certificates / "tom", tmp_path / "old")
     cluster = Cluster(tmp_path, IDS, own_certificates)
@@ -125,6 +126,7 @@ def test_a_node_needs_a_certificate_of_its_own(certificates, tmp_path, name, pro
         Node(config, Words())
 
 
+@pytest.mark.ci
 async def test_what_a_client_may_not_do_is_an_error_that_names_the_role(certificates, tmp_path):
     cluster = Cluster(tmp_path, IDS, certificates / "ours")
     async with cluster.make("a"), cluster.make("b"):
@@ -136,6 +138,7 @@ async def test_what_a_client_may_not_do_is_an_error_that_names_the_role(certific
                 await viewer.apply("x")
 
 
+@pytest.mark.ci
 def test_a_client_learns_that_tls_is_why_no_node_answers(certificates, tmp_path, portal):
     cluster, no_certificate = (
         Cluster(tmp_path, "a", certificates / "ours"),

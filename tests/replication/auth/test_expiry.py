@@ -117,6 +117,7 @@ async def test_calls_on_an_open_connection_end_with_either_certificate(start, au
 
 
 @pytest.mark.parametrize("holder", [TOM, NODE], ids=str)
+@pytest.mark.ci
 async def test_a_connection_for_orders_ends_with_either_certificate(start, authority, go_to_day, holder):
     authority.issue(holder, (), 50)
     context, frames = client_context(TlsDirectory(authority.directory / "tom")), FrameReader(MAX_RESPONSE_LENGTH)
@@ -136,6 +137,7 @@ async def test_a_connection_for_orders_ends_with_either_certificate(start, autho
 
 
 @pytest.mark.parametrize("order_entry", [False, True])
+@pytest.mark.ci
 async def test_a_client_that_has_renewed_in_time_goes_on(start, authority, go_to_day, order_entry):
     authority.issue(TOM, (), 50)
     tls = authority.directory / "tom"
@@ -161,6 +163,7 @@ async def test_a_client_that_has_not_renewed_is_told_why_it_gets_no_answer(start
             await tom.new_order("ACME", BUY, "1", "1.00", cl_ord_id=1)
 
 
+@pytest.mark.ci
 async def test_a_leader_whose_certificate_expires_is_replaced_and_returns_with_a_new_one(authority, go_to_day, nodes):
     for name, days in (("a", 50), ("b", 100), ("c", 100)):
         authority.issue(Identity(AccessRole.NODE, name), (), days)

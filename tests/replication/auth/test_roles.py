@@ -160,6 +160,7 @@ async def called(services, certificates, nodes, monkeypatch, callers):
 
 
 @on_each_backend
+@pytest.mark.ci
 async def test_every_method_is_open_to_its_role_and_those_above_it_and_to_no_one_else(certificates, nodes, monkeypatch):
     roles = {
         "ours/vera": AccessRole.VIEWER,

@@ -205,6 +205,7 @@ async def test_a_quiet_user_data_stream_ends_with_the_grant(certificates, tmp_pa
             assert code_of(await web.by_rest(name, key, SIGNED[name])) == NOT_PERMITTED
 
 
+@pytest.mark.ci
 async def test_a_user_data_stream_outlasts_the_gateways_grant_for_another_account(certificates, tmp_path):
     other = TOMS + 100
     async with secret_market(certificates, tmp_path) as market:
@@ -311,6 +312,7 @@ def test_every_message_of_the_fix_gateway_has_a_row():
     assert {*FOR_ACCOUNT, *FOR_ALL} == {*ORDERS, *QUERIES, *MARKET_DATA}
 
 
+@pytest.mark.ci
 async def test_no_message_tells_a_fix_client_of_another_account(certificates, tmp_path, listener):
     async with secret_market(certificates, tmp_path) as market, fix_client(market, listener) as tom:
         told = []

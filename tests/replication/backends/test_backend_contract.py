@@ -78,6 +78,7 @@ async def test_thousands_may_wait_and_ask_at_once(nodes, engine):
     assert barriers == [next_index, next_index + 1]
 
 
+@pytest.mark.ci
 async def test_a_follower_refuses_commands_names_the_leader_and_reads_linearizably(nodes, engine):
     leader = await nodes.led("a")
     follower = await nodes.join(leader, "b")
@@ -205,6 +206,7 @@ async def test_members_come_are_promoted_demoted_and_go(nodes, engine):
     assert (await leader.status()).configuration.get("b") is None
 
 
+@pytest.mark.ci
 async def test_leadership_is_handed_over(nodes, engine):
     first = await nodes.led("a")
     second = await nodes.join(first, "b")
@@ -221,6 +223,7 @@ async def test_leadership_is_handed_over(nodes, engine):
     assert (await second.status()).role is Role.LEADER
 
 
+@pytest.mark.ci
 async def test_a_leader_that_stops_hands_over_first(nodes, engine):
     first = await nodes.led("a")
     second = await nodes.join(first, "b")
@@ -255,6 +258,7 @@ async def test_what_is_in_flight_when_the_node_stops_has_an_unknown_outcome(node
             await call
 
 
+@pytest.mark.ci
 async def test_a_leader_without_voters_neither_reads_nor_answers(nodes, engine):
     leader = await nodes.led("a")
     voter = await nodes.join(leader, "b")
@@ -310,6 +314,7 @@ async def test_a_directory_of_the_other_backend_is_refused(nodes, engine, go_pro
 FILES = {"matchengine": ("stable", "log-end", "log"), "hashicorp": ("raft/wal/wal-meta.db", "raft/wal", "raft")}
 
 
+@pytest.mark.ci
 async def test_a_node_whose_files_are_gone_does_not_start_as_if_new(nodes, engine):
     node = await nodes.led()
     await node.propose(b"x")

@@ -69,6 +69,7 @@ class Recorded(SessionMachine):
 
 
 @pytest.mark.parametrize("when", ["in the turn in which it leads", "as early as possible"])
+@pytest.mark.ci
 async def test_a_founder_begins_at_its_newest_level_before_any_command(nodes, engine, when):
     async def opened(node):
         """A client that opens a session again and again until it has one."""
@@ -127,6 +128,7 @@ async def test_levels_rise_when_every_member_can_and_then_no_older_version_joins
 
 
 @pytest.mark.parametrize("what", ["entry", "snapshot"])
+@pytest.mark.ci
 async def test_a_version_that_is_too_old_stops_at_the_entry_or_the_snapshot_and_at_every_start(nodes, engine, what):
     """It was down when it was added, so the leader could not ask it."""
     leader = await nodes.led("a", machine=program(), trailing_entries=0)

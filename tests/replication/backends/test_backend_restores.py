@@ -67,6 +67,7 @@ class Held(Journal):
         super().restore(chunks)
 
 
+@pytest.mark.ci
 async def test_a_node_is_asked_while_it_takes_over_a_snapshot(nodes, engine):
     leader = await nodes.led("a", trailing_entries=0)
     known, bound = free_addresses(2)

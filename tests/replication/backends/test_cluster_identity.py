@@ -42,6 +42,7 @@ async def test_a_node_with_a_port_in_use_writes_nothing(nodes, engine, field):
     assert not (nodes.directory / "a").exists()
 
 
+@pytest.mark.ci
 async def test_a_cluster_gets_its_identity_by_an_upgrade_and_a_new_member_learns_it(nodes, engine):
     first = await nodes.led(machine=program(), feature_level=Levels(3, 0))
     await first.barrier()
@@ -58,6 +59,7 @@ async def test_a_node_of_another_cluster_is_not_added(nodes, engine):
         await own.change_membership(ChangeMembership(ChangeKind.ADD_NONVOTER, "b", other.config.address))
 
 
+@pytest.mark.ci
 async def test_a_node_that_starts_again_refuses_other_clusters_before_it_has_a_leader(nodes, engine):
     first = await nodes.led(machine=program())
     second = await nodes.join(first, "b", machine=program())
@@ -72,6 +74,7 @@ async def test_a_node_that_starts_again_refuses_other_clusters_before_it_has_a_l
     assert (await alone.status()).term < 99
 
 
+@pytest.mark.ci
 async def test_a_foreign_node_at_the_address_of_a_member_gets_no_entries(nodes, engine, caplog, capfd):
     own, other = await nodes.led(machine=program()), await nodes.led("b", machine=program())
     refusal = f"belongs to cluster {await kept_identity(other)}, not to {await kept_identity(own)}"

@@ -1,9 +1,12 @@
 """Commands that wait for their group are not overtaken by what the node is asked next."""
 
+import pytest
+
 from async_waiting import until
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 
 
+@pytest.mark.ci
 async def test_neither_a_change_of_members_nor_a_transfer_overtakes_a_command(nodes):
     first = await nodes.led("a")
     second = await nodes.join(first, "b")

@@ -48,6 +48,7 @@ async def new_leader(others):
 
 @on_each_backend
 @pytest.mark.parametrize(("names", "days"), [("abc", 1), ("abc", -1), ("ab", 1)])
+@pytest.mark.ci
 async def test_a_leader_whose_clock_jumps_gives_way_without_a_stamp(nodes, engine, names, days, caplog):
     a, *others = await cluster(nodes, names)
     await a.propose(b"before")
@@ -70,6 +71,7 @@ async def test_a_leader_whose_clock_jumps_gives_way_without_a_stamp(nodes, engin
 
 
 @on_each_backend
+@pytest.mark.ci
 async def test_a_node_that_leads_before_its_first_comparison_stamps_nothing(nodes, engine, monkeypatch):
     monkeypatch.setattr(clock_watch, "_FIRST_S", 3600)
     monkeypatch.setattr(clock_watch, "_INTERVAL_S", 3600)
@@ -98,6 +100,7 @@ async def test_a_single_voter_goes_on_in_order_and_with_the_time_that_it_has_che
     assert "the clock of node a has jumped by +86400.0 s" in caplog.text
 
 
+@pytest.mark.ci
 async def test_voters_that_cannot_tell_their_time_do_not_stop_a_leader(nodes, monkeypatch):
     monkeypatch.setattr(PeerService, "ReadClock", PeerServicer.ReadClock)  # UNIMPLEMENTED
     a, b, _ = await cluster(nodes, "abc")
@@ -107,6 +110,7 @@ async def test_voters_that_cannot_tell_their_time_do_not_stop_a_leader(nodes, mo
     assert days_off(b) == [0]
 
 
+@pytest.mark.ci
 async def test_a_voter_that_hangs_does_not_delay_a_new_leader(nodes, monkeypatch):
     monkeypatch.setattr(clock_watch, "_ASK_S", 3600)
     tell = PeerService.ReadClock
@@ -128,6 +132,7 @@ def both_clocks_later(by_ns):
     return SimpleNamespace(time_ns=lambda: time.time_ns() + by_ns, monotonic_ns=lambda: time.monotonic_ns() + by_ns)
 
 
+@pytest.mark.ci
 async def test_a_confirmed_clock_stays_so_while_the_voters_are_silent_but_not_across_a_pause(nodes, monkeypatch):
     a, b = await cluster(nodes, "ab")
     await b.stop()
@@ -137,6 +142,7 @@ async def test_a_confirmed_clock_stays_so_while_the_voters_are_silent_but_not_ac
         assert bool(a.group.now_ns()) is is_confirmed
 
 
+@pytest.mark.ci
 async def test_comparisons_share_a_channel_until_a_call_on_it_fails(nodes, monkeypatch):
     monkeypatch.setattr(clock_watch, "_FIRST_S", 3600)
     monkeypatch.setattr(clock_watch, "_INTERVAL_S", 3600)

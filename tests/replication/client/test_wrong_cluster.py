@@ -43,6 +43,7 @@ async def bids(node):
 
 
 @pytest.mark.parametrize("level", [None, Levels(3, 6)])
+@pytest.mark.ci
 async def test_orders_reads_and_feeds_end_when_the_cluster_is_replaced(found, level):
     old = await found()
     at = old.config.address

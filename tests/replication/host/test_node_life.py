@@ -103,6 +103,7 @@ async def test_stopping_a_node_that_never_ran_does_nothing(tmp_path: Path) -> No
     await foreign.stop()
 
 
+@pytest.mark.ci
 async def test_no_call_is_cancelled_because_the_node_stops(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A client of a node that stops must hear something after which it tries another node."""
     # Client and node share a loop here, which a busy machine can stop for longer than the usual farewell.

@@ -63,6 +63,7 @@ def restored(config):
         storage.close()
 
 
+@pytest.mark.ci
 async def test_the_node_goes_on_with_its_state_and_the_members_that_were_forced(stranded, caplog):
     """The file is good for one start: a later one begins with what has happened since."""
     last = restored(stranded).entries[-1]
@@ -86,6 +87,7 @@ async def test_the_node_goes_on_with_its_state_and_the_members_that_were_forced(
     await live(10)
 
 
+@pytest.mark.ci
 async def test_the_older_form_serves_a_node_whose_id_is_its_address(tmp_path):
     address = free_addresses(1)[0]
     config = NodeConfig(address, address, tmp_path / "a", bootstrap=True)
@@ -116,6 +118,7 @@ async def test_the_older_form_serves_a_node_whose_id_is_its_address(tmp_path):
         ([{"id": "a", "address": "ADDRESS", "voter": False}], "unknown field `voter`"),
     ],
 )
+@pytest.mark.ci
 async def test_a_node_that_cannot_take_them_refuses_to_start_and_changes_nothing(stranded, peers, text):
     before = restored(stranded)
     force(stranded, json.dumps(peers).replace("ADDRESS", stranded.address) if isinstance(peers, list) else peers)
@@ -144,6 +147,7 @@ async def test_a_node_without_a_state_has_nothing_to_recover(tmp_path):
     assert restored(config) == Restored()
 
 
+@pytest.mark.ci
 async def test_an_exception_of_the_machine_leaves_all_as_it_was(stranded):
     before = restored(stranded)
     force(stranded, [{"id": "a", "address": stranded.address}])

@@ -338,6 +338,7 @@ def test_a_command_that_is_sent_on_an_answer_does_not_overtake_those_that_wait()
 
 
 @given(st.integers(0, 2**32))
+@pytest.mark.ci
 def test_every_command_is_proposed_once_in_the_order_of_its_session_and_told_its_answer(seed):
     random = Random(seed)
     limits = GroupLimits(random.choice([20, 100]), random.choice([200, 500]))

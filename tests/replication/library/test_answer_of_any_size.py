@@ -1,5 +1,7 @@
 """An answer larger than any request arrives, without a new stream."""
 
+import pytest
+
 from matchengine import Client, Node, NodeConfig
 from matchengine.cluster.processes import free_addresses
 
@@ -17,6 +19,7 @@ class Echo:
         assert not b"".join(chunks)
 
 
+@pytest.mark.ci
 async def test_an_answer_of_any_size_arrives_once(tmp_path):
     (address,) = free_addresses(1)
     node = Node(NodeConfig("a", address, tmp_path / "a", bootstrap=True), Echo())

@@ -16,6 +16,7 @@ from matchengine.replication.server import sessions
 from matchengine.replication.transport import grpc_endpoints, renewed_channel
 
 
+@pytest.mark.ci
 async def test_a_client_with_only_the_leaders_address_finds_its_successor(cluster):
     await cluster.start()
     leader = await cluster.leader()
@@ -65,6 +66,7 @@ async def test_a_client_that_gives_up_opening_leaves_no_session(single, monkeypa
         assert len(node._raft.machine) == 0
 
 
+@pytest.mark.ci
 async def test_clients_that_open_together_connect_to_the_leader_only_and_leave_no_session(cluster, monkeypatch):
     (leader, _), connected, connect = await started(cluster), [], channel_pool.service_channel
     monkeypatch.setattr(channel_pool, "service_channel", lambda *to: connected.append(to[0]) or connect(*to))
@@ -116,6 +118,7 @@ async def started(cluster):
 
 
 @pytest.mark.parametrize("at_advertised", ["nothing", "a stranger"])
+@pytest.mark.ci
 async def test_a_client_behind_nat_uses_only_the_addresses_that_reach_its_cluster(
     cluster, routes, tmp_path, at_advertised
 ):
@@ -145,6 +148,7 @@ async def test_a_client_behind_nat_uses_only_the_addresses_that_reach_its_cluste
         assert (stranger.machine.counts, len(stranger._raft.machine)) == ({}, 0)
 
 
+@pytest.mark.ci
 async def test_a_stranger_that_takes_a_learned_address_gets_no_command_and_answers_no_query(cluster, routes, tmp_path):
     async with Cluster(tmp_path / "other", "x") as other:
         stranger, _ = await started(other)
@@ -158,6 +162,7 @@ async def test_a_stranger_that_takes_a_learned_address_gets_no_command_and_answe
         assert stranger.machine.counts == {}
 
 
+@pytest.mark.ci
 async def test_a_client_with_only_the_address_of_a_removed_node_finds_the_cluster(cluster):
     leader, (removed, _) = await started(cluster)
     async with MachineClient(Words, removed.config.address, timeout_s=20) as earlier:
@@ -169,6 +174,7 @@ async def test_a_client_with_only_the_address_of_a_removed_node_finds_the_cluste
         assert (await later.apply("x"), await later.query(Words.count, "x")) == (2, 2)
 
 
+@pytest.mark.ci
 async def test_a_client_looks_a_name_up_again_when_another_member_answers_there(cluster, routes, monkeypatch):
     """A follower has the leader's former IP address, so the connection to it does not fail."""
     monkeypatch.setattr(renewed_channel, "_RENEW_S", 0.05)

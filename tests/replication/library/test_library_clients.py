@@ -128,6 +128,7 @@ def test_the_synchronous_client_has_the_same_methods_with_the_same_arguments(nam
         assert arguments(getattr(blocking, method)) == arguments(getattr(plain, method)), method
 
 
+@pytest.mark.ci
 def test_blocking_readers_of_other_accounts_share_a_reader_and_end_with_it():
     with Venue() as venue, ThreadPoolExecutor(1) as pool:
         with sync.ExchangeClient(venue.address, account=7, brief=True) as client:

@@ -29,6 +29,7 @@ A = "127.0.0.1:7001"
 B = "127.0.0.1:7002"
 
 
+@pytest.mark.ci
 async def test_members_found_one_cluster_and_founding_again_changes_nothing(cluster):
     nodes = await cluster.start()
     async with nodes[0].client() as client:
@@ -48,6 +49,7 @@ async def test_members_found_one_cluster_and_founding_again_changes_nothing(clus
         assert (await node.status()).configuration.voters() == ("a", "b")
 
 
+@pytest.mark.ci
 async def test_the_first_leader_of_several_founders_puts_the_levels_in_force(cluster):
     """Whichever it is, also after a restart; once there is a command, no founder does it any more."""
 
@@ -68,6 +70,7 @@ async def test_the_first_leader_of_several_founders_puts_the_levels_in_force(clu
     assert [has_founded(node) for node in (again, other)] == [False, False]
 
 
+@pytest.mark.ci
 async def test_a_founder_that_lost_its_directory_founds_nothing(cluster, caplog):
     """It could vote for the second time in a term, and acknowledged commands could be lost."""
     first, *_, lost = await cluster.start()
@@ -91,6 +94,7 @@ async def test_a_founder_that_has_heard_of_a_leader_waits_for_its_log(cluster):
     assert (status.term, status.last_index) == (5, 0)
 
 
+@pytest.mark.ci
 async def test_new_nodes_that_name_a_member_of_a_cluster_found_no_second_one(cluster):
     (first,) = await cluster.start("a", bootstrap=True)
     async with first.client() as client:
@@ -99,6 +103,7 @@ async def test_new_nodes_that_name_a_member_of_a_cluster_found_no_second_one(clu
     assert [(await node.status()).last_index for node in strangers] == [0, 0]
 
 
+@pytest.mark.ci
 async def test_a_program_that_is_too_old_is_refused_as_soon_as_the_founder_leads(cluster):
     """The entry that puts the founder's levels in force may not be applied yet."""
 
@@ -112,6 +117,7 @@ async def test_a_program_that_is_too_old_is_refused_as_soon_as_the_founder_leads
 
 
 @pytest.mark.parametrize("there", ["nothing", "another node"])
+@pytest.mark.ci
 async def test_a_single_node_adds_no_voter_that_does_not_run_and_stays_the_leader(cluster, monkeypatch, there):
     monkeypatch.setattr(majority_check, "WAIT_S", 0.2)
     await cluster.start("a", bootstrap=True)
@@ -124,6 +130,7 @@ async def test_a_single_node_adds_no_voter_that_does_not_run_and_stays_the_leade
     assert (await leader.status()).configuration.voters() == ("a",)
 
 
+@pytest.mark.ci
 async def test_a_voter_may_start_late_while_the_others_are_a_majority(cluster, monkeypatch):
     await cluster.start("a", bootstrap=True)
     leader = await cluster.leader()
@@ -140,6 +147,7 @@ async def test_a_voter_may_start_late_while_the_others_are_a_majority(cluster, m
     assert (await leader.status()).configuration.voters() == ("a", "b")
 
 
+@pytest.mark.ci
 async def test_members_are_added_demoted_and_removed_and_leadership_moves(cluster):
     (first,) = await cluster.start("a", bootstrap=True)
     await cluster.start("b", "c", listen="")
@@ -206,6 +214,7 @@ class Silent(Words):
         super().apply(entries)
 
 
+@pytest.mark.ci
 async def test_a_machine_that_fails_stops_the_node_with_its_name_and_goes_on_once_it_is_mended(single, caplog):
     caplog.set_level(logging.CRITICAL)
     with pytest.raises(MachineError, match=r"Silent\.apply returned None.*\(entry \d+\)"):

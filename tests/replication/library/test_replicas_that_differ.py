@@ -49,6 +49,7 @@ async def compared(nodes):
         await node._raft.group.clock._compare(is_urgent=False)
 
 
+@pytest.mark.ci
 async def test_a_difference_that_no_answer_shows_is_logged_once_by_each_node(pair, caplog):
     async with pair[0].client() as client:
         await client.apply("equal")
@@ -62,6 +63,7 @@ async def test_a_difference_that_no_answer_shows_is_logged_once_by_each_node(pai
     assert "nodes b and a" in second and "not deterministic" in second and "cluster status" in second
 
 
+@pytest.mark.ci
 async def test_a_large_state_is_not_hashed_and_its_answers_are_compared(pair, caplog, monkeypatch):
     monkeypatch.setattr(replica_check, "_MAX_STATE_BYTES", 1000)
     monkeypatch.setattr(measurements, "_MINUTE_NS", 1)  # each entry has a minute of its own

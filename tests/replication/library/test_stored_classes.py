@@ -103,6 +103,7 @@ def run(tmp_path, engine, request):
 
 
 @on_each_backend
+@pytest.mark.ci
 async def test_a_changed_command_is_refused_and_a_corrected_one_reads_the_log(run):
     await run(machine(Put), Put("a"))
     with pytest.raises(MachineError, match=r"Put\.ttl is now required.*default"):
@@ -118,6 +119,7 @@ async def test_a_rollback_is_refused_once_the_log_has_the_new_field(run):
         await run(machine(Put))
 
 
+@pytest.mark.ci
 async def test_a_rollback_is_possible_while_the_new_fields_are_not_stored(run):
     sparing = put(KEY, TTL, omit_defaults=True)
     newer = machine(sparing, ("limit", int, 100), ("notes", list[str], []), omit_defaults=True)
@@ -143,6 +145,7 @@ async def test_a_text_is_not_read_as_bytes(run):
         await run(machine(Put, ("note", bytes, b"")))
 
 
+@pytest.mark.ci
 async def test_without_a_record_wrong_classes_warn_and_do_not_lock_the_right_ones_out(run, tmp_path, caplog):
     await run(machine(Put), Put("a"), feature_level=UNCHECKED)
     (tmp_path / "classes.json").unlink()
@@ -187,6 +190,7 @@ class Migrating(Names):
 
 
 @on_each_backend
+@pytest.mark.ci
 async def test_migrations_read_snapshot_and_log_and_cannot_go_while_the_log_needs_them(run):
     await run(machine(Put), Put("a"), snapshot=True)
     await run(machine(Put), Put("b"))
@@ -306,6 +310,7 @@ async def test_a_node_joins_only_with_classes_that_read_the_clusters_data(tmp_pa
             await leader.add_nonvoter("b", second.address)
 
 
+@pytest.mark.ci
 async def test_a_restored_backup_opens_with_a_migration_and_not_without(tmp_path):
     first, second, backup = alone("a", tmp_path, bootstrap=True), alone("b", tmp_path), tmp_path / "backup"
     async with Node(first, machine(Put)()) as node, node.client(timeout_s=120) as client:

@@ -64,6 +64,7 @@ def test_slips_are_named(text: str, error: str) -> None:
 
 
 @given(st.binary(max_size=60) | st.recursive(st.none() | st.text() | st.integers(), st.lists).map(json.dumps))
+@pytest.mark.ci
 def test_anything_else_is_a_value_error(data: bytes | str) -> None:
     """No other exception for any bytes."""
     try:

@@ -559,6 +559,7 @@ def held(machine: SessionMachine) -> int:
 
 
 @given(st.integers(0, 2**32), st.sampled_from([1, 40, 80, 1000]), st.integers(1, 119))
+@pytest.mark.ci
 def test_a_restored_machine_behaves_as_one_that_was_never_restored(seed, raised_at, restored_at):
     """At level 0 and at level 1, and over the raise between them."""
     whole, restored = Log(SMALL), Log(SMALL)

@@ -118,6 +118,7 @@ def test_below_the_level_a_key_is_part_of_the_command():
 
 @settings(max_examples=100)
 @given(st.lists(st.tuples(st.integers(0, 7), st.sampled_from([0, 1, 50, -100]), st.booleans()), max_size=25))
+@pytest.mark.ci
 def test_no_request_is_executed_twice(steps):
     """One replica is restored from snapshots now and then, and the leaders' clocks go both ways."""
     steady, restarted = Gateways(SMALL), Gateways(SMALL)
@@ -182,6 +183,7 @@ def test_keys_from_below_the_level_of_owners_keep_their_answers_and_their_bytes(
 
 @settings(max_examples=100)
 @given(st.lists(st.tuples(st.integers(0, 2), st.integers(0, 1), st.sampled_from([0, 1, 50])), max_size=20))
+@pytest.mark.ci
 def test_no_owner_is_served_twice_or_gets_the_answer_of_another(steps):
     log, now_ns, made = Owners(limits=SMALL), NOON, {}
     for owner, key, seconds in steps:

@@ -29,6 +29,7 @@ def test_compaction_bounds_the_files(log, tmp_path, make_entries):
     assert log.last_index == 299
 
 
+@pytest.mark.ci
 def test_truncating_again_and_again_takes_no_space(log, tmp_path, make_entries):
     for term in range(1, 100):
         for index in range(log.last_index + 1, 21):

@@ -66,6 +66,7 @@ def test_a_tail_torn_at_any_byte_is_cut_off(reopen, tmp_path, make_entries, capl
         assert only_file(tmp_path).read_bytes() == whole[:start].ljust(SEGMENT_BYTES, b"\0")
 
 
+@pytest.mark.ci
 def test_a_file_that_ends_inside_the_last_frame_is_cut_too(reopen, tmp_path, make_entries):
     *_, start, end = fill(reopen(), make_entries)
     path = only_file(tmp_path)
@@ -121,6 +122,7 @@ def test_after_a_cut_the_log_goes_on(reopen, tmp_path, make_entries):
     assert reopen().last_index == 12
 
 
+@pytest.mark.ci
 def test_no_bit_of_a_frame_can_flip_unnoticed(reopen, tmp_path, make_entries):
     offsets = fill(reopen(), make_entries, frames=2, per_frame=2, size=40)
     path = only_file(tmp_path)

@@ -240,6 +240,7 @@ def parts_of(files: Files) -> list[frozenset[Path]]:
     return [frozenset(group) for group in groups] + [frozenset([path]) for path in files if path.parent == PATH]
 
 
+@pytest.mark.ci
 def test_no_files_that_are_gone_together_are_missed_in_silence(lives, record_property):
     seen: Counter[str] = Counter()
     for name, life in lives.items():

@@ -92,6 +92,7 @@ def test_the_log_is_gone_and_the_file_has_another_name(node_with_state):
     assert go_through(node_with_state).restore().entries == (Entry(10, 3),)
 
 
+@pytest.mark.ci
 def test_power_lost_at_every_call_leaves_the_old_state_or_the_new():
     for call in count():
         finished = [lose_power_at(call, seed) for seed in range(4)]

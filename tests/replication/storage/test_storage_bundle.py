@@ -219,6 +219,7 @@ def test_a_node_with_a_vote_cannot_be_bootstrapped(reopen, make_entries):
         storage.bootstrap(Restored(HardState(1), None, tuple(make_entries(1, 1))))
 
 
+@pytest.mark.ci
 def test_an_interrupted_bootstrap_can_be_repeated(make_entries):
     first = Restored(HardState(1), None, tuple(make_entries(1, 1)))
     for call in count():
@@ -291,6 +292,7 @@ def history(meta, make_entries):
     ]
 
 
+@pytest.mark.ci
 def test_power_lost_at_every_call_of_a_history_loses_nothing_performed(meta, make_entries):
     steps = history(meta, make_entries)
     for call in count():

@@ -242,6 +242,7 @@ async def test_failed_call_ends_the_pipeline_and_the_next_opens_another(w):
     assert {r.times for r in results} == {1}
 
 
+@pytest.mark.ci
 async def test_silent_peer_runs_into_deadlines(world):
     quick = msgspec.structs.replace(FAST, heartbeat_timeout_ms=100, election_timeout_ms=100)
     script = Script()

@@ -36,7 +36,6 @@ from matchengine.venue.server.answer_reports import AnswerReports
 from matchengine.venue.server.instrument_rules import pack_rules
 from matchengine.venue.server.market_data import add_levels, wire_order
 from matchengine.venue.typed_commands import pack_commands
-from tiers import ci
 
 SYMBOL = "ACME"
 NOTHING = BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, 0)
@@ -97,7 +96,8 @@ def _settings(instrument, setting):
     return pack_limits(setting.account, instrument, pb.AccountLimits(**as_keyword(setting)))
 
 
-@pytest.mark.parametrize("seed", [0, *ci([1, 2])])
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.ci
 def test_every_call_of_traders_has_the_result_that_the_model_gives(seed, monkeypatch) -> None:
     exchange, model = Exchange(monkeypatch), BookModel()
     chance, book = Random(seed), model.initial()

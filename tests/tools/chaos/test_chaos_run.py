@@ -40,6 +40,7 @@ def short_run(directory, seed, rule="", engine="matchengine", *more):
     return run([sys.executable, str(SHORT), rule, engine, str(seed), str(directory), *more])
 
 
+@pytest.mark.nightly
 def test_the_command_of_the_guide_holds():
     (block,) = run_by(__file__, "docs/guides/fault-tests.md")
     options = block.changed({"matchengine chaos": "", "--minutes 1": "--minutes 0.05"}).text.split()
@@ -113,6 +114,7 @@ BUGS = {
 
 
 @pytest.mark.parametrize("rule", BUGS)
+@pytest.mark.nightly
 def test_a_broken_rule_is_found_out(rule, tmp_path) -> None:
     code, report, story = short_run(tmp_path, 14, rule)
     assert code == 1, story
@@ -120,6 +122,7 @@ def test_a_broken_rule_is_found_out(rule, tmp_path) -> None:
     assert BUGS[rule](report, story), (report["problems"], story)
 
 
+@pytest.mark.nightly
 def test_a_shared_read_without_its_grant_is_found_out(tmp_path) -> None:
     code, report, story = short_run(tmp_path, 14, "only the first read needs a grant")
     assert code == 1, story
@@ -135,6 +138,7 @@ def processes_with(text: str):
                 yield directory.name
 
 
+@pytest.mark.nightly
 def test_a_cluster_that_does_not_come_back_is_judged_all_the_same(tmp_path) -> None:
     code, report, story = short_run(tmp_path, 7, "nothing is committed after a restart")
     assert code == 1, story
@@ -146,6 +150,7 @@ def test_a_cluster_that_does_not_come_back_is_judged_all_the_same(tmp_path) -> N
 
 
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGTERM, 130), (signal.SIGKILL, -9)])
+@pytest.mark.nightly
 def test_nothing_is_left_behind(number, code, tmp_path) -> None:
     command = [*COMMAND, "--minutes", "5", "--seed", "3", "--work-dir", str(tmp_path)]
     with subprocess.Popen(command, env=ENVIRONMENT, stderr=subprocess.PIPE, text=True) as process:

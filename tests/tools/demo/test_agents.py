@@ -54,6 +54,7 @@ def test_a_seed_makes_the_same_prices_again_and_another_seed_others():
 
 
 @pytest.mark.parametrize("volatility", [0.001, 0.01])
+@pytest.mark.ci
 def test_the_price_moves_as_much_as_was_asked_for(volatility):
     """Turns of a second, and enough minutes for an estimate."""
     found, _ = prices(MarketSettings(seed=3, volatility=volatility, rate=10, account=1), 60 * 80)

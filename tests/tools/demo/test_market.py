@@ -10,6 +10,7 @@ from matchengine.tools.demo.market import CASH, SYMBOL, fund, list_with_assets, 
 SETTINGS = MarketSettings(seed=7, volatility=0.01, rate=1000, account=1001)
 
 
+@pytest.mark.ci
 async def test_a_second_run_makes_the_same_trades_and_leaves_no_orders():
     complaints = []
     async with Venue("[venue]") as venue, venue.async_reader(1) as reader:

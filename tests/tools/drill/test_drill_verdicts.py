@@ -100,6 +100,7 @@ def market():
 
 
 @pytest.mark.parametrize("row", range(len(TABLE)), ids=[f"{bot.__name__}-{verdict}" for bot, _, verdict, _ in TABLE])
+@pytest.mark.ci
 def test_the_verdict(market, monkeypatch, row):
     bot, faults, verdict, kinds = TABLE[row]
     report = drill(market, f"bot{row}", bot, parse_kinds(faults.split()), monkeypatch)

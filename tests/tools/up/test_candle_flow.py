@@ -85,6 +85,7 @@ class Market:
 
 
 @pytest.mark.parametrize("length", [SECOND, MINUTE, 24 * HOUR])
+@pytest.mark.ci
 async def test_the_past_and_an_advance_have_the_candles_of_the_file(tmp_path, length):
     rows = generated(12)
     rows[2] = rows[8] = None
@@ -102,6 +103,7 @@ async def test_the_past_and_an_advance_have_the_candles_of_the_file(tmp_path, le
     assert market.events[0].text.startswith("trading the past")
 
 
+@pytest.mark.ci
 async def test_small_steps_move_the_price_within_a_candle_and_keep_its_volume(tmp_path):
     market = Market(tmp_path, [RISING, FALLING])
     async with market.open() as venue:
@@ -112,6 +114,7 @@ async def test_small_steps_move_the_price_within_a_candle_and_keep_its_volume(tm
     assert prices[:5] == [100, 99, 98, 101, 104]
 
 
+@pytest.mark.ci
 async def test_a_fast_clock_leaves_out_nothing(tmp_path):
     market = Market(tmp_path, generated(4))
     async with market.open(speed=100_000):
@@ -155,6 +158,7 @@ async def test_prices_are_exact_where_the_volume_cannot_be(tmp_path, past, rules
 
 
 @pytest.mark.parametrize(("clock", "later"), [("00:01:30", 0), ("00:09:00", 8)])
+@pytest.mark.ci
 async def test_a_restart_continues_with_the_candle_that_was_interrupted(tmp_path, clock, later):
     market = Market(tmp_path, generated(5))
     async with market.open('past = "2m"') as venue:
@@ -166,6 +170,7 @@ async def test_a_restart_continues_with_the_candle_that_was_interrupted(tmp_path
     assert len(found) == 5 + bool(later)
 
 
+@pytest.mark.ci
 async def test_align_keeps_the_minutes_of_the_file(tmp_path):
     market = Market(tmp_path, generated(12))
     async with market.open('past = "2m", align = "10m"', "00:17:20") as venue:
@@ -202,6 +207,7 @@ async def test_settings_that_cannot_work_are_refused(tmp_path, flow, message):
             pass
 
 
+@pytest.mark.ci
 def test_the_example_of_the_manual_is_played_step_by_step(tmp_path):
     (example,) = run_by(__file__, "docs/guides/real-history.md")
     market = Market(tmp_path, generated(5), 24 * HOUR)

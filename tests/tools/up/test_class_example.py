@@ -21,6 +21,7 @@ AT_100 = re.sub("(?m)^past = .*", "", EXAMPLES["class"].read_text()).replace("vo
 
 
 @pytest.mark.parametrize(("side", "other", "price"), [(BUY, SELL, "99.00"), (SELL, BUY, "101.00")])
+@pytest.mark.ci
 def test_the_whole_class_cannot_reach_a_friends_order_that_is_one_percent_away(side, other, price):
     with Venue(AT_100) as venue:
         winner = venue.client("student01")
@@ -32,6 +33,7 @@ def test_the_whole_class_cannot_reach_a_friends_order_that_is_one_percent_away(s
         assert Decimal(venue.reader("student01").order(cl_ord_id=2).cum_qty) == 0
 
 
+@pytest.mark.ci
 def test_a_gift_inside_the_spread_costs_its_receiver_more_than_it_brings():
     with Venue(AT_100) as venue:
         winner = venue.client("student01")

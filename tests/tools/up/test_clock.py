@@ -156,6 +156,7 @@ def test_a_start_is_written_as_people_write_times(start):
     )
 
 
+@pytest.mark.ci
 def test_the_default_clock_stands_at_a_midnight_ahead_and_a_restart_does_not_go_back(tmp_path):
     with Venue(directory=tmp_path) as venue:
         start = venue.now()
@@ -169,6 +170,7 @@ def test_the_default_clock_stands_at_a_midnight_ahead_and_a_restart_does_not_go_
         assert venue.now() == start + timedelta(days=3)
 
 
+@pytest.mark.ci
 def test_an_ordinary_venue_refuses_a_directory_whose_time_is_ahead(tmp_path):
     with Venue(directory=tmp_path / "venue-data"):
         (tmp_path / "venue.toml").write_text("venue = { nodes = 1, port = 1 }")
@@ -242,6 +244,7 @@ def test_a_control_returns_when_streams_and_caches_have_its_effects(venue):
             assert {*map(Decimal, (best["b"], ticker["b"], polled))} == {price - 1}
 
 
+@pytest.mark.ci
 def test_orders_expire_and_countdowns_end_at_their_times(venue):
     alice, key = venue.client("alice"), venue.keys["alice"]
     alice.new_order("BTCUSDT", BUY, "1", "100", cl_ord_id="stays")
@@ -327,6 +330,7 @@ def test_the_time_of_limits_passes_while_the_clock_stands_and_is_the_markets_whi
     assert (standing.limits_s() >= 110, running.limits_s()) == (True, 100)
 
 
+@pytest.mark.ci
 def test_orders_at_a_far_price_pass_once_the_average_price_has_followed(venue):
     venue.move_price("BTCUSDT", "60000")
     venue.client("bob").market_order("BTCUSDT", BUY, "1", cl_ord_id="weighs")
@@ -358,6 +362,7 @@ def heard(client):
     return [*takewhile(lambda message: message.get(112) != "end", iter(client.next, None))]
 
 
+@pytest.mark.ci
 def test_a_control_returns_when_fix_clients_have_been_sent_its_effects(venue):
     alice = FixClient(venue.fix_address, "ALICE").log_on()
     for name, by_order in ("levels", "Y"), ("orders", "N"):

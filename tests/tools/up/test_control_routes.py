@@ -43,6 +43,7 @@ def test_the_manual_has_every_control_with_its_parameters():
         assert f"| `{name}` | {parameters} |".replace("  ", " ") in page
 
 
+@pytest.mark.ci
 def test_routes_take_the_parameters_of_the_controls_from_operators_only(venue):
     assert post(venue, "set-book", symbol="BTCUSDT", bids='[[99.10,"2"]]') == {"time": "2030-01-07T09:00:00Z"}
     assert [Decimal(level.price) for level in venue.reader(1).depth("BTCUSDT", 5).bids] == [Decimal("99.1")]

@@ -85,6 +85,7 @@ def test_a_book_replaces_the_venues_orders_and_keeps_those_of_users(venue):
     ],
 )
 @pytest.mark.parametrize(("sign", "passive", "active"), [(-1, BUY, SELL), (1, SELL, BUY)], ids=["down", "up"])
+@pytest.mark.ci
 def test_a_move_fills_each_order_on_the_way_at_its_own_price(venue, sign, passive, active):
     def away(distance):
         return str(100 + sign * distance)
@@ -107,6 +108,7 @@ def test_a_move_fills_each_order_on_the_way_at_its_own_price(venue, sign, passiv
     assert ask - 2 <= bid < last_price(venue) == Decimal(away(8)) < ask
 
 
+@pytest.mark.ci
 def test_a_move_serves_hidden_quantities_and_orders_that_take_profit(venue):
     venue.move_price("ACME", "100")
     alice = venue.client("alice")
@@ -171,6 +173,7 @@ def test_a_recording_keeps_its_prices(tmp_path):
 
 @pytest.mark.parametrize("rules", ["", 'band = "0.5"'])
 @pytest.mark.parametrize(("side", "better", "price"), [(BUY, 98, 97), (SELL, 102, 103)])
+@pytest.mark.ci
 def test_a_fill_takes_the_orders_ahead_and_spares_those_behind(venue, side, better, price):
     venue.move_price("ACME", "100")
     venue.set_book("ACME", **{"bids" if side == BUY else "asks": [(price, 500)]})
@@ -191,6 +194,7 @@ def test_a_fill_takes_the_orders_ahead_and_spares_those_behind(venue, side, bett
 
 
 @pytest.mark.parametrize("side", [BUY, SELL])
+@pytest.mark.ci
 def test_a_fill_below_the_minimum_notional_is_exact_and_touches_no_other_order(venue, side):
     venue.move_price("ACME", "100")
     alice = venue.client("alice")

@@ -73,6 +73,7 @@ class Founder:
             await node.stop()
 
 
+@pytest.mark.ci
 async def test_a_past_has_candles_and_its_traders_go_on_after_a_halt(tmp_path):
     founder = Founder(tmp_path)
 
@@ -161,6 +162,7 @@ async def test_a_recording_meets_the_orders_of_users_and_goes_on_where_it_was(tm
     assert "BTCUSD: the recording has ended" in founder.events[0].text
 
 
+@pytest.mark.ci
 def test_flows_stand_with_a_test_clock_and_trade_the_same_in_each_advance(tmp_path):
     (orders := tmp_path / "orders.csv").write_text(
         "action,cl_ord_id,side,price,quantity\n" + "".join(f"new,{at},buy,5,1\n" for at in range(1, 1501))

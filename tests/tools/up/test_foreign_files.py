@@ -4,6 +4,8 @@ import io
 import logging
 import shutil
 
+import pytest
+
 from command_line import run_here
 from foreign_files import FOREIGN, SYSTEM_FILES, harmed, litter
 from matchengine import BUY, SELL
@@ -12,6 +14,7 @@ from matchengine.testing import Venue
 from missing import require_packages
 
 
+@pytest.mark.ci
 def test_a_littered_venue_starts_and_is_backed_up_audited_and_restored(tmp_path, caplog, monkeypatch):
     data = tmp_path / "data"
     backup = tmp_path / "backup"

@@ -12,6 +12,8 @@ from matchengine.testing import Venue
 from matchengine.util import system
 from matchengine.util.scratch import is_scratch, scratch_directory
 
+pytestmark = pytest.mark.synced
+
 
 @pytest.fixture
 def synced(monkeypatch):

@@ -61,6 +61,7 @@ def node():
         yield empty
 
 
+@pytest.mark.ci
 def test_it_shows_asks_and_then_has_nothing_to_do(node, monkeypatch):
     text = FILE.text
     Path("venue.toml").write_text(text)

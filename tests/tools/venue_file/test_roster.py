@@ -80,6 +80,7 @@ def handed_out(directory, roster):
     return {row["name"]: (int(row["account"]), row["key"]) for row in csv.DictReader(table)}
 
 
+@pytest.mark.ci
 def test_people_keep_their_accounts_and_keys_whatever_becomes_of_the_roster(tmp_path):
     first = handed_out(tmp_path, "name\nZoë Müller\n李明\n")
     assert [*first] == ["Zoë Müller", "李明", "student03", "student04"], "and no operator"

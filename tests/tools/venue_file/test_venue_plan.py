@@ -134,6 +134,7 @@ async def test_what_the_file_does_not_name_stays(exchange):
         assert await at.apply(ACME + 'calendar = ""') == ["calendar DAY -> none"]
 
 
+@pytest.mark.ci
 async def test_fees_go_from_any_setting_to_any_other(exchange):
     async with exchange() as at:
         for mode, maker, taker, more in (
@@ -149,6 +150,7 @@ async def test_fees_go_from_any_setting_to_any_other(exchange):
             assert (rules.maker_fee - rules.maker_rebate, rules.taker_fee) == (maker, taker)
 
 
+@pytest.mark.ci
 async def test_with_an_obstacle_nothing_is_changed(exchange, monkeypatch):
     async with exchange() as at:
         await at.apply(ACME + account())
@@ -222,6 +224,7 @@ async def test_runs_at_the_same_time_fund_once(exchange):
         assert (await at.usd(), len(read_keys(at.keys))) == ({1: 100}, 1)
 
 
+@pytest.mark.ci
 async def test_the_next_run_does_what_an_interrupted_one_has_left(exchange):
     text = ACME + "taker_fee = 5\n" + account(more="key = true\nlimits.ACME.max_position = 9")
     async with exchange() as at:

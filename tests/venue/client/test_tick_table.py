@@ -4,6 +4,8 @@ import random
 from decimal import Decimal
 from itertools import count
 
+import pytest
+
 from matchengine import BUY, IOC
 from matchengine.gateways.web import filters
 from matchengine.testing import Venue
@@ -36,6 +38,7 @@ def prices_near_the_edges(rng, table):
     return sorted(price for price in near if price > 0)
 
 
+@pytest.mark.ci
 def test_clients_allow_the_prices_that_the_exchange_accepts():
     rng = random.Random(1)
     ids = count(1)

@@ -104,6 +104,7 @@ def depth_of(orders):
 # --- pages of past reports -----------------------------------------------------------------
 
 
+@pytest.mark.ci
 def test_the_last_step_of_a_large_command_records_it():
     node = Node()
     for start in range(1, 6001, 1000):

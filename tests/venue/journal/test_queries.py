@@ -186,6 +186,7 @@ def test_reports_and_orders_are_those_of_a_search(seed):
     assert count > 20
 
 
+@pytest.mark.ci
 def test_a_whole_answer_from_memory_is_the_answer_of_the_whole_journal():
     def from_memory(case, read, query, paging):
         return queries.from_memory(

@@ -152,6 +152,7 @@ async def test_a_leader_without_a_port_is_an_error_that_says_so(trading):
 OPENING_S = 2
 
 
+@pytest.mark.ci
 async def test_a_port_that_cannot_be_reached_is_an_error_that_says_so(trading):
     (nowhere,) = free_addresses(1)
     with pytest.raises(NoLeaderError, match=rf"no stream to the leader at .+: order entry at {nowhere}: .+"):
@@ -159,6 +160,7 @@ async def test_a_port_that_cannot_be_reached_is_an_error_that_says_so(trading):
             pass
 
 
+@pytest.mark.ci
 async def test_a_port_that_accepts_and_hangs_is_left_for_another_attempt(trading, monkeypatch):
     monkeypatch.setattr(order_entry_stream, "TIMEOUT_S", 0.01)
     with socket.create_server(("127.0.0.1", 0)) as silent:
@@ -168,6 +170,7 @@ async def test_a_port_that_accepts_and_hangs_is_left_for_another_attempt(trading
                 pass
 
 
+@pytest.mark.ci
 async def test_a_port_that_is_full_is_an_error_that_says_so(trading, monkeypatch):
     monkeypatch.setattr(order_entry_port, "max_connections", lambda _: 0)
     with pytest.raises(NoLeaderError, match=r"no stream to the leader at .+: 0 connections are open"):

@@ -433,6 +433,7 @@ async def test_a_flood_does_not_hide_why_the_connection_ends(open_desk):
         await until(lambda: not desk.port._clients)
 
 
+@pytest.mark.ci
 async def test_a_client_that_does_not_read_is_dropped_by_name(open_desk, caplog):
     makers = 1000
     async with open_desk() as desk:

@@ -90,6 +90,7 @@ def trades_in(told):
 
 
 @pytest.mark.parametrize("seed", [0, *nightly(range(1, 6))])
+@pytest.mark.ci
 async def test_packed_and_typed_feeds_are_the_same_after_any_commands(market, monkeypatch, seed):
     monkeypatch.setattr(subscribers.Subscribers, "read_bytes", 7 * TRADE.size)
     chance = random.Random(seed)

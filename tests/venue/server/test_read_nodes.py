@@ -82,6 +82,7 @@ async def test_a_node_that_is_named_comes_before_the_nonvoters(cluster):
         assert await asked(exchange, reader.for_account(1, first=exchange.nodes[1].served_at).instruments()) == {1}
 
 
+@pytest.mark.ci
 async def test_queries_avoid_nonvoters_that_are_cut_off_or_removed_and_return(cluster):
     async with cluster() as (exchange, reader):
         await survey(reader)
@@ -96,6 +97,7 @@ async def test_queries_avoid_nonvoters_that_are_cut_off_or_removed_and_return(cl
         assert await asked(exchange, queries(reader)) == {2}
 
 
+@pytest.mark.ci
 async def test_streams_spread_stay_and_leave_a_nonvoter_that_lags(cluster):
     async with cluster() as (exchange, reader), AsyncExitStack() as stack:
         streams = [await stack.enter_async_context(aclosing(reader.reports(after=0))) for _ in range(30)]

@@ -74,7 +74,6 @@ def lengths(*directories: str) -> dict[str, int]:
     return found
 
 
-@pytest.mark.ci
 def test_functions_are_short() -> None:
     found = lengths("src", "tests", "benchmarks", "examples")
     assert {name: n for name, n in found.items() if n > MAX_FUNCTION_LINES} == LONG_FUNCTIONS
@@ -91,7 +90,6 @@ def test_no_file_is_too_long() -> None:
 @pytest.mark.parametrize(
     "pattern", [pytest.param(MACHINE_PATH, id="machine-path"), pytest.param(REGISTRY_HOST, id="registry-host")]
 )
-@pytest.mark.ci
 def test_no_file_knows_a_machine(pattern: re.Pattern[str]) -> None:
     found = []
     for path in tracked_files():

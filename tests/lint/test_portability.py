@@ -1,7 +1,7 @@
 """The source uses nothing that Windows or macOS lacks, except in ``util/system``.
 
 What each system has comes from the stubs of the standard library that mypy ships.  ``make check`` runs mypy itself for
-both systems; this test takes a second, and also knows the calls that exist everywhere and work only on some systems.
+both systems; this scan also knows the calls that exist everywhere and work only on some systems.
 """
 
 import ast
