@@ -24,16 +24,17 @@ from fix_client import FixClient
 from git_history import RELEASES, program_at
 from java_libraries import libraries
 from kafka_broker import KAFKA
+from matchengine.exchange.levels import NEWEST_LEVEL
+from matchengine.replication.contracts.levels import NEWEST_LIBRARY_LEVEL
 from matchengine.tools.chaos.broker import KafkaFollower, OwnBroker
 from matchengine.tools.chaos.database import find_server
 from signed_requests import Key, rest_request
-from tiers import nightly
 from waiting import until
 
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(1800)]
 
 #: The last release with a lower feature level than today's, so that the upgrade raises it.
-RELEASE = RELEASES["0.4.0"]
+RELEASE = RELEASES["0.5.0"]
 HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
 NGINX = ROOT / "build/nginx/usr"
 (
@@ -171,7 +172,15 @@ class Site:
             self.trader.goes_on()
         self.gateway.run(RESTART_OTHERS.text)
         self.trader.goes_on()
-        assert re.search(r"5\.8.* 6\.9", self.operator.run(block_with("upgrade.md", "cluster upgrade").text))
+        printed = self.operator.run(block_with("upgrade.md", "cluster upgrade").text)
+        assert re.search(rf"6\.9.* {NEWEST_LIBRARY_LEVEL}\.{NEWEST_LEVEL}", printed)
+
+    def add_exporters_and_fix(self):
+        with self.trader.trading("exporters and FIX"):
+            self.start_exporters()
+            self.start_other_gateways()
+            self.order_by_fix("first")
+        return self.check()
 
     def start_exporters(self):
         self.exporter = machine = self.machine("exporter", "10.0.1.3")
@@ -281,18 +290,21 @@ class Site:
         return sorted(order["clientOrderId"] for order in self.trader.open_orders())
 
 
-@pytest.mark.parametrize("version", ["today", *nightly(["release"])])
+def test_from_the_installation_to_the_exports(network):
+    site = Site(network, "today")
+    exported = site.add_exporters_and_fix()
+    assert site.open_orders() == sorted(exported)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("version", ["today", "release"])
 def test_from_the_installation_to_a_restore(network, version):
     site = Site(network, version)
     trader = site.trader
     if version == "release":
         with trader.trading("upgrade"):
             site.upgrade()
-    with trader.trading("exporters and FIX"):
-        site.start_exporters()
-        site.start_other_gateways()
-        site.order_by_fix("first")
-    site.check()
+    site.add_exporters_and_fix()
 
     with trader.trading("the leader's machine vanishes"):
         lost = site.leader()
