@@ -48,6 +48,7 @@ OPEN, COMMAND, CLOSE, KEEP_ALIVE, EXPIRE = range(1, 6)
 #: Kinds of later levels among them, which level 0 does not know.
 LATER = range(6, 12)
 DAMAGED = 0
+USE_UP_A_SEQUENCE = (SessionStatus.OK, SessionStatus.LATE)
 #: What a client may put into the fields of an envelope or of a command.
 BYTES = [0, 1, 2, 3, 4, 7, 8, 16, 127, 255]
 
@@ -78,7 +79,9 @@ class Writer:
         self.commands = 0
 
     def write(self):
-        for index in range(1, 3_001 if self.level.machine else 6_001):
+        # With tables and deadlines, fewer commands are plain orders that trade.
+        is_short = self.level.machine > 0 and self.level.library < REQUEST_TABLES
+        for index in range(1, 3_001 if is_short else 6_001):
             self.stamp += self.random.choice([0, 1, SECOND_NS, -SECOND_NS])
             data = self._entry_with_levels() if self.level.library else self._entry()
             self.entries.append(Entry(index, 1, data=data, appended_at=self.stamp))
@@ -95,7 +98,7 @@ class Writer:
             self.clients[outcome.value] = [0, 0]
         elif kind == CLOSE or outcome.status is SessionStatus.UNKNOWN_SESSION:
             self.clients.pop(session, None)
-        elif kind == COMMAND and outcome.status is SessionStatus.OK and session in self.clients:
+        elif kind == COMMAND and outcome.status in USE_UP_A_SEQUENCE and session in self.clients:
             last, known = self.clients[session]
             self.clients[session] = [max(last, sequence), max(known, min(acknowledged, last))]
 

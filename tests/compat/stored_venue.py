@@ -258,8 +258,9 @@ def directory_of_a_test_venue(exchange):
 def directory_of_an_extended_venue(exchange):
     keys = start(exchange, "extended")["keys"]
     yield "keys", keys
+    yield "orders", lines_of(must(exchange.call("orders --once --json")))
     yield "status of a new order", bid_for_alice(exchange, keys, "new")
-    for line in ("orders --once", "balances --all-accounts", "book SOLUSDT"):
+    for line in ("balances --all-accounts", "book SOLUSDT"):
         yield line, lines_of(must(exchange.call(f"{line} --json")))
 
 

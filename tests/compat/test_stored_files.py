@@ -49,6 +49,7 @@ def test_stored_files_give_the_answers_of_their_release(release, kind, given, tm
 
 
 @pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
+@pytest.mark.nightly
 def test_the_newest_level_changes_no_answer_about_stored_money(engine, tmp_path, request):
     if engine == "hashicorp":
         request.getfixturevalue("go_programs")

@@ -36,6 +36,7 @@ def commands():
 
 
 @pytest.mark.parametrize(("place", "line"), [*commands()])
+@pytest.mark.ci
 def test_every_command_that_is_shown_is_one(place, line):
     app.parse_args(shlex.split(line)[1:], print_error=False, exit_on_error=False)
 

@@ -125,10 +125,10 @@ def wait_for_nodes(*addresses):
 
 def test_every_block_is_a_file_that_is_run():
     assert TEXT.count("```python\n") == len(FILES)
-    assert set(FILES) == {"store.py", "node.py", "use.py", "script.py", "recover.py", *ALONE}
+    assert set(FILES) == {"store.py", "node.py", "use.py", "script.py", "recover.py", "convert.py", *ALONE}
 
 
-ALONE = ("counter.py", "follow.py", "lamp.py", "grow.py", "store_2.py", "migrate.py", "simulate.py")
+ALONE = ("counter.py", "follow.py", "lamp.py", "grow.py", "store_2.py", "migrate.py", "unit.py", "simulate.py")
 
 
 @pytest.mark.ci
@@ -179,7 +179,8 @@ async def test_the_counter_comes_back_from_a_backup(output, directory, monkeypat
         await client.apply(5)
     recover = directory / "recover.py"
     recover.write_text(recover.read_text().replace(".client()", f".client(timeout_s={TIMEOUT_S})"))
-    assert output("recover.py") == FILES["recover.py"][1]
+    for name in ("recover.py", "convert.py"):
+        assert output(name) == FILES[name][1]
 
 
 def test_nodes_accept_the_addresses_of_the_page(tmp_path, monkeypatch):
@@ -210,8 +211,9 @@ def test_the_readme_and_the_example_show_the_same_counter():
     assert (ROOT / "examples" / "counter.py").read_text().partition("\n\n")[2] == counter
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 def test_the_programs_have_no_type_error(directory):
+    """``make wheel`` runs this too, with the installed package."""
     command = [sys.executable, "-m", "mypy", "--strict", "--python-executable", PYTHON, *FILES]
     environment = {**os.environ, "MYPYPATH": SOURCES}
     done = subprocess.run(command, cwd=directory, env=environment, capture_output=True, text=True, check=False)

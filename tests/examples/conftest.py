@@ -14,6 +14,7 @@ from words_cluster import CALL_S, ENVIRONMENT, ROOT, WordsNode, until
 
 from command_line import run_here
 from matchengine.wire.example_pb2 import GetWordsRequest
+from tiers import nightly
 
 MAX_ATTEMPTS = 5
 
@@ -45,7 +46,7 @@ CLUSTERS = {
 }
 
 
-@pytest.fixture(params=CLUSTERS)
+@pytest.fixture(params=["mixed", *nightly(["matchengine", "hashicorp"])])
 def words_nodes(tmp_path, request):
     """Three nodes that run; the first has founded a cluster, which the others are yet to join."""
     engines = CLUSTERS[request.param]

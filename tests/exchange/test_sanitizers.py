@@ -12,10 +12,9 @@ import pytest
 from implementations import needs_kernel
 from sanitized import digests
 
-from tiers import ci, nightly
-
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
+SEEDS = 600
 SANITIZERS = "-fsanitize=address,undefined"
 #: The code for processors without AVX2 runs in no other test, and has to give the results of the usual build.
 WITHOUT_AVX2 = "'-D__builtin_cpu_supports(feature)=0'"
@@ -32,10 +31,10 @@ def _libraries():
     return paths if all(map(os.path.isabs, paths)) else None
 
 
-@pytest.mark.parametrize("seeds", [*ci([24]), *nightly([600])])
+@pytest.mark.nightly
 @pytest.mark.timeout(3600)  # 600 seeds take 25 minutes on a busy machine
 @needs_kernel
-def test_the_compiled_kernel_keeps_to_its_memory(seeds, tmp_path):
+def test_the_compiled_kernel_keeps_to_its_memory(tmp_path):
     libraries = _libraries()
     if libraries is None:
         pytest.skip("gcc's libasan is not installed")
@@ -56,7 +55,7 @@ def test_the_compiled_kernel_keeps_to_its_memory(seeds, tmp_path):
     (module,) = (tmp_path / KERNEL).glob("*.so")
     assert b"__asan_report_load" in module.read_bytes()
     done = subprocess.run(
-        [sys.executable, HERE / "sanitized.py", str(seeds)],
+        [sys.executable, HERE / "sanitized.py", str(SEEDS)],
         env=os.environ
         | {
             "PYTHONPATH": str(tmp_path / "src"),
@@ -71,4 +70,4 @@ def test_the_compiled_kernel_keeps_to_its_memory(seeds, tmp_path):
     )
     assert (done.returncode, done.stderr) == (0, "")
     # Plain Python is slow under the sanitizers, so other tests compare the same seeds with the reference book.
-    assert done.stdout.split() == digests(seeds)
+    assert done.stdout.split() == digests(SEEDS)

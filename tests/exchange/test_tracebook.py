@@ -15,8 +15,6 @@ from tracebook.conformance import (
 )
 from tracebook_adapter import TracebookAdapter
 
-from tiers import ci, nightly
-
 ADAPTER = Path(__file__).with_name("tracebook_adapter.py")
 CASES = 9
 #: Where our rules are others by choice: the first event that differs, and in what.
@@ -41,7 +39,8 @@ def test_the_suite_differs_only_where_we_chose_other_rules(tmp_path):
     } == DIFFERENCES
 
 
-@pytest.mark.parametrize("seed", [*ci([0]), *nightly(range(1, CAMPAIGNS))])
+@pytest.mark.nightly
+@pytest.mark.parametrize("seed", range(CAMPAIGNS))
 @pytest.mark.parametrize("profile", campaign_profile_names())
 def test_generated_traces(profile, seed):
     """In this process, because to start one for each trace would take longer than the trace."""

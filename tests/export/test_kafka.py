@@ -328,6 +328,7 @@ def test_each_event_arrives_once_through_kills_and_with_two_exporters(exchange, 
     assert [*by_java.values()] == [*map(topics.read, KINDS)]
 
 
+@pytest.mark.nightly
 def test_an_exporter_whose_transaction_has_timed_out_goes_on(exchange, topics):
     (exchange.directory / "small").write_text("transaction.timeout.ms=3000\nqueue.buffering.max.messages=100\n")
     exporter = topics.stalled(exchange, "--properties small")
@@ -337,6 +338,7 @@ def test_an_exporter_whose_transaction_has_timed_out_goes_on(exchange, topics):
     assert_equal_to_journal(exchange, topics)
 
 
+@pytest.mark.nightly
 def test_a_gap_and_a_restored_cluster_wait_for_the_operator(exchange, topics):
     trade(exchange, 10)
     index = must(topics.export(exchange)).last["index"]
@@ -377,6 +379,7 @@ def test_a_running_exporter_outlives_a_refused_one_and_a_deleted_topic(exchange,
     assert_equal_to_journal(exchange, topics)
 
 
+@pytest.mark.nightly
 def test_a_topic_that_was_replaced_is_filled_again_unless_it_has_records(market, topics):
     name = f"{topics.prefix}.trades"
     assert must(topics.export(market)).err == ""

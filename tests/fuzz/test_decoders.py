@@ -57,6 +57,7 @@ def test_what_was_found_is_refused(what):
 
 
 @pytest.mark.parametrize("name", DECODERS)
+@pytest.mark.ci
 def test_changed_bytes_are_taken_or_refused(name):
     decoder = DECODERS[name]
     for seed in range(120 if name in SLOW else 600):
@@ -92,7 +93,7 @@ def test_any_bytes_are_taken_or_refused(name):
 
 
 @pytest.mark.parametrize("name", DECODERS)
-@pytest.mark.ci
+@pytest.mark.nightly
 def test_no_length_field_gets_the_memory_that_it_asks_for(name):
     """Every field of four or eight bytes in turn is as large as it can be, and just below 4 GiB and 2 GiB."""
     decoder = DECODERS[name]

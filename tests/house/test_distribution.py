@@ -68,6 +68,7 @@ def test_a_wheel_for_any_platform_has_every_module(tmp_path):
     assert not any(name.endswith((".so", "matchengine-hashicorp")) for name in inside)
 
 
+@pytest.mark.nightly
 def test_a_package_without_the_engine_gives_the_command_that_builds_it(tmp_path, go_programs):
     installed = tmp_path / "site packages"
     shutil.unpack_archive(build_wheel(tmp_path, "0"), installed, "zip")

@@ -13,6 +13,7 @@ from tests.integration.kubernetes.kubelet import get
 
 from command_line import run_here
 from matchengine.cluster.processes import free_addresses
+from tiers import nightly
 from waiting import until
 
 pytestmark = pytest.mark.ci
@@ -63,7 +64,7 @@ def joiners(tmp_path, start_node):
     return Joiners(tmp_path, start_node)
 
 
-@pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
+@pytest.mark.parametrize("engine", ["matchengine", *nightly(["hashicorp"])])
 def test_a_founder_without_its_data_founds_nothing_and_returns_as_another_member(joiners, engine, request):
     if engine == "hashicorp":
         request.getfixturevalue("go_programs")
@@ -88,7 +89,7 @@ def test_a_founder_without_its_data_founds_nothing_and_returns_as_another_member
     assert "ACME" in joiners.run("instrument list").out
 
 
-@pytest.mark.parametrize("engine", ["matchengine", "hashicorp"])
+@pytest.mark.parametrize("engine", ["matchengine", *nightly(["hashicorp"])])
 def test_a_removed_member_stays_out_until_its_directory_is_empty(joiners, engine, request):
     if engine == "hashicorp":
         request.getfixturevalue("go_programs")

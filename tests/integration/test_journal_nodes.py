@@ -17,6 +17,7 @@ from matchengine.replication.client.channel_pool import Channels
 from matchengine.v1.journal_pb2 import JournalStatusRequest, TradeQuery
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient, ExchangeReader
+from tiers import nightly
 
 pytestmark = pytest.mark.ci
 
@@ -47,7 +48,7 @@ async def trades_at(cluster, node):
     return [each.trade_id for each in found[0].trades], found[0].complete_since
 
 
-@pytest.mark.parametrize("engine", [ClusterEngine.MATCHENGINE, ClusterEngine.HASHICORP])
+@pytest.mark.parametrize("engine", [ClusterEngine.MATCHENGINE, *nightly([ClusterEngine.HASHICORP])])
 async def test_every_node_has_every_trade_after_kills_and_a_replacement(tmp_path, request, monkeypatch, engine):
     if engine is ClusterEngine.HASHICORP:
         request.getfixturevalue("go_programs")
@@ -124,6 +125,7 @@ async def test_nothing_is_called_lost_while_a_member_that_is_away_may_have_it(tm
 
 
 @pytest.mark.parametrize(("release", "kept"), [("0.1.0", []), ("0.2.0", [2])])
+@pytest.mark.nightly
 async def test_a_directory_from_before_the_journal_says_from_when_it_is_complete(tmp_path, sources_of, release, kept):
     """The log has the second trade, but machine level 0 publishes none."""
     async with started(cluster_of(sources_of(release), 1, tmp_path)) as cluster:

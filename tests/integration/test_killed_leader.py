@@ -228,7 +228,6 @@ async def test_an_answer_of_many_slices_arrives_once_and_in_order(market, is_pac
     ]
 
 
-@pytest.mark.ci
 async def test_a_leader_that_is_asked_to_stop_hands_over(market):
     async with market.client(market.maker) as client:
         market.fail(client, "terminate")
@@ -300,6 +299,7 @@ async def test_the_journal_of_every_node_has_every_trade(market):
         assert_consecutive([trade.trade_id for trade in trades], FILLS)
 
 
+@pytest.mark.ci
 async def test_money_moves_once(market):
     """Deposits and trades are in flight together."""
     base, quote, fees = f"B{market.maker}", f"Q{market.maker}", market.maker + 2

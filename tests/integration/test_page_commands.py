@@ -65,6 +65,7 @@ def block_with(text):
     return block
 
 
+@pytest.mark.nightly
 def test_simulations_hold(run_blocks):
     block = block_with("--seconds 60")
     run_blocks([block.changed({"--seconds 60": "--seconds 1"})])

@@ -57,6 +57,7 @@ ENGINES = {"hashicorp": {"hashicorp"}, "mixed": {"matchengine", "hashicorp"}}
 
 
 @pytest.mark.parametrize("engine", ENGINES)
+@pytest.mark.nightly
 def test_three_nodes_on_the_other_engine_and_on_both(shared_data, go_programs, matchengine_process, engine):
     path = shared_data / "flash" / "normal-20000-seed1.bin.xz"
     arguments = ("--format", "flash", "--nodes", 3, "--kill-leader-at", "0.3,0.7", "--batch", 500, "--json")
@@ -99,6 +100,7 @@ def morning(shared_data, tmp_path):
     return write
 
 
+@pytest.mark.nightly
 def test_a_real_morning_on_three_nodes_with_a_kill(morning, matchengine_process):
     arguments = ("--format", "lobster", "--nodes", 3, "--kill-leader-at", "0.5", "--json")
     done = matchengine_process("replay", morning(8_000), *arguments)
@@ -119,7 +121,7 @@ def test_a_wrong_fill_is_seen_through_the_nodes(morning, matchengine_process):
     assert (done.last["trade_differences"], done.last["book_differences"]) == (1, 0)
 
 
-@pytest.mark.parametrize("engine", ["matchengine", "mixed", *nightly(["hashicorp"])])
+@pytest.mark.parametrize("engine", ["mixed", *nightly(["matchengine", "hashicorp"])])
 def test_the_demonstration(matchengine_process, request, engine):
     if engine != "matchengine":
         request.getfixturevalue("go_programs")

@@ -19,6 +19,7 @@ from matchengine.gateways.fix.reports import news
 from matchengine.gateways.fix.times import format_time
 from matchengine.venue.client.exchange import SELL, ExchangeClient, ExchangeReader
 from quickfixj import java_command
+from tiers import nightly
 
 pytestmark = pytest.mark.ci
 
@@ -38,7 +39,7 @@ SocketConnectPort1={port_1}
 """
 
 
-@pytest.fixture(params=["quickfixj", "quickfixgo"])
+@pytest.fixture(params=[*nightly(["quickfixj"]), "quickfixgo"])
 def program(request):
     """The command of a client and its data dictionary; both clients take the same settings and print the same lines."""
     if request.param == "quickfixj":

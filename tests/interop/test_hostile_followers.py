@@ -121,6 +121,7 @@ ANSWERS: dict[str, tuple[Callable[[ScriptedPeer], dict[str, Callable]], bool]] =
 
 
 @pytest.mark.parametrize("name", ANSWERS)
+@pytest.mark.ci
 async def test_a_leader_serves_on_whatever_one_follower_answers(scene, name: str) -> None:
     script, is_believed = ANSWERS[name]
     scene.bad.script = script(scene.bad)
@@ -248,6 +249,7 @@ async def test_answers_from_before_a_removal_say_nothing_of_the_member_that_came
 @pytest.mark.parametrize(
     "address", ["127.0.0.1:1", "no such host:5", "dns:///:", "unix:/nowhere", "", "\0", "abc://x", "host:99999999"]
 )
+@pytest.mark.ci
 async def test_a_member_that_nobody_can_reach_harms_nobody(scene, address: str) -> None:
     """Its address comes from outside and may be anything; an empty one is refused."""
     await scene.rule()

@@ -49,7 +49,7 @@ def test_two_of_an_old_version_and_one_of_ours(cluster, old, ours):
     cluster.check_logs()
 
 
-@each_pair(("go-1.1.2", "py"))
+@each_pair()
 def test_one_of_an_old_version_and_two_of_ours(cluster, old, ours, raftadmins_of_the_day):
     cluster.found([ours, old, ours])
     scenes.kill_the_leader(cluster, ours)

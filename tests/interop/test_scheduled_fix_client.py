@@ -91,6 +91,7 @@ class Blotter:
         self.bought[name] += Decimal(report.get(32) or 0)
 
 
+@pytest.mark.nightly
 async def test_its_view_of_every_order_is_that_of_the_exchange(tmp_path):
     command = java_command("Blotter.java")
 

@@ -133,7 +133,7 @@ def test_every_list_by_the_bots_clock_is_the_same_at_every_time_of_day():
             assert send(venue, "GET", route, **values, endTime=now_ms - HOUR_MS) == [], route
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 def test_python_binance_gets_the_same_history_at_every_time_of_day(tmp_path):
     require_packages("binance")
     test = f"""

@@ -180,6 +180,7 @@ def history(seed, level, has_calendars):
 
 @pytest.mark.parametrize("has_calendars", [True, False], ids=["calendars", "daily times"])
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.ci
 def test_neither_an_outage_nor_an_edit_makes_a_trade(seed, has_calendars):
     assert not +history(seed, NEWEST_LEVEL, has_calendars).faults
 

@@ -175,18 +175,28 @@ class Scenario:
         for name in names:
             assert self.shell(f"kubectl exec {name} -- ls /data") == "lost+found\n"
 
-    def run(self):
-        self.install()
-        assert self.replacing(self.upgrade, "the upgrade") == []
-        assert self.replacing(lambda _: self.shell(REPLACE.text), "the founder's new volume") == ["venue-voter-0"]
-        assert self.replacing(self.lose_machine, "its return at another address") == []
-        assert self.replacing(self.shrink_and_grow, "shrinking and growing") == ["venue-nonvoter-0"]
+    def end_trading(self):
+        """Returns the number of orders, all of which are on record and exported."""
         self.trader.must_stop = True
         self.trader.join()
         orders = self.trader.orders
         assert asyncio.run(orders_on_record()) == orders
         until(lambda: query(self.database, "SELECT count(*) FROM matchengine.trades") == [(orders // 2,)], "the export")
         assert {pod.name: pod.exit_codes for pod in self.kubelet.started if any(pod.exit_codes)} == {}
+        return orders
+
+    def first_steps(self):
+        self.install()
+        assert self.replacing(self.upgrade, "the upgrade") == []
+        self.end_trading()
+
+    def whole_manual(self):
+        self.install()
+        assert self.replacing(self.upgrade, "the upgrade") == []
+        assert self.replacing(lambda _: self.shell(REPLACE.text), "the founder's new volume") == ["venue-voter-0"]
+        assert self.replacing(self.lose_machine, "its return at another address") == []
+        assert self.replacing(self.shrink_and_grow, "shrinking and growing") == ["venue-nonvoter-0"]
+        orders = self.end_trading()
 
         self.shell(BACK_UP.text)
         identity = self.members()["venue-voter-2"]["cluster_id"]
@@ -222,4 +232,5 @@ if __name__ == "__main__":
     control_plane = ControlPlane(Path.cwd())  # its processes end with this one
     control_plane.start()
     control_plane.start_controllers()
-    Scenario(control_plane, *sys.argv[1:]).run()
+    steps, engine, database = sys.argv[1:]
+    getattr(Scenario(control_plane, engine, database), steps)()

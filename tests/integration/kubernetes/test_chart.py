@@ -132,12 +132,15 @@ def test_an_api_server_accepts_the_chart_and_refuses_mistakes(tmp_path):
 
 
 @pytest.mark.usefixtures("namespaces", "go_programs")
-@pytest.mark.parametrize("engine", ["matchengine", *nightly(["hashicorp"])])
-def test_the_pods_live_through_the_manual(engine, tmp_path, capfd):
+@pytest.mark.parametrize(
+    ("steps", "engine"),
+    [("first_steps", "matchengine"), *nightly([("whole_manual", "matchengine"), ("whole_manual", "hashicorp")])],
+)
+def test_the_pods_live_through_the_manual(steps, engine, tmp_path, capfd):
     script = ROOT / "tests/integration/kubernetes/scenario.py"
     with postgres_server() as server:
         place = ["env", f"--chdir={tmp_path}", f"PYTHONPATH={ROOT}:{ROOT / 'tests'}"]
-        code = run_inside([*place, sys.executable, str(script), engine, server.new_database()])
+        code = run_inside([*place, sys.executable, str(script), steps, engine, server.new_database()])
     logs = (f"\n--- {log.name}\n{log.read_text()[-1500:]}" for log in tmp_path.glob("*.log"))
     # The traceback comes first, so that it survives when a report is cut.
     assert code == 0, capfd.readouterr().err[-3000:] + "".join(logs)

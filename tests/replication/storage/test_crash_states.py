@@ -36,7 +36,7 @@ def test_every_crash_of_a_workload_is_survived(name, effort, record_property):
     record_property("counted", str(explorer.counts))
 
 
-@pytest.mark.parametrize("seed", [*range(4), *nightly(range(4, 24))])
+@pytest.mark.parametrize("seed", [0, *nightly(range(1, 24))])
 def test_every_crash_of_a_random_life_is_survived(seed, record_property):
     explorer = Explorer(f"random life {seed}", EFFORT if seed < 4 else FURTHER)
     explorer.power_losses(random_life(seed))

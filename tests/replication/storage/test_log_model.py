@@ -146,6 +146,7 @@ SCRIPTS = {
 
 
 @pytest.mark.parametrize("script", SCRIPTS.values(), ids=SCRIPTS)
+@pytest.mark.ci
 def test_power_lost_at_every_call_leaves_the_old_log_or_the_new_one(script, make_entries):
     old = make_entries(1, 12, size=300)
     new = make_entries(13, 18, term=2, size=300)

@@ -36,7 +36,7 @@ def test_an_error_that_nobody_expects_is_a_failure_with_its_seed(monkeypatch: py
     assert simulate(seed=1, seeds=2, steps=300, json=True) == 1
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 def test_workers_run_as_many_seeds_as_are_asked_for(capsys: pytest.CaptureFixture[str]) -> None:
     assert simulate(seed=1, seeds=5, steps=300, seconds=1e-9, workers=2, json=True) == 0
     assert json.loads(capsys.readouterr().out)["seeds"] == 5

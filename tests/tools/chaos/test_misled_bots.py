@@ -27,7 +27,7 @@ from matchengine.venue.client import request_batches
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.order_wire import RequestBatch
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.nightly
 
 ACCOUNT = DIRECT_ACCOUNT + 1
 TIMEOUT_S = 120

@@ -122,7 +122,7 @@ def test_trades_are_compared_by_position():
     assert trade_differences([], [(1,), (3,)]) == 2
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 def test_the_real_day_in_process(shared_data, capsys):
     code, result = replay(shared_data / "lobster" / "GOOG_L10", capsys)
     assert code == 0
