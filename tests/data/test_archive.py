@@ -14,6 +14,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
+from matchengine.data import archive as archive_module
 from matchengine.data.archive import Archiver
 from matchengine.data.archive_feeds import ArchivedBooks, ArchivedFeed, ArchivedTrades, FeedRows
 from matchengine.data.archive_files import ArchiveFiles
@@ -22,6 +23,7 @@ from matchengine.data.tables import decimals, joined, trade_table
 from matchengine.errors import CorruptionError, DataDirError, RefusedError
 from matchengine.replication.storage.files import OsFileSystem, replace_file
 from matchengine.testing.simulated_files import PowerLoss, SimulatedFileSystem
+from matchengine.util.durable_files import FileInUseError
 from matchengine.v1 import exchange_pb2 as pb
 
 ROOT, FEED = Path("/archive"), Path("trades/ACME")
@@ -80,7 +82,7 @@ def trades(first, last):
 
 def archive(fs, feed, most_rows=25, on_progress=lambda _: None):
     files = ArchiveFiles(fs, ROOT, FEED, feed.row_id, most_rows)
-    archiver = Archiver(feed, files, 0, on_progress)
+    archiver = Archiver(feed, files, 0, on_progress, print)
 
     async def run():
         await archiver.check()
@@ -433,6 +435,91 @@ def test_all_files_get_more_decimal_places_even_if_a_crash_interrupts_it():
         schemas = [pq.read_schema(io.BytesIO(fs.peek(DIRECTORY / name))) for name in found(fs)]
         assert [schema.field("price").type.scale for schema in schemas] == [3, 3, 3]
     assert step > 20
+
+
+def hold(fs, path):
+    """Let a reader have a file open, which Windows then refuses to replace.  Returns a function that closes it."""
+
+    def refuse(operation, target):
+        if (operation, target) == ("rename", path):
+            raise FileInUseError(errno.EACCES, "it is open", str(path))
+
+    def close():
+        fs.fault = lambda _operation, _path: None
+
+    fs.fault = refuse
+    return close
+
+
+def test_rows_begin_a_new_file_while_a_reader_has_the_newest_open():
+    fs = SimulatedFileSystem()
+    ArchiveFiles(fs, ROOT, FEED, "trade_id").add(trades(1, 9), 15)
+    hold(fs, DIRECTORY / "2026-09-25-001.parquet")
+    assert gaps(fs, RecordedFeed()) == []
+    assert found(fs) == {
+        "2026-09-25-001.parquet": [*range(1, 10)],
+        "2026-09-25-002.parquet": [*range(10, 31)],
+        "2026-09-26-001.parquet": [*range(31, 61)],
+    }
+    assert sorted(fs.listdir(DIRECTORY)) == [*found(fs)]
+
+
+def archive_that_needs_a_rewrite():
+    """Three files that lack a column of the feed."""
+    fs, feed = SimulatedFileSystem(), RecordedFeed()
+    files = ArchiveFiles(fs, ROOT, FEED, feed.row_id, most_rows=15)
+    for last in (15, 30, 45):
+        files.add(trades(1, last).drop_columns("busted"), last // 3 * 5)
+    feed.schema = ArchivedTrades.schema
+    return fs, feed
+
+
+def test_a_single_run_names_an_open_file_that_it_has_to_rewrite():
+    fs, feed = archive_that_needs_a_rewrite()
+    close = hold(fs, DIRECTORY / "2026-09-25-002.parquet")
+    with pytest.raises(FileInUseError, match=r"/2026-09-25-002\.parquet: it is open"):
+        archive(fs, feed)
+    close()
+    assert gaps(fs, feed) == []
+    assert ids(fs) == [*range(1, TRADES + 1)]
+
+
+@pytest.mark.parametrize(
+    "path",
+    [DIRECTORY / "2026-09-25-002.parquet", DIRECTORY / "2026-09-26-001.parquet", STATE],
+    ids=lambda path: path.name,
+)
+async def test_a_running_archive_waits_for_the_reader_of_a_file_that_it_has_to_rewrite(path, monkeypatch):
+    monkeypatch.setattr(archive_module, "_RETRY_S", 0)
+    fs, feed = archive_that_needs_a_rewrite()
+    notices = []
+    archiver = Archiver(feed, ArchiveFiles(fs, ROOT, FEED, feed.row_id), 0, print, notices.append)
+    close = hold(fs, path)
+    await archiver.check()
+    running = asyncio.create_task(archiver.run(once=False))
+    for _ in range(4):  # the archiver makes one attempt in each turn of the loop
+        await asyncio.sleep(0)
+    assert notices == [f"{path}: it is open; until then, the trades of ACME wait"]
+    close()
+    await running
+    stored = [pq.ParquetFile(io.BytesIO(fs.peek(DIRECTORY / name))).read(use_threads=False) for name in found(fs)]
+    assert pa.concat_tables(stored).equals(trades(1, TRADES))
+
+
+async def test_an_open_file_does_not_keep_a_cancelled_archive_running():
+    fs, feed = SimulatedFileSystem(), RecordedFeed()
+
+    async def follow(_after, _last):
+        yield FeedRows(trades(1, 3), 5, False)
+        yield FeedRows(trades(4, 6), 10, False)
+        hold(fs, STATE)
+        asyncio.current_task().cancel()
+        await asyncio.Event().wait()
+
+    feed.follow = follow
+    archiver = Archiver(feed, ArchiveFiles(fs, ROOT, FEED, feed.row_id), 3600, print, pytest.fail)
+    with pytest.raises(FileInUseError):
+        await asyncio.create_task(archiver.run(once=False))
 
 
 class EndedFeed(RecordedFeed):

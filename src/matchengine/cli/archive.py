@@ -80,7 +80,7 @@ def archive(
 
     async def work() -> None:
         with contextlib.suppress(asyncio.CancelledError):  # Ctrl-C and SIGTERM are the way to end it
-            await run_archive(addresses, settings, on_progress, tls)
+            await run_archive(addresses, settings, on_progress, tls, complain)
 
     run(work())
     if is_complete or allow_gaps:

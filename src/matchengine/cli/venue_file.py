@@ -112,7 +112,7 @@ def apply(
         made = [key for key in planning.keys_of(venue, keys) if key not in before and key not in venue.keys]
     # Even without changes, because an operator may have replaced a key on the page.
     if code == Exit.OK and not dry_run and keys == venue.up.keys:
-        write_key_tables(venue)
+        write_key_tables(venue, complain)
     if json:
         changes = [{"subject": each.subject, "change": each.text} for each in plan.changes]
         result = {"changes": changes, "notes": plan.notes, "obstacles": plan.obstacles, "applied": is_applied}

@@ -40,6 +40,7 @@ from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.client.session import TIMEOUT_S
 from matchengine.replication.storage.files import OsFileSystem, make_directory
+from matchengine.util.durable_files import FileInUseError
 from matchengine.venue.client.exchange_reads import is_current
 from matchengine.venue.client.feeds import FeedNodes
 from matchengine.venue.client.landmarks import NO_LANDMARK, Landmark
@@ -52,6 +53,8 @@ _MAX_WAITING: Final = MAX_ROWS // 2 + 1
 _TIMEOUT_S: Final = 60
 #: How often the archive reports its progress to the monitor.
 _MONITOR_S: Final = 2.0
+#: How often the archive tries again to rewrite a file that a reader has open.
+_RETRY_S: Final = 10.0
 _OTHER_HISTORY: Final = "this is a different exchange, or it was restored or recovered; use another directory"
 _OTHER_ROWS: Final = "the exchange does not have the archive's last row, or has different rows after it"
 
@@ -80,19 +83,25 @@ class Archiver:
     """Writes one feed into its files.
 
     ``on_progress`` is called after every write and for every gap, including the gaps of earlier runs.  ``every_s`` is
-    the time between two writes.
+    the time between two writes.  ``on_notice`` gets the reason for a wait.
 
     Files are written on the event loop, which delays only the other feeds.  On a thread, a write could continue after
     a cancellation.
     """
 
     def __init__(
-        self, feed: ArchivedFeed, files: ArchiveFiles, every_s: float, on_progress: Callable[[ArchiveProgress], None]
+        self,
+        feed: ArchivedFeed,
+        files: ArchiveFiles,
+        every_s: float,
+        on_progress: Callable[[ArchiveProgress], None],
+        on_notice: Callable[[str], None],
     ) -> None:
         self.feed = feed
         self._files = files
         self._every_s = every_s
         self._on_progress = on_progress
+        self._on_notice = on_notice
         self._waiting: list[FeedRows] = []
         self._waiting_rows = 0
 
@@ -123,11 +132,37 @@ class Archiver:
         """Rewrite lost files, and follow the feed until cancelled, or with ``once`` up to its current end.
 
         Call :meth:`check` first.  Rows that have arrived are written however the call ends.  It also returns when the
-        feed of a delisted instrument ends.
+        feed of a delisted instrument ends.  If a file has to be rewritten while a reader has it open, the call waits
+        for that reader, or with ``once`` raises FileInUseError.
         """
-        files = self._files
-        for gap in files.gaps:
+        task = asyncio.current_task()
+        assert task is not None
+        for gap in self._files.gaps:
             self._report_gap(gap)
+        told = ""
+        while True:
+            try:
+                if told:
+                    await self._reopen()
+                await self._write_feed(once=once)
+            except FileInUseError as error:
+                # The last write of a cancelled task may fail too.
+                if once or task.cancelling():
+                    raise
+                if told != str(error):
+                    self._on_notice(f"{error}; until then, the {self.feed.kind} of {self.feed.name} wait")
+                told = str(error)
+                await asyncio.sleep(_RETRY_S)
+            else:
+                return
+
+    async def _reopen(self) -> None:
+        """Continue after a failed write in the same way as after a crash."""
+        self._files = self._files.reopened()
+        await self.check()
+
+    async def _write_feed(self, *, once: bool) -> None:
+        files = self._files
         end = await self.feed.end()
         files.cluster = self.feed.cluster
         files.add_columns(self.feed.schema)
@@ -291,6 +326,7 @@ async def archive(
     settings: ArchiveSettings,
     on_progress: Callable[[ArchiveProgress], None],
     tls: str = "",
+    on_notice: Callable[[str], None] = lambda _: None,
 ) -> None:
     """Archive feeds until cancelled, or with ``once`` up to their current ends.  An error in one feed stops all."""
     fs = OsFileSystem()
@@ -314,7 +350,7 @@ async def archive(
             cluster.id = max(each.cluster for each in files)
             await _wait_for_nodes(addresses, tls, cluster)
             archivers = [
-                Archiver(feed, feed_files, settings.every_s, on_progress)
+                Archiver(feed, feed_files, settings.every_s, on_progress, on_notice)
                 for feed, feed_files in zip(feeds, files, strict=True)
             ]
             # Every feed is checked before any feed is written.

@@ -13,6 +13,7 @@ from __future__ import annotations
 import re
 import zlib
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
@@ -35,6 +36,7 @@ from matchengine.data.archive_format import (
 )
 from matchengine.data.tables import joined, widened
 from matchengine.replication.storage.files import TEMPORARY_SUFFIX, FileSystem, make_directory, publish
+from matchengine.util.durable_files import FileInUseError
 from matchengine.venue.client.landmarks import Landmark
 
 #: A file is written again whenever rows are added, which takes some tenths of a second at this size.
@@ -48,11 +50,14 @@ _NO_FILE: Final = ArchivedFile("", 0, 0, 0, 0, 0, 0)
 class ArchiveFiles:
     """The files of one feed in ``root / feed``, whose rows have their ids in the column ``row_id``.
 
-    Methods raise OSError, CorruptionError for a damaged file, and DataDirError for a file of a newer format.
+    Methods raise OSError, CorruptionError for a damaged file, and DataDirError for a file of a newer format.  After
+    an error, such as FileInUseError, only :meth:`reopened` tells what the files contain.
     """
 
     def __init__(self, fs: FileSystem, root: Path, feed: Path, row_id: str, most_rows: int = MAX_ROWS) -> None:
         self._fs = fs
+        self._root = root
+        self._feed = feed
         self.directory = root / feed
         # Not among the rows, where polars would take it for some.
         self._state_path = root / ".state" / f"{feed}.json"
@@ -99,7 +104,12 @@ class ArchiveFiles:
             self.sequence, self.landmark = self._newest.sequence, None
         for name in fs.listdir(self.directory):
             if _UNFINISHED.fullmatch(name):
-                fs.unlink(self.directory / name)
+                with suppress(PermissionError):  # a reader has it open, so a later run removes it
+                    fs.unlink(self.directory / name)
+
+    def reopened(self) -> ArchiveFiles:
+        """The same files, as the next run would find them."""
+        return ArchiveFiles(self._fs, self._root, self._feed, self._row_id, self._max_rows)
 
     @property
     def path(self) -> Path | None:
@@ -223,12 +233,13 @@ class ArchiveFiles:
         self._date_back(day)
         newest, after, rows = self._newest, self._covered(), self._fit(rows)
         has_room = newest.rows + rows.num_rows <= self._max_rows
+        last_id = rows[self._row_id][-1].as_py()
         if newest.name.startswith(day) and has_room and after == newest.sequence:
-            name, after = newest.name, newest.after
-            rows = joined([read_rows(self._fs, self.directory / name), rows])
-        else:
-            name = self._next_name(day)
-        self._write(name, rows, ArchivedSpan(after, max(after, sequence), rows[self._row_id][-1].as_py()))
+            all_rows = joined([read_rows(self._fs, self.directory / newest.name), rows])
+            with suppress(FileInUseError):  # the reader keeps that file, and the rows begin a new one
+                self._write(newest.name, all_rows, ArchivedSpan(newest.after, max(newest.after, sequence), last_id))
+                return
+        self._write(self._next_name(day), rows, ArchivedSpan(after, max(after, sequence), last_id))
 
     def _next_name(self, day: str) -> str:
         """The name of a lost file is not used again, so that it can be restored from a backup."""

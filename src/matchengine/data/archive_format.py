@@ -8,6 +8,7 @@ have neither.
 from __future__ import annotations
 
 import zlib
+from contextlib import suppress
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -17,6 +18,7 @@ import pyarrow.parquet as pq
 
 from matchengine.errors import CorruptionError, DataDirError
 from matchengine.replication.storage.files import FileSystem, publish, read_file, reading, replace_file
+from matchengine.util.durable_files import FileInUseError
 from matchengine.venue.client.landmarks import Landmark
 
 T = TypeVar("T")
@@ -106,7 +108,7 @@ def read_state(fs: FileSystem, path: Path) -> ArchiveState | None:
 
 
 def write_rows(fs: FileSystem, path: Path, rows: pa.Table, span: ArchivedSpan) -> None:
-    """Replace a Parquet file as a whole."""
+    """Replace a Parquet file as a whole; FileInUseError if a reader prevents that."""
     sink = pa.BufferOutputStream()
     rows = rows.replace_schema_metadata({_KEY: _encoded(span)})
     with pq.ParquetWriter(sink, rows.schema, compression="zstd", write_page_checksum=True) as writer:
@@ -117,7 +119,13 @@ def write_rows(fs: FileSystem, path: Path, rows: pa.Table, span: ArchivedSpan) -
     # pandas and Arrow pass over names with a point at the beginning.
     hidden = path.with_name(f".{path.name}")
     replace_file(fs, hidden, checksum.join(content.rsplit(_PLACEHOLDER, 1)))
-    publish(fs, hidden, path)
+    try:
+        publish(fs, hidden, path)
+    except FileInUseError:
+        # A reader that does not pass over it would find its rows twice.
+        with suppress(PermissionError):
+            fs.unlink(hidden)
+        raise
 
 
 def read_rows(fs: FileSystem, path: Path, columns: list[str] | None = None) -> pa.Table:

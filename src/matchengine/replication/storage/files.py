@@ -22,6 +22,7 @@ from typing import Final, Protocol
 from matchengine.errors import StorageError
 from matchengine.replication.contracts.storage import REJOIN
 from matchengine.util import system
+from matchengine.util.durable_files import rename_file
 
 TEMPORARY_SUFFIX = ".tmp"
 
@@ -146,7 +147,7 @@ class OsFileSystem:
 
     def rename(self, source: Path, target: Path) -> None:
         """See :meth:`FileSystem.rename`."""
-        system.rename(source, target)
+        rename_file(source, target)
 
     def unlink(self, path: Path) -> None:
         """See :meth:`FileSystem.unlink`."""

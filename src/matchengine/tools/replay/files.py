@@ -60,7 +60,8 @@ class ReportsFile:
         try:
             yield
         except OSError as error:
-            raise InputError(f"--reports {self._path}: cannot be written: {error}") from error
+            remedy = "; if another program has the file open, close it there" * isinstance(error, PermissionError)
+            raise InputError(f"--reports {self._path}: cannot be written: {error}{remedy}") from error
 
 
 @contextlib.contextmanager

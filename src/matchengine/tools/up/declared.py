@@ -98,7 +98,7 @@ class DeclaredVenue:
         """Apply the file to the nodes, and hand out its keys."""
         await self._apply(addresses)
         self.keys = {key.operator or key.trader: key for key in keys_of(self.file, self.file.up.keys)}
-        write_key_tables(self.file)
+        write_key_tables(self.file, lambda text: self._on_event(VenueEvent("warning", text)))
         self.first_symbol = await self._first_symbol(addresses)
         await self._warn_of_older_level(",".join(addresses))
 
