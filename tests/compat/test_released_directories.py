@@ -41,7 +41,7 @@ def write_crypto_example(release, directory):
     subprocess.run([*release, "init", "crypto", "crypto.toml"], cwd=directory, check=True)
     text = (directory / "crypto.toml").read_text().replace("[venue]\n", "[venue]\nport = 0\n")
     text = re.sub(r'past = "\w+"', 'past = "10m"', text)
-    (directory / "crypto.toml").write_text(re.sub(r":8080|:9878", ":0", text))
+    (directory / "crypto.toml").write_text(re.sub(r'"127\.0\.0\.1(:\d+)?"', '"127.0.0.1:0"', text))
 
 
 def run_bot(exchange):

@@ -181,7 +181,7 @@ class Laptop:
         self.command("init crypto", name)
         text = (self.directory / name).read_text("utf-8")
         text = re.sub(r"(?m)^nodes = .*", f"nodes = {nodes}\nport = 0", text)
-        text = re.sub(r"127\.0\.0\.1:\d+", "127.0.0.1:0", text)
+        text = text.replace('"127.0.0.1"', '"127.0.0.1:0"')
         text = re.sub(r"(?m)^past = .*", f'past = "{past}"' if past else "", text)
         return self.write(name, text)
 

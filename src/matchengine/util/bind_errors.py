@@ -18,11 +18,14 @@ _REASONS: Final = {
     errno.EADDRNOTAVAIL: "this machine does not have this address",
     errno.EACCES: "the port is reserved for privileged processes",
 }
+_FIRST_UNPRIVILEGED_PORT: Final = 1024
+_EXCLUDED: Final = "the system has reserved the port, as Windows does for Hyper-V, WSL and Docker"
 
 
 def bind_failure(field: str, address: str) -> str:
     """The error text for ``address`` (host:port), the value of ``field``; blocks while a name is resolved."""
-    reason, is_elsewhere = _reason(address)
+    reason, number = _reason(address)
+    is_elsewhere = number == errno.EADDRNOTAVAIL
     port = address.rpartition(":")[2]
     if is_elsewhere and field in ("order_entry", "metrics", "--listen"):
         option = "--" + field.removeprefix("--").replace("_", "-")
@@ -32,9 +35,18 @@ def bind_failure(field: str, address: str) -> str:
             f"listen on an address of this machine, such as 0.0.0.0:{port} (option --listen), "
             "and leave the address at which others reach the node"
         )
+    elif number == errno.EACCES:
+        remedy = "choose another port"
     else:
         remedy = "end the process that uses it, or choose another port"
     return f"{field}: cannot bind {address}: {reason}; {remedy}"
+
+
+def why_unusable(address: str) -> str:
+    """The reason why ``address`` cannot be bound, or "" if it can; blocks as above."""
+    with suppress(OSError), reserve({"": address}):
+        return ""
+    return _reason(address)[0]
 
 
 def reserve(addresses: Mapping[str, str]) -> ExitStack:
@@ -61,18 +73,21 @@ def _reserved(address: str) -> Iterator[socket.socket]:
                     break
 
 
-def _reason(address: str) -> tuple[str, bool]:
-    """The reason, and whether the host is the cause, not the port."""
+def _reason(address: str) -> tuple[str, int | None]:
+    """The reason, and its error number, which is EADDRNOTAVAIL whenever the host is the cause, not the port."""
+    host, _, port = address.rpartition(":")
     try:
         places = _places(address)
     except OSError as error:
-        return f"the name {address.rpartition(':')[0]!r} cannot be resolved ({error.strerror or error})", True
+        return f"the name {host!r} cannot be resolved ({error.strerror or error})", errno.EADDRNOTAVAIL
     for place in places:
         failure = _error(place)
-        if failure is not None:
-            reason = _REASONS.get(failure.errno or 0, failure.strerror or str(failure))
-            return reason, failure.errno == errno.EADDRNOTAVAIL
-    return "the port was in use a moment ago", False
+        if failure is None:
+            continue
+        if failure.errno == errno.EACCES and int(port) >= _FIRST_UNPRIVILEGED_PORT:
+            return _EXCLUDED, failure.errno
+        return _REASONS.get(failure.errno or 0, failure.strerror or str(failure)), failure.errno
+    return "the port was in use a moment ago", errno.EADDRINUSE
 
 
 def _places(address: str) -> Sequence[_Place]:

@@ -29,7 +29,7 @@ async def running_example(name):
     with tempfile.TemporaryDirectory() as directory:
         file = Path(directory) / "venue.toml"
         file.write_text(
-            re.sub(r"127.0.0.1:\d+", "127.0.0.1:0", EXAMPLES[name].read_text()).replace(
+            re.sub('"127.0.0.1"', '"127.0.0.1:0"', EXAMPLES[name].read_text()).replace(
                 "[venue]", "[venue]\nport = 0", 1
             )
         )

@@ -35,7 +35,8 @@ MAKE_UP, BOT, CLASS = run_by(__file__, "README.md")
 
 def example_on_free_ports(directory):
     text = EXAMPLES["crypto"].read_text().replace("[venue]\n", "[venue]\nport = 0\n")
-    (directory / "crypto.toml").write_text(re.sub(r":8080|:9878", ":0", re.sub(r'past = "\w+"', 'past = "10m"', text)))
+    text = text.replace('"127.0.0.1"', '"127.0.0.1:0"')
+    (directory / "crypto.toml").write_text(re.sub(r'past = "\w+"', 'past = "10m"', text))
 
 
 @contextmanager
@@ -138,12 +139,12 @@ def test_a_port_that_is_taken_is_named_before_anything_starts(tmp_path):
 def test_port_0_keeps_the_last_port_only_while_that_is_free(tmp_path):
     file = read_venue(tmp_path / "venue.toml", 'venue = { nodes = 1, port = 0, web = "127.0.0.1:0" }')
     (file.up.directory / "node1").mkdir(parents=True)
-    first = settle_addresses(file)
-    assert settle_addresses(file) == first
+    first = settle_addresses(file, print)
+    assert settle_addresses(file, print) == first
     with listening_at(first.web):
-        assert settle_addresses(file).web != first.web
+        assert settle_addresses(file, print).web != first.web
     with listening_at(first.nodes[0]), pytest.raises(RefusedError, match="keep the ports of their first start"):
-        settle_addresses(file)
+        settle_addresses(file, print)
 
 
 @pytest.mark.parametrize("settings", ["nodes = 3, port = 0", "nodes = 1, port = 2"])

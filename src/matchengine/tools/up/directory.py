@@ -11,14 +11,13 @@ from typing import Final
 import msgspec
 
 from matchengine.cluster.local import engine_of
-from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.replication.storage.data_dir import backend_of, is_used
 from matchengine.replication.storage.files import OsFileSystem
 from matchengine.tools.up.events import OnEvent, VenueEvent
+from matchengine.tools.up.ports import gateway_address, node_addresses, require_usable
 from matchengine.tools.venue_file.model import UpSettings, VenueFile
 from matchengine.util import system
-from matchengine.util.bind_errors import reserve
 from matchengine.util.durable_files import make_directory, replace_file
 
 _POLL_S: Final = 0.1
@@ -61,8 +60,8 @@ def running_addresses(directory: Path) -> VenueAddresses | None:
     return None
 
 
-def settle_addresses(file: VenueFile) -> VenueAddresses:
-    """The addresses of this start, where port 0 is the port of the last one, or a free one.
+def settle_addresses(file: VenueFile, on_event: OnEvent) -> VenueAddresses:
+    """The addresses of this start, with a warning for each usual port that the venue does not have.
 
     ValueError if the cluster was founded with other nodes, and RefusedError if an address cannot be bound.
     """
@@ -71,28 +70,16 @@ def settle_addresses(file: VenueFile) -> VenueAddresses:
     before = VenueAddresses([], "", "")
     if (settings.directory / "node1").exists() and path.exists():
         before = msgspec.json.decode(path.read_bytes(), type=VenueAddresses)
-    nodes = [f"127.0.0.1:{settings.port + number}" for number in range(settings.nodes)]
-    if not settings.port:
-        nodes = before.nodes or free_addresses(settings.nodes)
-    if before.nodes and (nodes != before.nodes or len(nodes) != settings.nodes):
-        raise ValueError(
-            f"venue: nodes = {settings.nodes} and port = {settings.port} do not fit the cluster in "
-            f"{settings.directory}, which has {', '.join(before.nodes)}; change them back, or remove that directory"
-        )
     _check_engine(settings)
-    fix = _with_port(settings.fix, before.fix) if file.sessions else ""
-    chosen = VenueAddresses(nodes, _with_port(settings.web, before.web), fix)
-    fields = {f"venue.port (node{number})": address for number, address in enumerate(nodes, 1)}
-    fields |= {"venue.web": chosen.web, "venue.fix": chosen.fix}
-    try:
-        # Also so that the file is never applied to another cluster that has these ports.
-        reserve({field: address for field, address in fields.items() if address}).close()
-    except OSError as error:
-        text = str(error)
-        if before.nodes and text.startswith("venue.port"):  # the members of a cluster are known by their addresses
-            text += f" in a new directory: the nodes in {settings.directory} keep the ports of their first start"
-        raise RefusedError(text) from None
+    warnings: list[str] = []
+    nodes = node_addresses(file, before.nodes, warnings.append)
+    web = gateway_address(file, "web", before.web, warnings.append)
+    fix = gateway_address(file, "fix", before.fix, warnings.append) if file.sessions else ""
+    chosen = VenueAddresses(nodes, web, fix)
+    require_usable(settings, nodes, {"web": web, "fix": fix}, is_founded=bool(before.nodes))
     replace_file(path, msgspec.json.encode(chosen))
+    for text in warnings:
+        on_event(VenueEvent("warning", text))
     return chosen
 
 
@@ -105,15 +92,3 @@ def _check_engine(settings: UpSettings) -> None:
                     f"venue: engine {settings.engine.value!r} does not fit {data_dir}, which belongs to {engine!r}; "
                     f"give the engine of the first start, or remove {settings.directory}"
                 )
-
-
-def _with_port(address: str, before: str) -> str:
-    """Port 0 becomes the port of the last start if that is still free, because bots may have it in their settings."""
-    host, _, port = address.rpartition(":")
-    if port != "0":
-        return address
-    if before:
-        same = f"{host}:{before.rpartition(':')[2]}"
-        with suppress(OSError), reserve({"": same}):
-            return same
-    return f"{host}:{free_addresses(1)[0].rpartition(':')[2]}"

@@ -70,7 +70,7 @@ async def open_test_venue(file: VenueFile, on_event: OnEvent) -> AsyncIterator[E
     Raises what :func:`running.open_venue` raises, and at the end of the block what has failed meanwhile.
     """
     async with locked(file, on_event), AsyncExitStack() as stack:
-        venue = EmbeddedVenue(file, settle_addresses(file), on_event)
+        venue = EmbeddedVenue(file, settle_addresses(file, on_event), on_event)
         await venue.start(stack)
         yield venue
         venue.check_tasks()

@@ -48,7 +48,7 @@ async def open_venue(file: VenueFile, on_event: OnEvent = lambda _: None) -> Asy
                 f"{file.up.directory}: a test venue has moved the market's time there into the future; "
                 "add test = true to [venue] again, or remove that directory"
             )
-        venue = RunningVenue(file, settle_addresses(file), on_event)
+        venue = RunningVenue(file, settle_addresses(file, on_event), on_event)
         try:
             await venue.start(lock)
             yield venue

@@ -73,7 +73,8 @@ VENUE: Final = KeyTable(
     "`[venue]`",
     "These settings configure `up`. `apply` uses only `directory`, to find the cluster and the key file. In `port`, "
     "`web` and `fix`, port 0 picks a free port. Nodes keep the ports of their first start, and a gateway keeps its "
-    "port if that is still free.",
+    "port if that is still free. If the file names no port, `up` takes [the usual one, or else a free one]"
+    "(docs/guides/venue.md#ports).",
     {
         "nodes": Key(_WHOLE, "1 or 3. A test venue has one node.", "`3`"),
         "engine": Key(
@@ -83,12 +84,17 @@ VENUE: Final = KeyTable(
             '`"matchengine"`',
         ),
         "directory": Key(_PATH, "The data directory.", "`venue-data` for `venue.toml`"),
-        "port": Key(_WHOLE, "The first node's port. The other nodes use the next ports.", "`50051`"),
-        "web": Key(_TEXT, "The address of the [web gateway](docs/guides/web-gateway.md).", '`"127.0.0.1:8080"`'),
+        "port": Key(_WHOLE, "The first node's port. The other nodes use the next ports.", "usually `50051`"),
+        "web": Key(
+            _TEXT,
+            "The host:port of the [web gateway](docs/guides/web-gateway.md), or only the host; the usual port is 8080.",
+            '`"127.0.0.1"`',
+        ),
         "fix": Key(
             _TEXT,
-            "The address of the [FIX gateway](docs/guides/fix.md), which runs if an account has a session.",
-            '`"127.0.0.1:9878"`',
+            "The same for the [FIX gateway](docs/guides/fix.md), which runs if an account has a session; the usual "
+            "port is 9878.",
+            '`"127.0.0.1"`',
         ),
         "https": Key(
             "boolean or path",

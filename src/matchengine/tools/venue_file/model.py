@@ -177,3 +177,5 @@ class VenueFile(msgspec.Struct, frozen=True):
     #: By the SenderCompIDs of the clients.
     sessions: dict[str, SessionSettings]
     rosters: tuple[Roster, ...] = ()
+    #: Those of "port", "web" and "fix" for which the file names no port, and whose usual port may be replaced.
+    unchosen_ports: frozenset[str] = frozenset()

@@ -69,6 +69,9 @@ _MAX_FUNDS: Final = 4000
 _MAX_PAST_DAYS: Final = 30
 _MAX_DEPTH: Final = 10**12
 _SECOND_NS: Final = 10**9
+_USUAL_PORTS: Final = {"port": 50051, "web": 8080, "fix": 9878}
+#: An address without a port.  A number alone is not a host.
+_HOST: Final = re.compile(r"\[.+\]|(?!\d+$)[^:]+")
 
 _RULES: Final = get_type_hints(RuleArguments)
 _COUNTS: Final = {"group": LAST_ACCOUNT, "max_orders": MAX_INT64, "max_rate": MAX_INT64}
@@ -138,6 +141,7 @@ class _Reader:
             tuple(self._keys),
             self._sessions,
             tuple(self._rosters),
+            frozenset(key for key in _USUAL_PORTS if not _names_port(top.table("venue"), key)),
         )
 
     def _asset(self, table: TomlTable) -> None:
@@ -373,6 +377,19 @@ def _test_settings(table: TomlTable, nodes: int, engine: ClusterEngine) -> tuple
     return start, speed
 
 
+def _names_port(table: TomlTable, key: str) -> bool:
+    return key in table and not _HOST.fullmatch(str(table.values[key]))
+
+
+def _gateway_address(table: TomlTable, key: str) -> str:
+    address = table.text(key, "127.0.0.1")
+    if not _names_port(table, key):
+        address += f":{_USUAL_PORTS[key]}"
+    with table.checking():
+        check_address(key, re.sub(":0$", ":1", address))  # `up` chooses a port for 0
+    return address
+
+
 def _up_settings(table: TomlTable, path: Path, assets: Collection[str], strict: StrictRules | None) -> UpSettings:
     table.allow(*keys.VENUE.keys)
     is_test = table.flag("test", False)
@@ -386,11 +403,9 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str], strict: 
         raise table.wrong("ranking_asset", 'needs a ranking; add one, such as ranking = "1-30"')
     if asset:
         table.require_declared("ranking_asset", asset, assets, "assets")
-    web, fix = table.text("web", "127.0.0.1:8080"), table.text("fix", "127.0.0.1:9878")
-    with table.checking():
-        for key, address in ("web", web), ("fix", fix):
-            check_address(key, re.sub(":0$", ":1", address))  # `up` chooses a port for 0
-    port = table.whole("port", 0, 65_536 - nodes, 50051)
+    web = _gateway_address(table, "web")
+    fix = _gateway_address(table, "fix")
+    port = table.whole("port", 0, 65_536 - nodes, _USUAL_PORTS["port"])
     directory, https = table.file("directory", f"{path.stem}-data"), None
     if table.values.get("https") is True:
         https = UpSettings.own_certificate(directory)
