@@ -1,3 +1,5 @@
 """The measurements of ``make bench``; see README.md in this directory, and ``python -m benchmarks --help``."""
 
-import matchengine.cli  # noqa: F401 - clients have the settings of gRPC that commands have
+from matchengine.util.grpc_settings import tune_grpc
+
+tune_grpc()  # clients have the settings of gRPC that commands have

@@ -42,6 +42,7 @@ GROUPS = {
         "etcd": etcd.single_writes,
         "store": stores.writes_and_reads,
         "keys": stores.many_keys,
+        "snapshots": stores.snapshots,
         "nonvoters": readers.nonvoters,
         "growth": journal.growth,
     },

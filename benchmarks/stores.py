@@ -11,7 +11,7 @@ from subprocess import Popen, check_output
 
 import aetcd
 
-from benchmarks.cluster import Plan, Rows, compared_rows, program, quiet_directory
+from benchmarks.cluster import Plan, Rows, compared, compared_rows, program, quiet_directory
 from benchmarks.etcd import NEEDS_ETCD, etcd_leader, has_etcd
 from benchmarks.flow import ROOT
 from benchmarks.loops import closed_loop
@@ -54,6 +54,26 @@ async def many_keys(plan: Plan) -> Rows:
 
     for row in (await compared_rows(plan, rows_of)).items():
         yield row
+
+
+async def snapshots(plan: Plan) -> Rows:
+    """One snapshot of the store and of other machines, each in a new process."""
+    size = 2 * plan.store_keys
+    states = [
+        ("strings", size, "strings in a dict"),
+        ("store", size, "keys of the store"),
+        ("orders", size // 4, "orders of nested dataclasses"),
+        ("floats", size, "dataclasses of two floats"),
+        ("floats_and_an_int", size, "of those, with one int"),
+        ("floats_and_an_int", size // 10, "of those, with one int"),
+    ]
+
+    async def cost_of(state: str, count: int, release: Release) -> Figures:
+        command = release.python(str(ROOT / "benchmarks" / "snapshot_pass.py"), state, str(count))
+        return json.loads(await asyncio.to_thread(check_output, command))
+
+    for state, count, title in states:
+        yield f"{count:,} {title}", await compared(plan, partial(cost_of, state, count))
 
 
 async def measure(

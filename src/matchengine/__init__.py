@@ -14,6 +14,7 @@ from matchengine.errors import (
     DataDirError,
     DataDirInUseError,
     DeadlineError,
+    DivergedError,
     EngineError,
     ForbiddenError,
     FundingError,
@@ -36,6 +37,7 @@ from matchengine.errors import (
     StoppedError,
     StorageError,
     UnknownOutcomeError,
+    UnstorableStateError,
     WrongClusterError,
 )
 from matchengine.replication.contracts.backend import EngineStatus
@@ -47,7 +49,6 @@ from matchengine.replication.contracts.timers import timer
 from matchengine.replication.raft.settings import FAST, HASHICORP, Timing
 from matchengine.replication.raft.types import Entry, Role
 from matchengine.replication.replica.snapshot_policy import SnapshotPolicy
-from matchengine.util import grpc_forks
 
 if TYPE_CHECKING:
     from matchengine.replication.client.blocking import BlockingClient
@@ -78,6 +79,7 @@ __all__ = [
     "DataDirError",
     "DataDirInUseError",
     "DeadlineError",
+    "DivergedError",
     "EngineError",
     "EngineStatus",
     "Entry",
@@ -118,6 +120,7 @@ __all__ = [
     "StorageError",
     "Timing",
     "UnknownOutcomeError",
+    "UnstorableStateError",
     "WrongClusterError",
     "fundings",
     "migration",
@@ -127,7 +130,6 @@ __all__ = [
 ]
 
 compat.MovedModules.install()
-grpc_forks.switch_off_fork_handlers()
 
 _LAZY = {
     "BUY": "matchengine.venue.client.exchange",

@@ -171,6 +171,20 @@ class MachineError(MatchEngineError):
     """
 
 
+class UnstorableStateError(MachineError):
+    """No snapshot can hold the state of a ``Machine``; the message names the field and the remedy.
+
+    The node keeps its log and continues to serve.
+    """
+
+
+class DivergedError(MatchEngineError):
+    """This node's replica differs from a majority of the voters.  The node stops, and refuses to start again.
+
+    The message names the difference and the remedy.
+    """
+
+
 class NewerVersionError(MatchEngineError):
     """A committed command or a snapshot requires a newer version of the program.
 

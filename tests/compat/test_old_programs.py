@@ -1,9 +1,12 @@
-"""The examples of the releases run with today's library, as they are in the history."""
+"""The examples of the releases run with today's library, as they are in the history; so do everyday machines."""
 
+import json
 import re
+import shutil
 import subprocess
 import sys
 
+import everyday_machines
 import pytest
 from exchange_under_test import ENVIRONMENT, TIMEOUT_S, Exchange, get
 
@@ -74,3 +77,42 @@ def test_the_web_program_with_a_store(examples, tmp_path):
 
 def ports_of(addresses):
     return " ".join(address.partition(":")[2] for address in addresses)
+
+
+EVERYDAY = [kind.__name__ for kind in everyday_machines.MACHINES]
+#: 0.4.0 would change the other states in a snapshot, and 0.5.0 would stop there, so they only write their logs.
+EXACT_SNAPSHOTS = {"0.5.0": ["IntegersAmongFloats", "SumOfNoDecimals"], "0.4.0": []}
+
+
+def everyday_responses(directory, first, last, with_snapshot=(), sources=None):
+    environment = ENVIRONMENT | ({"PYTHONPATH": str(sources)} if sources else {})
+    command = [sys.executable, everyday_machines.__file__, directory, str(first), str(last), *with_snapshot]
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+    assert done.returncode == 0, done.stderr
+    return json.loads(done.stdout)
+
+
+@pytest.mark.parametrize("version", nightly_but_last(EXACT_SNAPSHOTS))
+def test_everyday_states_continue_through_a_snapshot_and_a_restart(version, tmp_path, tmp_path_factory):
+    assert len(EVERYDAY) == 20
+    runs = [
+        everyday_responses(tmp_path, 0, 3, EXACT_SNAPSHOTS[version], program_at(RELEASES[version], tmp_path_factory)),
+        everyday_responses(tmp_path, 3, 7, EVERYDAY),
+        everyday_responses(tmp_path, 7, 9),
+    ]
+    for kind in everyday_machines.MACHINES:
+        plain = kind()
+        responses = [response for run in runs for response in run[kind.__name__]]
+        assert responses == [plain.execute(number) for number in range(9)]
+
+
+@pytest.mark.nightly
+def test_everyday_states_in_snapshots_of_0_4_0_continue_as_they_would_there(tmp_path, tmp_path_factory):
+    """Such a snapshot has lost the sharing and the classes, so the release itself says what is right."""
+    release = program_at(RELEASES["0.4.0"], tmp_path_factory)
+    everyday_responses(tmp_path / "old", 0, 3, EVERYDAY, release)
+    shutil.copytree(tmp_path / "old", tmp_path / "new")
+    expected = everyday_responses(tmp_path / "old", 3, 9, sources=release)
+    before = everyday_responses(tmp_path / "new", 3, 7, EVERYDAY)
+    after = everyday_responses(tmp_path / "new", 7, 9)
+    assert {name: before[name] + after[name] for name in expected} == expected

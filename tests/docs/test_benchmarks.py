@@ -18,7 +18,7 @@ from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
 
 #: The parts that also run an earlier release.
-COMPARED = ["bots", "fix", "batches", "engine", "keys"]
+COMPARED = ["bots", "fix", "batches", "engine", "keys", "snapshots"]
 
 
 @pytest.mark.ci
@@ -332,7 +332,7 @@ def quick_run(parts):
 
 @pytest.mark.ci
 def test_a_part_runs_beside_another_version():
-    assert f"| beside {ROOT.name} |" in quick_run(["fix"]).stdout
+    assert f"| beside {ROOT.name} |" in quick_run(["engine"]).stdout
 
 
 @pytest.mark.nightly

@@ -2,16 +2,23 @@
 
 import dataclasses
 import enum
-from collections import defaultdict
+import math
+import sys
+from collections import Counter, OrderedDict, defaultdict
+from collections.abc import Sequence
 from datetime import UTC, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
 from functools import cached_property
+from pathlib import Path
+from random import Random
 from typing import Any, Generic, NamedTuple, TypedDict, TypeVar
+from zoneinfo import ZoneInfo
 
 import msgspec
 import pytest
 
-from matchengine import Machine, MachineError
+from matchengine import Machine, UnstorableStateError
+from tiers import ci, nightly
 
 T = TypeVar("T")
 
@@ -22,7 +29,7 @@ class Idle(Machine[int, None]):
 
 
 def holder(kind, **options):
-    return msgspec.defstruct("Holder", [("field", kind, None)], bases=(Idle,), **options)
+    return msgspec.defstruct("Holder", [("field", kind, None)], bases=(Idle,), module=__name__, **options)
 
 
 def restored(machine, kind=None):
@@ -32,7 +39,7 @@ def restored(machine, kind=None):
 
 
 class Summer(tzinfo):
-    """A zone whose offset depends on the date; not every system has the database of ``zoneinfo``."""
+    """A zone whose offset depends on the date, and which is not from ``zoneinfo``."""
 
     def utcoffset(self, moment):
         return moment and timedelta(hours=2 if moment.month > 3 else 1)
@@ -48,12 +55,21 @@ class Size(enum.IntEnum):
     SMALL = 1
 
 
+class Right(enum.IntFlag):
+    READ = 1
+    WRITE = 2
+
+
+class Colour(enum.StrEnum):
+    RED = "red"
+
+
 class Job(msgspec.Struct):
     done: bool = False
 
 
 class UrgentJob(Job):
-    pass
+    limit: float = 1.0
 
 
 class Price(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
@@ -145,37 +161,271 @@ def test_a_value_comes_back_exactly(kind, value):
     other = restored(machine)
     assert repr(other) == repr(machine)
     assert other.state_hash() == machine.state_hash()
+    assert b"$repairs" not in b"".join(machine.snapshot())  # so nodes of 0.5.0 restore it exactly too
+
+
+class Doubling(msgspec.Struct):
+    numbers: list[int]
+
+    def __post_init__(self):
+        self.numbers = self.numbers * 2
+
+
+def both(value):
+    return [value, value]
+
+
+def moved_to_end():
+    ordered = OrderedDict(a=Job(), b=None, c=Job(done=True))
+    ordered.move_to_end("a")
+    return ordered
+
+
+BERLIN = ZoneInfo("Europe/Berlin")
+TOKENS = [Token(number % 2) for number in range(20)]
 
 
 @pytest.mark.parametrize(
-    ("kind", "value", "place"),
+    ("kind", "value"),
     [
-        (list[Job], [Job()] * 2, r"field\[1\] and Holder\.field\[0\]"),
-        (dict[str, list[int]], dict(zip("ab", [[]] * 2, strict=True)), r"field\['b'\] and Holder\.field\['a'\]"),
-        (list[Box], [Box([1])] * 2, r"field\[1\]\.items and Holder\.field\[0\]\.items"),
-        (list[Token], [Token(1)] * 2, r"field\[1\] and Holder\.field\[0\]"),
-        (datetime, MARCH.replace(tzinfo=Summer()), "field is "),
-        (datetime, MARCH.replace(tzinfo=timezone(timedelta(hours=1), "CET")), "field is "),
-        (list[time], [time(2, 30, fold=1)], r"field\[0\] is "),
-        (int, True, "field"),
-        (list[int], [Size.SMALL], r"field\[0\] is "),
-        (dict[int, int], {Size.SMALL: 1}, "field is "),
-        (set[int], {Size.SMALL}, "field is "),
-        (Size, 1, "field is "),
-        (Decimal, 0.5, "field is "),
-        (set[int], frozenset({1}), "field is "),
-        (bytes, bytearray(b"a"), "field is "),
-        (tuple[float, float], Point(1.0, 2.0), "field is "),
-        (Job, UrgentJob(), "field is "),
-        (list[dict[str, int]], [defaultdict(int)], r"field\[0\] is "),
-        (Any, [Size.SMALL], r"field\[0\] is "),
-        (Basket, basket(owner="a"), r"field\.owner "),
-        (Basket, basket(total=4), r"field\.total is 4"),
+        (list[Job], both(Job())),
+        (dict[str, list[int]], dict(zip("ab", both([]), strict=True))),
+        (list[Box], both(Box([1]))),
+        (list[Token], both(Token(1))),
+        (tuple[list[Token], set[Token]], (TOKENS, set(TOKENS))),
+        (list[list[Job]], both(both(Job()))),
+        (list[dict[str, list[int]]], both(defaultdict(list, a=[Size.SMALL]))),
+        (list[dict[str, float]], [Counter(a=1), defaultdict(Job)]),
+        (dict[str, Job | None], moved_to_end()),
+        (list[datetime], [MARCH.astimezone(BERLIN), datetime(2027, 10, 31, 2, 30, fold=1, tzinfo=BERLIN)]),
+        (datetime, MARCH.replace(tzinfo=timezone(timedelta(hours=1), "CET"))),
+        (list[time], [time(2, 30, fold=1)]),
+        (tuple[int, float, Row], (True, False, Row(True, Decimal(1)))),
+        (dict[str, float], {"a": math.inf, "b": -math.inf, "c": math.nan, "d": 1}),
+        (list[float | None], [math.inf, None]),
+        (list[int], [Size.SMALL, Right.READ | Right.WRITE, Right(0)]),
+        (dict[int, int], {2: 2, Size.SMALL: Size.SMALL}),
+        (set[int], {Size.SMALL, 2}),
+        (set[Price], {Price(Colour.RED, 2), Price("blue")}),
+        (Size, 1),
+        (Decimal, 0.5),
+        (set[int], frozenset({1})),
+        (bytes, bytearray(b"a")),
+        (Sequence[int], (1, 2)),
+        (tuple[float, float], Point(1, math.inf)),
+        (list[Job], both(UrgentJob(limit=math.inf))),
+        (Any, [Size.SMALL, (1, {2: Decimal(3)}), {MARCH.astimezone(BERLIN)}, *both(Basket([1])), b"x", Pending()]),
+        (Basket, basket(owner=Job(), total=4)),
+        (Doubling, Doubling([1])),
+        (Line, {"price": 2.0, "count": 1, "note": "extra"}),
+        (tuple[msgspec.Raw, float], (msgspec.Raw(b'{"a":1,\n"$repairs":[]}'), 1)),
     ],
 )
-def test_a_value_that_would_change_is_named(kind, value, place):
-    with pytest.raises(MachineError, match=rf"(Holder|\$)\.{place}"):
+def test_what_json_does_not_show_comes_back_too(kind, value):
+    machine = holder(kind)(field=value)
+    assert anatomy(restored(machine)) == anatomy(machine)
+
+
+@pytest.mark.parametrize("options", [{"array_like": True}, {"rename": "upper"}, {"forbid_unknown_fields": True}])
+def test_the_options_of_the_machine_make_no_difference(options):
+    machine = holder(list[Job], **options)(field=both(Job()))
+    assert anatomy(restored(machine)) == anatomy(machine)
+
+
+def anatomy(value, seen=None):
+    """All that a program can learn from a value, found without the code under test."""
+    seen = {} if seen is None else seen
+    if isinstance(value, list | dict | set | Job | Token | Basket):
+        if id(value) in seen:
+            return seen[id(value)]
+        seen[id(value)] = f"object {len(seen)}"
+    if isinstance(value, set | frozenset):
+        parts = sorted(value, key=repr)
+        return type(value), sorted(repr(anatomy(part, seen)) for part in parts)
+    if isinstance(value, dict):
+        parts = [*value, *value.values(), getattr(value, "default_factory", None)]
+    elif isinstance(value, list | tuple):
+        parts = value
+    elif isinstance(value, msgspec.Struct):
+        parts = msgspec.structs.astuple(value)
+    elif dataclasses.is_dataclass(value):
+        parts = [part for _, part in sorted(vars(value).items())]
+    else:
+        return type(value), bytes(value) if isinstance(value, msgspec.Raw) else repr(value)
+    return type(value), [anatomy(part, seen) for part in parts]
+
+
+SCALARS = (0, 1, True, 1.0, -0.0, math.inf, "", "red", None, Size.SMALL, Colour.RED, Decimal("1.0"), MARCH, b"x")
+
+
+def random_value(chance, made, depth):
+    """Anything, with objects from ``made`` in further places."""
+    if made and chance.random() < 0.2:
+        return chance.choice(made)
+    if depth == 0 or chance.random() < 0.2:
+        return chance.choice(SCALARS)
+    parts = [random_value(chance, made, depth - 1) for _ in range(chance.randrange(4))]
+    numbers = [chance.choice((1, Size.SMALL, True, 7)) for _ in parts]
+    pairs = list(zip(chance.choice(("abc", (1, 2, 3))), parts, strict=False))
+    choices = [parts, tuple(parts), dict(pairs), defaultdict(list, pairs), OrderedDict(pairs), Page(parts)]
+    choices += [Basket(numbers), Box(numbers), set(numbers), Point(1, 2.0), UrgentJob()]
+    made.append(chance.choice(choices))
+    return made[-1]
+
+
+@pytest.mark.parametrize("seeds", [range(40), *ci([range(40, 400)]), *nightly([range(400, 10_000)])])
+def test_a_random_state_comes_back_exactly(seeds):
+    kind = holder(list[Any])
+    for seed in seeds:
+        chance, made = Random(seed), []
+        machine = kind(field=[random_value(chance, made, 3) for _ in range(3)])
+        assert anatomy(restored(machine)) == anatomy(machine), seed
+
+
+class Link(msgspec.Struct):
+    left: "Link | None" = None
+    right: "Link | None" = None
+    size: int = 0
+
+
+def test_a_change_is_found_at_the_end_of_a_long_chain():
+    chain = Link(size=Size.SMALL)
+    for number in range(150):
+        chain = Link(chain, Link()) if number % 2 else Link(Link(), chain)
+    machine = holder(Link)(field=chain)
+    assert repr(restored(machine)) == repr(machine)
+
+
+def test_members_of_a_set_with_the_same_json_stay_in_their_other_places():
+    machine = holder(tuple[set[Token], list[Token]])(field=(set(TOKENS), TOKENS[:15]))
+    members, listed = restored(machine).field
+    assert (len(members), len(members & set(listed))) == (20, 15)
+    assert repr(listed) == repr(TOKENS[:15])
+
+
+def test_a_snapshot_computes_no_cached_property_of_the_state():
+    machine = holder(list[Basket])(field=[basket(total=3), basket()])
+    machine.snapshot()
+    assert "total" not in vars(machine.field[1])
+
+
+def test_a_comparison_takes_no_step_in_python_for_each_object():
+    def steps_for(size):
+        baskets = {f"{number}": (Basket([number]), Row(number, Decimal(1)), MARCH, 0.5) for number in range(size)}
+        machine = holder(dict[str, tuple[Basket, Row, datetime, float]])(field=baskets)
+        machine.snapshot()
+        steps = []
+        tracer = sys.gettrace()
+        sys.settrace(lambda _frame, event, _argument: steps.append(event) or sys.gettrace())
+        try:
+            machine.snapshot()
+        finally:
+            sys.settrace(tracer)
+        return len(steps)
+
+    assert steps_for(300) < steps_for(10) + 290
+
+
+# --- what no snapshot can hold -----------------------------------------------------------------
+
+
+def local_size():
+    return enum.IntEnum("Size", "SMALL").SMALL
+
+
+def own_parent():
+    link = Link()
+    link.left = link
+    return link
+
+
+@dataclasses.dataclass
+class Draft:
+    def __post_init__(self):
+        self.is_new = True
+
+
+def draft_without_its_attribute():
+    draft = Draft()
+    del draft.is_new
+    return draft
+
+
+@pytest.mark.parametrize(
+    ("kind", "value", "words", "mended"),
+    [
+        (dict[str, int], {7: 1}, r"a key of Holder\.field is 7 .* store a value of the declared type", {"7": 1}),
+        (list[str], [None], r"\$\.field\[0\].* store a value of the declared type", [""]),
+        (list[float], [None], r"Holder\.field\[0\] is None .* store a value of the declared type", [0.0]),
+        (list[str], [Path("a")], r"Holder\.field\[0\] cannot be encoded.* store a value of the declared", ["a"]),
+        (Draft | None, draft_without_its_attribute(), r"Holder\.field\.is_new .* keep all data in fields", Draft()),
+        (Link, own_parent(), r"Holder\.field\.left.* store a key instead of the object", Link(size=1)),
+        (int, local_size(), r"Holder\.field is .* define Size under a name at the top", Size.SMALL),
+        (dict[str, int], defaultdict(lambda: 0), r"Holder\.field is .* define <lambda> under", defaultdict(int)),
+        (datetime, MARCH.replace(tzinfo=Summer()), r"Holder\.field is .* from zoneinfo", MARCH.astimezone(BERLIN)),
+    ],
+)
+def test_a_value_that_would_change_is_named_and_the_remedy_works(kind, value, words, mended):
+    with pytest.raises(UnstorableStateError, match=words):
         holder(kind)(field=value).snapshot()
+    machine = holder(kind)(field=mended)
+    assert anatomy(restored(machine)) == anatomy(machine)
+
+
+# --- other versions of the classes -------------------------------------------------------------
+
+
+class JobWithOwner(msgspec.Struct, rename={"is_done": "done"}):
+    owner: str = "nobody"
+    is_done: bool = False
+
+
+def test_repairs_outlast_new_fields_and_new_names():
+    old = holder(dict[str, list[Job]])(field={"a": both(Job(done=True))})
+    first, second = restored(old, holder(dict[str, list[JobWithOwner]])).field["a"]
+    assert first is second
+    assert first == JobWithOwner(is_done=True)
+
+
+def test_a_version_without_repairs_reads_the_fields():
+    kind = holder(tuple[list[Job], str])
+    data = b"".join(kind(field=(both(Job()), Colour.RED)).snapshot())
+    assert msgspec.json.decode(data, type=kind).field == ([Job(), Job()], "red")
+
+
+def test_an_enum_that_only_a_repair_names_must_keep_its_name_and_values(monkeypatch):
+    kind, module = holder(int), sys.modules[__name__]
+    snapshot = list(kind(field=Size.SMALL).snapshot())
+    monkeypatch.setattr(module, "Size", enum.IntEnum("Size", "TINY SMALL"))
+    with pytest.raises(ValueError, match="member SMALL of Size was 1"):
+        kind().restore(snapshot)
+    monkeypatch.delattr(module, "Size")
+    with pytest.raises(ValueError, match="object of Size; make that name available"):
+        kind().restore(snapshot)
+    renamed = enum.IntEnum("Format", "SMALL")
+    monkeypatch.setattr(module, "Size", renamed, raising=False)
+    machine = kind()
+    machine.restore(snapshot)
+    assert machine.field is renamed.SMALL
+
+
+@pytest.mark.parametrize(
+    "repair",
+    [
+        '["share",["field",9],["field",0]]',
+        '["share",["field",0],["gone"]]',
+        '["convert",["field"],"builtins:int"]',
+        '["convert",["field"],"builtins:print"]',
+        '["replace",["field",0,0],"builtins:int","1"]',
+        '["replace",["field"],"this:s","1"]',
+        '["rezone",["field"],"../x",null,0]',
+        '["explode",[]]',
+    ],
+)
+def test_a_damaged_repair_is_refused(repair):
+    with pytest.raises(ValueError, match="snapshot of Holder"):
+        holder(list[int])().restore([b'{"field":[1],\n"$repairs":[[%s]]}' % repair.encode()])
+    assert "this" not in sys.modules
 
 
 def test_an_integer_is_converted_if_it_was_stored_under_the_type_int():
@@ -201,5 +451,13 @@ def test_what_post_init_derives_is_derived_again():
     other = restored(machine)
     assert [job is other.jobs[0] for job in other.open] == [True]
     machine.open.clear()
-    with pytest.raises(MachineError, match=r"Indexed\.open is \[\]"):
+    with pytest.raises(UnstorableStateError, match=r"Indexed\.open is \[\]"):
         machine.snapshot()
+
+
+def test_a_derived_attribute_follows_the_repairs_and_one_that_is_not_derived_can_become_a_field():
+    machine = Indexed(jobs=both(Job()))
+    other = restored(machine)
+    assert other.open[0] is other.open[1] is other.jobs[0]
+    declared = holder(tuple[list[Job], list[Job]])(field=(machine.jobs, machine.open[:1]))
+    assert anatomy(restored(declared)) == anatomy(declared)

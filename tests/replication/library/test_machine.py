@@ -166,26 +166,11 @@ class Lowest(Machine[float, float]):
 def test_a_state_that_could_not_be_restored_gets_no_snapshot():
     """The log that made it would be dropped, and no node could start any more."""
     lowest = Lowest()
-    with pytest.raises(MachineError, match=r"snapshot of Lowest: .*\$\.low.*Correct the program"):
-        lowest.snapshot()
     lowest.apply(entries(b"2.5"))
     assert b"".join(lowest.snapshot()) == b'{"low":2.5,"count":1}'
     lowest.count /= 2
     with pytest.raises(MachineError, match=r"\$\.count"):
         lowest.snapshot()
-
-
-def test_an_infinite_float_is_found_in_a_large_state():
-    class Floats(Machine[float, int]):
-        floats: list[float] = []
-
-        def execute(self, number: float) -> int:
-            self.floats.append(number)
-            return len(self.floats)
-
-    assert len(b"".join(Floats(floats=[1.5] * 100_000).snapshot())) > 2**18
-    with pytest.raises(MachineError, match="not finite"):
-        Floats(floats=[1.5] * 100_000 + [math.inf]).snapshot()
 
 
 @pytest.mark.ci

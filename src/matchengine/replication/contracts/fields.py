@@ -19,8 +19,10 @@ def field_names(kind: Any) -> tuple[str, ...]:
 
 
 def set_field(owner: object, name: str, value: object) -> None:
-    """Sets a field, also of a frozen object."""
-    if isinstance(owner, msgspec.Struct):
+    """Sets a field or another attribute, also of a frozen object."""
+    if not isinstance(owner, msgspec.Struct):
+        object.__setattr__(owner, name, value)
+    elif name in owner.__struct_fields__:
         msgspec.structs.force_setattr(owner, name, value)
     else:
-        object.__setattr__(owner, name, value)
+        vars(owner)[name] = value

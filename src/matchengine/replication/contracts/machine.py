@@ -26,14 +26,14 @@ from typing import Any, Final, Generic, Self, TypeVar, cast, get_args, get_origi
 import msgspec
 
 from matchengine.errors import MachineError, RejectedError
+from matchengine.replication.contracts.comparable import Comparable
 from matchengine.replication.contracts.defaults import with_start_values
 from matchengine.replication.contracts.levels import EXACT_MACHINES
 from matchengine.replication.contracts.migrations import Form, Reading, migrations_of, read, require_reachable
 from matchengine.replication.contracts.ordering import result_json, sorted_json, state_json
-from matchengine.replication.contracts.round_trip import ENCODE_ERRORS, first_change, unencodable_place
 from matchengine.replication.contracts.shapes import Description, UnknownField, class_named_by, unstorable_field
+from matchengine.replication.contracts.snapshots import derive_attributes, encode_state, read_state, write_state
 from matchengine.replication.contracts.state_machine import require_plain_function
-from matchengine.replication.contracts.whole_numbers import mark_whole_numbers, restore_whole_numbers
 from matchengine.replication.raft.types import Entry
 from matchengine.util.answers import Answer
 
@@ -45,8 +45,14 @@ _CHUNK_BYTES: Final = 1024 * 1024
 #: The remedy for classes that do not fit what is stored.
 MIGRATE: Final = (
     "Start the program that wrote the data, or make this one read it: give a new field a default, keep a stored name "
-    "with msgspec.field(name=...) or tag=..., keep start values and the values of enum members, or convert the earlier "
-    "class with a @migration to a field or tag of a new name. Nothing is lost"
+    "with msgspec.field(name=...) or tag=..., or convert the earlier class with a @migration to a field or tag of a "
+    "new name. Nothing is lost"
+)
+#: The remedy for classes that would read what is stored as something else.
+CONVERT: Final = (
+    "Keep the stored types, start values and values of enum members. To change them, start the program that wrote the "
+    "data, run `matchengine backup`, and found a new cluster from the file with matchengine.restore and the new "
+    "classes. Nothing is lost"
 )
 _DONE: Final = b"+"
 _REJECTED: Final = b"-"
@@ -57,6 +63,8 @@ _MALFORMED: Final = _REJECTED + _MALFORMED_TEXT.encode()
 REFUSAL: Final = b""
 #: Whether the snapshot that is being restored is of a level at which no field may be dropped.
 IS_CHECKED_SNAPSHOT: ContextVar[bool] = ContextVar("matchengine-checked-snapshot", default=False)
+#: The forms in which the snapshot that is being restored may be read, if the classes that wrote it are known.
+SNAPSHOT_FORMS: ContextVar[Sequence[Form]] = ContextVar("matchengine-snapshot-forms")
 #: The entry that a machine is executing.
 _ENTRY: ContextVar[Entry] = ContextVar("matchengine-entry")
 
@@ -72,8 +80,8 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
 
     ``class Counter(Machine[int, int])`` takes integers as commands and returns integers.  Commands, results and fields
     may have any type that msgspec encodes as JSON: numbers, strings, lists, dicts, dataclasses, ``msgspec.Struct``.
-    Floats must be finite.  A ``Decimal`` in a command may be NaN or infinite: reject such values, because comparing
-    them can raise.  Create the machine with the same arguments on every node.  Like any
+    Floats in commands and results must be finite.  A ``Decimal`` in a command may be NaN or infinite: reject such
+    values, because comparing them can raise.  Create the machine with the same arguments on every node.  Like any
     :class:`matchengine.StateMachine`, it must not depend on a clock, random numbers or the order of a set.
     """
 
@@ -124,7 +132,7 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
             _ENTRY.reset(token)
 
     def snapshot(self) -> Iterator[bytes]:
-        """Return all fields as chunks of JSON; raises MachineError, naming the field, if a restore would change one.
+        """Return all fields as chunks of JSON; raises UnstorableStateError, naming the field, if one cannot be stored.
 
         If msgspec cannot encode your fields, override this method, :meth:`restore` and :meth:`state_hash`.
         """
@@ -147,7 +155,7 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
         restored = reading.form.convert(reading.value)
         for name in self.__struct_fields__:
             setattr(self, name, getattr(restored, name))
-        _derive_attributes(self)
+        derive_attributes(self)
 
     def state_hash(self) -> bytes:
         """Return the SHA-256 digest of the state; see :class:`matchengine.Hashable`."""
@@ -156,12 +164,6 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
     def query(self, request: bytes) -> bytes:
         """Call the query that ``request`` names, and return its encoded result; see :class:`matchengine.Queryable`."""
         return codec_of(type(self)).answer_query(self, request)
-
-
-def _derive_attributes(machine: object) -> None:
-    """Lets a machine that has attributes beside its fields compute them from the restored fields."""
-    if hasattr(machine, "__dict__") and hasattr(machine, "__post_init__"):
-        machine.__post_init__()
 
 
 # --- the wire ------------------------------------------------------------------------------
@@ -240,6 +242,8 @@ class MachineCodec(Generic[C, R]):
     def __init__(self, machine: type[Machine[C, R]]) -> None:
         command, result = _types_of(machine)
         self.name = machine.__name__
+        self._types = (command, result, machine)
+        self.has_own_hash = machine.state_hash is not Machine.state_hash or hasattr(machine, "begin_state_hash")
         earlier_commands, earlier_states = migrations_of(machine)
         #: The present form first.  A machine that has its own ``restore`` has no form of its state.
         self.commands = [Form(command), *earlier_commands]
@@ -328,14 +332,13 @@ class MachineCodec(Generic[C, R]):
     def read_state(self, data: bytes) -> Reading:
         """Raises ValueError for bytes that are not a snapshot of the machine, or of a version with more fields."""
         try:
-            reading = read(self.states, data)
+            reading = read_state(SNAPSHOT_FORMS.get(self.states), data, self._machine.__module__)
         except ValueError as error:
             raise ValueError(f"snapshot of {self.name}: {error}") from error
         if renamed := next((each for each in reading.unknown if each.may_be_renamed), None):
             raise ValueError(f"snapshot of {self.name}: {renamed} was removed or renamed")
         if reading.unknown and IS_CHECKED_SNAPSHOT.get():
             raise ValueError(f"snapshot of {self.name}: this program lacks the field {reading.unknown[0]}")
-        restore_whole_numbers(data, reading.value)
         return reading
 
     def require_storable(self) -> None:
@@ -344,38 +347,8 @@ class MachineCodec(Generic[C, R]):
             raise TypeError(f"machine: {fault}. Use another type, or write your own snapshot, restore and state_hash")
 
     def snapshot_of(self, machine: Machine[C, R]) -> bytes:
-        """The state as JSON; raises MachineError unless it gives the same state back.
-
-        A faulty snapshot would replace the log from which a corrected program can make the state again.  The check
-        cannot wait until commands are applied again, because it needs the unchanged state.
-        """
-        try:
-            data = msgspec.json.encode(machine)  # not ordered: a dict must come back in the order that the others have
-        except ENCODE_ERRORS as error:
-            raise self._unstorable(f"{unencodable_place(machine, self.name)} cannot be encoded: {error}") from error
-        if not self.states:
-            return data
-        restored = self._read_back(data)
-        if first_change(machine, restored, self.name):
-            # Few states need marks, so only those pay for them.
-            data = mark_whole_numbers(machine, data, restored)
-            if change := first_change(machine, self._read_back(data), self.name):
-                raise self._unstorable(change)
-        return data
-
-    def _read_back(self, data: bytes) -> object:
-        try:
-            restored = self.states[0].decoder.decode(data)
-        except (msgspec.MsgspecError, TypeError) as error:
-            raise self._unstorable(f"{error}: the value has another type, or is a float that is not finite") from error
-        restore_whole_numbers(data, restored)
-        _derive_attributes(restored)
-        return restored
-
-    def _unstorable(self, reason: str) -> MachineError:
-        return MachineError(
-            f"snapshot of {self.name}: {reason}. Correct the program and start the nodes again; nothing is lost"
-        )
+        """See :meth:`Machine.snapshot`.  A machine with a ``restore`` of its own gets its JSON without a check."""
+        return write_state(machine, self.states[0]) if self.states else encode_state(machine)
 
     def answer_query(self, machine: Machine[C, R], request: bytes) -> bytes:
         """Call the method that a request of :meth:`ask` names; raises ValueError for any other request."""
@@ -400,6 +373,21 @@ class MachineCodec(Generic[C, R]):
         except (KeyError, RecursionError, msgspec.MsgspecError) as error:
             raise ValueError(f"{self.name} has no such query: {error}") from error
         return asked, arguments
+
+    # --- what replicas compare from library level 7 on -------------------------------------
+
+    @cached_property
+    def comparable(self) -> Comparable:
+        """Made late, because only a node needs it."""
+        return Comparable(self._types)
+
+    def compared_answer(self, answer: bytes) -> bytes:
+        """A rejection counts without its text, which a new version of the program may word differently."""
+        return _REJECTED if answer.startswith(_REJECTED) else self.comparable.json(answer)
+
+    def compared_hash(self, machine: object) -> bytes:
+        """:meth:`Machine.state_hash`, but equal also where msgspec has written a default on one replica only."""
+        return sha256(self.comparable.json(state_json(machine))).digest()
 
     # --- the client's side -----------------------------------------------------------------
 

@@ -1,163 +1,291 @@
-"""Finds the place in a state that does not survive being written as JSON and read back.
+"""Finds the places in a state that do not survive being written as JSON and read back.
 
-Rule of this file: ``==`` is not enough.  A restored state is the same if every object in it has the same class, the
+Rules of this file.  ``==`` is not enough.  A restored state is the same if every object in it has the same class, the
 same attributes and the same contents in the same order, and if the same places share an object whose identity matters.
 Only the order of a set may differ, on which a machine must not depend.
+
+Commands wait for the comparison, so it takes no step in Python for a value that is the same.  It works on columns, such
+as the prices of all orders, in loops that run in C.
 """
 
 from __future__ import annotations
 
-import reprlib
-from collections.abc import Iterable, Iterator
+from array import array
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from functools import cache
-from itertools import count, repeat
-from types import MemberDescriptorType
-from typing import Any, Final, TypeAlias
+from itertools import accumulate, chain, compress, count, repeat
+from operator import attrgetter, eq, is_, methodcaller, not_
+from types import MemberDescriptorType, NoneType
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
 import msgspec
 
 from matchengine.replication.contracts.fields import field_names
-from matchengine.replication.contracts.ordering import result_json
+from matchengine.replication.contracts.places import (
+    CONTAINERS,
+    MISSING,
+    Path,
+    has_identity,
+    rank_in_set,
+    stored_names,
+)
 
 #: What msgspec raises for a value that it cannot encode; a lone surrogate is a ValueError.
 ENCODE_ERRORS: Final = (TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError)
-#: The search for an unencodable value ends at this depth, because a state may contain itself.
-_MAX_DEPTH: Final = 8
 #: Equal values of one of these classes cannot be told apart.
 _PLAIN: Final = frozenset({str, int, bytes, date, timedelta, UUID})
-_SCALARS: Final = (*_PLAIN, float, Decimal, time, Enum, type(None))
-_CONTAINERS: Final = (dict, list, tuple, set, frozenset)
-
-#: The forms in which a place is named after its owner.
-_FIELD: Final = "{owner}.{label}"
-_ITEM: Final = "{owner}[{label!r:.40}]"
-_KEY: Final = "a key of {owner}"
-_MEMBER: Final = "a member of {owner}"
-#: The name of the state, or a place's owner, form and label.  Only a place that is reported is put into words.
-_Place: TypeAlias = "str | tuple[_Place, str, object]"
-#: A form, and the labels and values of the parts that it names.
-_Parts: TypeAlias = tuple[str, Iterable[object], Iterable[object]]
-_MISSING: Final = object()
+_SCALARS: Final = (*_PLAIN, float, Decimal, time, Enum, NoneType)
 
 
-def unencodable_place(value: object, place: str, depth: int = 0) -> str:
-    """The innermost place in ``value`` that msgspec cannot encode; ``value`` itself is at ``place``."""
-    for form, labels, parts in _parts(value) if depth < _MAX_DEPTH else ():
-        for label, part in zip(labels, parts, strict=False):
-            try:
-                msgspec.json.encode(part)
-            except ENCODE_ERRORS:
-                return unencodable_place(part, _named((place, form, label)), depth + 1)
-    return place
+class Change(NamedTuple):
+    """A place whose ``value`` has come back as ``restored``.  Nothing inside that value was compared."""
+
+    path: Path
+    value: Any
+    restored: Any
+    #: The class and the stored name of the innermost attribute that contains the place.
+    field: tuple[type, str]
+    #: Another place of the same object, if the change is that the two have become separate objects.
+    shared_with: Path | None = None
 
 
-def first_change(value: object, restored: object, place: str) -> str:
-    """Where and how ``restored`` differs from ``value``, and the remedy; ``""`` if it does not."""
-    return _Comparison().first_change(value, restored, place)
+class _Column(NamedTuple):
+    """Values, their restored counterparts, and the path for each row."""
+
+    values: list[Any]
+    restored: list[Any]
+    path_of: Callable[[int], Path]
+    field: tuple[type, str]
+    #: For each container between the field and the values: whether they are in its keys.
+    nesting: tuple[bool, ...] = ()
+
+    def only(self, is_wanted: Iterable[bool]) -> _Column:
+        wanted = list(is_wanted)
+        rows = list(compress(count(), wanted))
+        path_of = self.path_of
+        values = list(compress(self.values, wanted))
+        restored = list(compress(self.restored, wanted))
+        return _Column(values, restored, lambda row: path_of(rows[row]), self.field, self.nesting)
+
+    def attribute(self, kind: Any, name: str) -> _Column:
+        step = stored_names(kind).get(name, name)
+        path_of = self.path_of
+        values = _attributes(self.values, name)
+        restored = _attributes(self.restored, name)
+        return _Column(values, restored, lambda row: (*path_of(row), step), (kind, step))
+
+    def items(self, items_in: Callable[[Any], Iterable[Any]], *, are_keys: bool = False) -> _Column:
+        """The contents of containers, each of which is as long as its counterpart."""
+        starts = list(accumulate(map(len, self.values), initial=0))
+        path_of_owner = self.path_of
+
+        def path_of(row: int) -> Path:
+            owner = bisect_right(starts, row) - 1
+            position = row - starts[owner]
+            return (*path_of_owner(owner), ~position if are_keys else position)
+
+        values = list(chain.from_iterable(map(items_in, self.values)))
+        restored = list(chain.from_iterable(map(items_in, self.restored)))
+        return _Column(values, restored, path_of, self.field, (*self.nesting, are_keys))
+
+
+def _merged(columns: list[_Column]) -> Iterator[_Column]:
+    """One column for each field.  Otherwise each node of a binary tree would have columns of its own."""
+    groups: defaultdict[object, list[_Column]] = defaultdict(list)
+    for column in columns:
+        groups[column.field, column.nesting].append(column)
+    return map(_joined, groups.values())
+
+
+def _joined(columns: list[_Column]) -> _Column:
+    if len(columns) == 1:
+        return columns[0]
+    paths = _Paths()
+    for column in columns:
+        paths.add(column)
+    values = list(chain.from_iterable(column.values for column in columns))
+    restored = list(chain.from_iterable(column.restored for column in columns))
+    return columns[0]._replace(values=values, restored=restored, path_of=paths.path_of)
+
+
+class _Paths:
+    """Numbers the rows of several columns, and finds the path for a number."""
+
+    def __init__(self) -> None:
+        self._starts = [0]
+        self._paths: list[Callable[[int], Path]] = []
+
+    def add(self, column: _Column) -> range:
+        """Returns the numbers of its rows."""
+        start = self._starts[-1]
+        self._starts.append(start + len(column.values))
+        self._paths.append(column.path_of)
+        return range(start, self._starts[-1])
+
+    def path_of(self, number: int) -> Path:
+        column = bisect_right(self._starts, number) - 1
+        return self._paths[column](number - self._starts[column])
+
+
+def changes_of(state: object, restored: object) -> list[Change]:
+    """The outermost places in which two machines of one class differ: those in fields first."""
+    return _Comparison().changes_of(state, restored)
 
 
 class _Comparison:
-    """Visits each place once, and without recursion, because a state may be as deep as msgspec allows."""
+    """Needs no recursion, because a state may be as deep as msgspec allows."""
 
     def __init__(self) -> None:
-        self._open: list[tuple[Any, Any, _Place]] = []
-        #: For the id of each object on either side whose identity matters: its counterpart, and its first place.
-        self._seen: dict[int, tuple[object, _Place]] = {}
+        self._changes: list[Change] = []
+        self._open: list[_Column] = []
+        self._sets: list[_Column] = []
+        # Each place of an object whose identity matters gets a number.  These have the first one, by the object's id.
+        self._first_places: dict[int, int] = {}
+        self._first_restored_places: dict[int, int] = {}
+        self._places = _Paths()
 
-    def first_change(self, value: object, restored: object, place: str) -> str:
-        self._open.append((value, restored, place))
-        while self._open:
-            if change := self._change_at(*self._open.pop()):
-                return change
-        return ""
+    def changes_of(self, state: object, restored: object) -> list[Change]:
+        kind = type(state)
+        root = self._with_same_sharing(_Column([state], [restored], lambda _: (), (kind, "")))
+        # An object that is also in a derived attribute must have its first place in a field.
+        for attribute in _attribute_columns(kind, root):
+            self._open.append(attribute)
+            while self._open or self._sets:
+                for column in self._next_columns():
+                    self._compare(column)
+        return self._changes
 
-    def _change_at(self, value: Any, restored: Any, place: _Place) -> str:
-        kind = value.__class__
-        if kind is not restored.__class__:
-            return _changed(value, restored, place, "declare the exact type, or store a value of the declared type")
-        if isinstance(value, _SCALARS):
-            is_same = _essence(value) == _essence(restored)
-            return "" if is_same else _changed(value, restored, place, "store what is lost in a field of its own")
-        if _has_identity(kind):
-            if seen := self._seen.get(id(value)) or self._seen.get(id(restored)):
-                counterpart, first_place = seen
-                is_same = counterpart is restored
-                return "" if is_same else _split(first_place, place, is_shared=id(value) in self._seen)
-            self._seen[id(value)] = (restored, place)
-            self._seen[id(restored)] = (value, place)
-        names = _attributes(value, restored)
-        self._add(place, (_FIELD, names, _values(value, names)), _values(restored, names))
-        if not isinstance(value, _CONTAINERS):
-            is_same = bool(names) or _is_record(kind) or value == restored
-            return "" if is_same else _changed(value, restored, place, "store only what msgspec can encode")
-        if len(value) != len(restored):
-            return _changed(value, restored, place, "declare the exact type, and keep all data in fields")
-        if isinstance(value, set | frozenset):
-            members, counterparts = _paired_members(value, restored)
-            self._add(place, (_MEMBER, repeat(None), members), counterparts)
+    def _next_columns(self) -> Iterator[_Column]:
+        """The members of sets come last, because their other places help to pair them."""
+        if self._open:
+            columns = self._open
+            self._open = []
         else:
-            for parts, (_, _, others) in zip(_parts(value), _parts(restored), strict=True):
-                self._add(place, parts, others)
-        return ""
+            columns = [sets.items(self._members_of) for sets in self._sets]
+            self._sets = []
+        return _merged(columns)
 
-    def _add(self, owner: _Place, parts: _Parts, others: Iterable[object]) -> None:
-        form, labels, values = parts
-        for label, value, other in zip(labels, values, others, strict=False):
-            kind = type(value)
-            is_same = value is other or (kind in _PLAIN and kind is type(other) and value == other)
-            if not is_same:
-                self._open.append((value, other, (owner, form, label)))
+    def _compare(self, column: _Column) -> None:
+        kinds = set(map(type, column.values))
+        if len(kinds) == 1 and kinds == set(map(type, column.restored)):
+            self._compare_instances(kinds.pop(), column)
+            return
+        column = self._where_same(column, map(is_, map(type, column.values), map(type, column.restored)))
+        # In the order of the rows, so that every node writes the same snapshot.
+        kinds_in_order = dict.fromkeys(map(type, column.values))
+        for kind in kinds_in_order:
+            instances = column if len(kinds_in_order) == 1 else column.only(_are_of(kind, column.values))
+            self._compare_instances(kind, instances)
+
+    def _compare_instances(self, kind: Any, column: _Column) -> None:
+        if issubclass(kind, _SCALARS):
+            if not _are_surely_same(kind, column.values, column.restored):
+                self._where_same(column, map(eq, map(_essence, column.values), map(_essence, column.restored)))
+            return
+        if has_identity(kind):
+            column = self._with_same_sharing(column)
+        is_container = issubclass(kind, CONTAINERS)
+        if is_container:
+            column = self._where_same(column, map(eq, map(len, column.values), map(len, column.restored)))
+            self._open_items(kind, column)
+        attributes = list(_attribute_columns(kind, column))
+        self._open += attributes
+        if not (is_container or attributes or _is_record(kind)):
+            self._where_same(column, map(eq, column.values, column.restored))
+
+    def _open_items(self, kind: type, containers: _Column) -> None:
+        if issubclass(kind, dict):
+            self._open.append(containers.items(iter, are_keys=True))
+            self._open.append(containers.items(methodcaller("values")))
+        elif not issubclass(kind, set | frozenset):
+            self._open.append(containers.items(iter))
+        elif not _are_same_plain_sets(containers):
+            self._sets.append(containers)
+
+    def _members_of(self, members: Iterable[object]) -> list[object]:
+        """Members with the same JSON are interchangeable, unless they have another place that tells them apart."""
+
+        def rank(member: object) -> tuple[str, int]:
+            place = self._first_places.get(id(member)) or self._first_restored_places.get(id(member), 0)
+            return rank_in_set(member), place
+
+        return sorted(members, key=rank)
+
+    def _where_same(self, column: _Column, are_same: Iterable[bool]) -> _Column:
+        """The rows that are the same; the others are noted as changes."""
+        flags = list(are_same)
+        if all(flags):
+            return column
+        for row in compress(count(), map(not_, flags)):
+            self._note(column, row)
+        return column.only(flags)
+
+    def _note(self, column: _Column, row: int, shared_with: Path | None = None) -> None:
+        change = Change(column.path_of(row), column.values[row], column.restored[row], column.field, shared_with)
+        self._changes.append(change)
+
+    def _with_same_sharing(self, column: _Column) -> _Column:
+        """The rows whose objects are met for the first time, on both sides.  Notes where the sides share otherwise."""
+        numbers = list(self._places.add(column))
+        firsts = list(map(self._first_places.setdefault, map(id, column.values), numbers))
+        restored_firsts = list(map(self._first_restored_places.setdefault, map(id, column.restored), numbers))
+        if firsts == restored_firsts == numbers:
+            return column
+        are_new = []
+        for row, (number, first, restored_first) in enumerate(zip(numbers, firsts, restored_firsts, strict=True)):
+            if first != restored_first:
+                self._note(column, row, None if first == number else self._places.path_of(first))
+            are_new.append(first == restored_first == number)
+        return column.only(are_new)
 
 
-def _parts(value: Any) -> Iterator[_Parts]:
-    """The contents or the fields of ``value``."""
-    if isinstance(value, dict):
-        yield _ITEM, value, value.values()
-        yield _KEY, repeat(None), value
-    elif isinstance(value, list | tuple):
-        yield _ITEM, count(), value
-    elif isinstance(value, set | frozenset):
-        yield _MEMBER, repeat(None), value
-    elif names := field_names(value.__class__):
-        yield _FIELD, names, _values(value, names)
+def _are_of(kind: type, values: list[Any]) -> Iterator[bool]:
+    return map(is_, map(type, values), repeat(kind))
 
 
-def _values(owner: object, names: tuple[str, ...]) -> list[object]:
-    return [getattr(owner, name, _MISSING) for name in names]
+# --- the parts of objects ------------------------------------------------------------------
 
 
-def _paired_members(members: Iterable[object], restored: Iterable[object]) -> tuple[list[object], list[object]]:
-    """The members of two sets in the same order.  Objects that compare by identity are paired by their JSON."""
-    unpaired = {member: member for member in restored}
-    paired = [member for member in members if member in unpaired]
-    others = [member for member in members if member not in unpaired]
-    counterparts = [unpaired.pop(member) for member in paired]
-    return paired + sorted(others, key=result_json), counterparts + sorted(unpaired, key=result_json)
+def _are_same_plain_sets(sets: _Column) -> bool:
+    """Pairing the members takes steps in Python, which equal sets of strings or of integers do not need."""
+    kinds = set(map(type, chain.from_iterable(sets.values + sets.restored)))
+    return len(kinds) <= 1 and kinds <= _PLAIN and sets.values == sets.restored
 
 
-def _essence(value: object) -> object:
-    """All that a program can learn from a scalar, given its class."""
-    if isinstance(value, float | Decimal):
-        return repr(value)  # shows the sign of a zero and the exponent, and equals itself for NaN
-    if isinstance(value, datetime | time):
-        # Only a zone with a fixed offset has an offset without a date.
-        offset = None if value.tzinfo is None else value.tzinfo.utcoffset(None)
-        return value.isoformat(), value.fold, offset, value.tzname()
-    return value
+def _attribute_columns(kind: type, column: _Column) -> Iterator[_Column]:
+    """The fields of objects of one class, and whatever else any of them holds, except for functions."""
+    declared = _declared_attributes(kind)
+    for name in declared:
+        yield column.attribute(kind, name)
+    if not column.values or not hasattr(column.values[0], "__dict__"):
+        return
+    held = set().union(*map(vars, column.values), *map(vars, column.restored))
+    for name in sorted(held.difference(declared)):
+        # Asking the other objects would compute their cached properties, and so change the state.
+        holders = column.only(map(_is_held, repeat(name), column.values, column.restored))
+        other = holders.attribute(kind, name)
+        yield other.only(map(_are_data, other.values, other.restored))
 
 
-def _attributes(value: Any, restored: object) -> tuple[str, ...]:
-    """The fields of two objects of one class, and whatever else either of them holds, except for functions."""
-    declared = _declared_attributes(value.__class__)
-    if not hasattr(value, "__dict__"):
-        return declared
-    held = vars(restored) | vars(value)
-    others = (name for name, part in held.items() if name not in declared and not callable(part))
-    return (*declared, *others)
+def _attributes(owners: list[Any], name: str) -> list[Any]:
+    try:
+        return list(map(attrgetter(name), owners))
+    except AttributeError:
+        return [getattr(owner, name, MISSING) for owner in owners]
+
+
+def _is_held(name: str, owner: object, restored: object) -> bool:
+    return name in vars(owner) or name in vars(restored)
+
+
+def _are_data(value: object, restored: object) -> bool:
+    return value is not restored and not callable(value) and not callable(restored)
 
 
 @cache
@@ -171,45 +299,27 @@ def _is_record(kind: type) -> bool:
     return any(hasattr(kind, name) for name in ("__struct_fields__", "__dataclass_fields__", "__attrs_attrs__"))
 
 
-@cache
-def _has_identity(kind: Any) -> bool:
-    """Whether sharing an instance differs from copying it: it can change, or it equals only itself."""
-    if issubclass(kind, msgspec.Struct):
-        options = kind.__struct_config__
-        if not kind.__struct_fields__ and not options.dict:  # only a tag, so nothing in it can change
-            return not options.eq
-    elif hasattr(kind, "__dataclass_params__"):
-        options = kind.__dataclass_params__
-    else:
-        # By Python's convention, what compares by value and can change has no hash.
-        return kind.__hash__ is None or kind.__eq__ is object.__eq__
-    return not (options.frozen and options.eq)
+# --- scalars -------------------------------------------------------------------------------
 
 
-def _changed(value: object, restored: object, place: _Place, remedy: str) -> str:
-    if value is _MISSING or restored is _MISSING:
-        return f"{_named(place)} is an attribute that a snapshot does not hold; declare it as a field"
-    if isinstance(value, datetime | time) and type(value) is type(restored):
-        remedy = "store it in UTC, and the name of its time zone in another field"
-    return f"{_named(place)} is {_shown(value)} and would come back as {_shown(restored)}; {remedy}"
+def _are_surely_same(kind: type, values: list[Any], restored: list[Any]) -> bool:
+    """A quick proof that the :func:`_essence` of all rows is the same."""
+    if issubclass(kind, float):
+        return array("d", values).tobytes() == array("d", restored).tobytes()
+    if issubclass(kind, Decimal):
+        return list(map(str, values)) == list(map(str, restored))
+    views: tuple[Callable[[Any], object], ...] = ()
+    if issubclass(kind, datetime | time):
+        views = (attrgetter("tzinfo"), attrgetter("fold"), methodcaller("tzname"))
+    return values == restored and all(list(map(view, values)) == list(map(view, restored)) for view in views)
 
 
-def _split(first: _Place, second: _Place, *, is_shared: bool) -> str:
-    change = "one object and would come back as two" if is_shared else "two objects and would come back as one"
-    remedy = "keep the object in one place and its key in the other, store a copy, or make its class frozen"
-    return f"{_named(first)} and {_named(second)} are {change}; {remedy}"
-
-
-def _named(place: _Place) -> str:
-    steps = []
-    while not isinstance(place, str):
-        place, form, label = place
-        steps.append((form, label))
-    for form, label in reversed(steps):
-        place = form.format(owner=place, label=label)
-    return place
-
-
-def _shown(value: object) -> str:
-    text = repr(value) if isinstance(value, datetime | time) else reprlib.repr(value)
-    return f"{text} ({type(value).__name__})"
+def _essence(value: object) -> object:
+    """All that a program can learn from a scalar, given its class."""
+    if isinstance(value, float | Decimal):
+        return repr(value)  # shows the sign of a zero and the exponent, and equals itself for NaN
+    if isinstance(value, datetime | time):
+        # Only a zone with a fixed offset has an offset without a date.
+        offset = None if value.tzinfo is None else value.tzinfo.utcoffset(None)
+        return value.isoformat(), value.fold, offset, value.tzname()
+    return value

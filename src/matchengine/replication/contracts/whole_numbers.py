@@ -3,18 +3,23 @@
 msgspec would convert it, and ``0`` and ``0.0`` give different results and hashes.  So a snapshot spells such a number
 ``5E0``, which msgspec never writes, and which every version can read.  A plain ``5`` is still converted: it comes from
 a version of the machine in which the field had the type ``int``.
+
+A repair (:mod:`contracts.repairs`) could do the same, but nodes of 0.5.0 understand only the marks, and such states are
+common.  So a snapshot has marks if they are all that it needs.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from typing import Any, Final
 
 import msgspec
 
 from matchengine.replication.contracts.fields import field_names, set_field
+from matchengine.replication.contracts.places import edited, for_json, is_key, without_types
+from matchengine.replication.contracts.round_trip import Change
 
 _MARK: Final = "E0"
 _MARKED: Final = re.compile(r"-?[0-9]+E0")
@@ -34,31 +39,31 @@ def _parse_float(text: str) -> float:
 _PLAIN: Final = msgspec.json.Decoder(float_hook=_parse_float)
 
 
-def mark_whole_numbers(state: object, data: bytes, decoded: object) -> bytes:
-    """``data``, the JSON of ``state``, with a mark on each integer that has another type in ``decoded``."""
-    return msgspec.json.encode(_marked(state, decoded, _PLAIN.decode(data)))
+def mark_whole_numbers(state: object, data: bytes, changes: Sequence[Change]) -> bytes | None:
+    """``data``, the JSON of ``state``, with a mark for each of the changes; None unless marks undo them all."""
+    if not changes:
+        return data
+    if not all(type(each.value) is int and type(each.restored) in _CONVERTED for each in changes):
+        return None
+    edits = [(each.path, _marked_key if is_key(each.path[-1]) else _marked_value) for each in changes]
+    marked = msgspec.json.encode(edited(state, edits, for_json))
+    # An attribute that is not a field has no place in the JSON.
+    has_all_marks = len(marked) == len(data) + len(changes) * len(_MARK)
+    return marked if has_all_marks else None
+
+
+def _marked_key(number: int) -> str:
+    return f"{number}{_MARK}"
+
+
+def _marked_value(number: int) -> msgspec.Raw:
+    return msgspec.Raw(_marked_key(number))
 
 
 def restore_whole_numbers(data: bytes, decoded: object) -> None:
     """Puts the marked integers of ``data`` into the state that was decoded from it."""
     if _END_OF_MARKED.search(data):
         _restored(decoded, _PLAIN.decode(data))
-
-
-def _is_converted(value: object, decoded: object) -> bool:
-    return type(value) is int and type(decoded) in _CONVERTED
-
-
-def _marked(value: object, decoded: object, written: Any) -> object:
-    if _is_converted(value, decoded):
-        return msgspec.Raw(f"{value}{_MARK}")
-    decoded_parts = {key: part for _, part, key in _parts(decoded, written)}
-    for _, part, key in _parts(value, written):
-        written[key] = _marked(part, decoded_parts.get(key), written[key])
-    if isinstance(value, dict) and isinstance(decoded, dict) and len(value) == len(decoded) == len(written):
-        marks = [_MARK if is_converted else "" for is_converted in map(_is_converted, value, decoded)]
-        return {key + mark: part for (key, part), mark in zip(written.items(), marks, strict=True)}
-    return written
 
 
 def _restored(value: Any, written: Any) -> object:
@@ -106,22 +111,13 @@ def _parts(value: Any, written: Any) -> list[tuple[Any, object, Any]]:
         keys = stored
     elif isinstance(value, set | frozenset):
         parts = ((member, member) for member in value)
-        places = {_without_types(member): place for place, member in enumerate(written)}
-        keys = (places.get(_without_types(msgspec.to_builtins(member)), -1) for member in value)
+        places = {without_types(member): place for place, member in enumerate(written)}
+        keys = (places.get(without_types(msgspec.to_builtins(member)), -1) for member in value)
     else:
         names = field_names(value.__class__)
         parts = ((name, getattr(value, name, None)) for name in names)
         keys = _keys_of_struct(value) if isinstance(value, msgspec.Struct) else names
     return [(place, part, key) for (place, part), key in zip(parts, keys, strict=False) if key in stored]
-
-
-def _without_types(plain: object) -> object:
-    """What identifies a member of a set in JSON, whether a number in it is an int, a float or a Decimal's string."""
-    if isinstance(plain, dict):
-        return tuple(map(_without_types, plain.values()))
-    if isinstance(plain, list | tuple):
-        return tuple(map(_without_types, plain))
-    return str(plain).removesuffix(".0")
 
 
 def _keys_of_struct(value: msgspec.Struct) -> Iterable[object]:
