@@ -27,8 +27,8 @@ from matchengine.replication.client.version_window import OLDEST_LIBRARY_LEVEL, 
 from matchengine.replication.contracts.levels import Levels, newest_levels
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
-from matchengine.v1.cluster_pb2 import StatusRequest
-from matchengine.v1.cluster_pb2_grpc import ClusterStub
+from matchengine.v1.cluster_pb2 import ReadClockRequest, StatusRequest
+from matchengine.v1.cluster_pb2_grpc import ClusterStub, PeerStub
 from matchengine.v1.exchange_pb2_grpc import FeedsStub, MarketDataStub, OrderEntryStub
 from matchengine.v1.machine_pb2_grpc import SessionsStub
 from matchengine.venue.client import fundings
@@ -196,6 +196,11 @@ async def deadlines_are_enforced(_cluster, channel):
     return not response.reports
 
 
+async def replicas_are_judged(_cluster, channel):
+    """Before, a node tells no checksums by which a majority could outvote its responses."""
+    return "results" in (await PeerStub(channel).ReadClock(ReadClockRequest())).checksums
+
+
 async def keys_belong_to_accounts(_cluster, channel):
     """Before, only the first of the three batches is executed, or each of them."""
     async with session(channel) as first:
@@ -272,6 +277,7 @@ FEATURES = [
     Feature("keys are remembered", Levels(4, 0), keys_are_remembered),
     Feature("keys belong to accounts", Levels(5, 0), keys_belong_to_accounts),
     Feature("deadlines are enforced", Levels(6, 0), deadlines_are_enforced),
+    Feature("replicas are judged by a majority", Levels(7, 0), replicas_are_judged),
     Feature("accounts are followed", Levels(0, 1), accounts_are_followed),
     Feature("all orders of an account are cancelled", Levels(0, 1), all_orders_are_cancelled),
     Feature(

@@ -16,39 +16,70 @@ from matchengine.replication.raft.types import Role
 from matchengine.util.histogram import BOUNDS_S, Histogram
 
 MINUTE = 60 * 10**9
-LOG = [(minute * MINUTE + second, b"%d.%d" % (minute, second)) for minute in range(1, 6) for second in (0, 7, 59)]
+TIMES = [minute * MINUTE + second for minute in range(1, 6) for second in (0, 7, 59)]
+LOG = [(index, time, b"answer %d" % index) for index, time in enumerate(TIMES, 1)]
 
 
-def checked(log, check=None):
+def fed(log, check=None):
     check = check or AnswersCheck()
-    for time, answer in log:
-        check.add(time, (answer,))
+    for index, time, answer in log:
+        check.add(index, time, (answer,))
+    return check
+
+
+def after_restore(log, check=None):
+    check = check or AnswersCheck()
+    check.begin_again()
+    return fed(log, check)
+
+
+def last_minute(check):
     return check.minute, check.checksum
 
 
 def test_the_last_whole_minute_is_reported_wherever_a_replica_began():
-    minute, checksum = checked(LOG)
+    minute, checksum = last_minute(fed(LOG))
     assert minute == 4
     assert checksum
-    assert checked(LOG[1:]) == checked(LOG[4:]) == checked(LOG[8:]) == (minute, checksum)
-    assert checked(LOG[9:]) == checked(LOG[10:]) == (0, 0)  # no other minute was seen from its beginning
+    assert {last_minute(after_restore(LOG[first:])) for first in (1, 4, 8)} == {(minute, checksum)}
+    # No other minute was seen from its beginning.
+    assert {last_minute(after_restore(LOG[first:])) for first in (9, 10)} == {(0, 0)}
 
 
 def test_chunks_do_not_matter_and_every_byte_does():
-    whole, parts, other = AnswersCheck(), AnswersCheck(), AnswersCheck()
-    for time, answer in LOG:
-        whole.add(time, (answer,))
-        parts.add(time, (answer[:1], answer[1:]))
-        other.add(time, (answer.replace(b"4.7", b"4.8"),))
-    assert whole.checksum == parts.checksum != other.checksum
+    whole, parts, chunked, other = AnswersCheck(), AnswersCheck(), AnswersCheck(), AnswersCheck()
+    for index, time, answer in LOG:
+        whole.add(index, time, (answer,))
+        parts.add(index, time, (answer[:1], answer[1:]))
+        chunked.add(index, time, [(answer[:1], answer[1:])])
+        other.add(index, time, (answer.replace(b"11", b"12"),))
+    assert whole.checksum == parts.checksum == chunked.checksum != other.checksum
 
 
 def test_a_restore_begins_a_new_minute():
-    check = AnswersCheck()
-    checked(LOG[:7], check)
+    check = fed(LOG[:7])
     assert check.minute == 2
-    check.begin_again()
-    assert checked(LOG[8:10], check)[0] == 2  # minute 3 has a gap
+    assert after_restore(LOG[8:10], check).minute == 2  # minute 3 has a gap
+    assert list(check.by_index) == [10]
+
+
+def test_equal_replicas_have_equal_checksums_at_an_index_wherever_they_began_and_ended():
+    assert list(fed(LOG).by_index) == [3, 6, 9, 12, 15]
+    for end in range(1, len(LOG) + 1):
+        whole = fed(LOG[:end]).by_index
+        assert end in whole
+        for first in range(end):
+            assert after_restore(LOG[first:end]).by_index.items() <= whole.items()
+
+
+def test_a_minute_that_comes_again_after_a_repair_of_the_time_has_a_checksum_of_its_own():
+    check = fed([(1, MINUTE, b"a"), (2, 9 * MINUTE, b"b"), (3, MINUTE, b"c"), (4, 2 * MINUTE, b"d")])
+    assert check.by_index[1] == fed([(1, MINUTE, b"a")]).by_index[1] != check.by_index[3]
+
+
+def test_only_recent_minutes_are_kept():
+    check = fed((index, index * MINUTE, b"") for index in range(1, 101))
+    assert list(check.by_index) == list(range(84, 101))
 
 
 @pytest.mark.parametrize(

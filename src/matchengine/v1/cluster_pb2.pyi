@@ -56,12 +56,23 @@ class ReadClockResponse(_message.Message):
     def __init__(self, time_ns: _Optional[int] = ..., id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., checksums: _Optional[_Mapping[str, Checksum]] = ...) -> None: ...
 
 class Checksum(_message.Message):
-    __slots__ = ("at", "value")
+    __slots__ = ("at", "value", "earlier", "program")
+    class EarlierEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: int
+        value: bytes
+        def __init__(self, key: _Optional[int] = ..., value: _Optional[bytes] = ...) -> None: ...
     AT_FIELD_NUMBER: _ClassVar[int]
     VALUE_FIELD_NUMBER: _ClassVar[int]
+    EARLIER_FIELD_NUMBER: _ClassVar[int]
+    PROGRAM_FIELD_NUMBER: _ClassVar[int]
     at: int
     value: bytes
-    def __init__(self, at: _Optional[int] = ..., value: _Optional[bytes] = ...) -> None: ...
+    earlier: _containers.ScalarMap[int, bytes]
+    program: bytes
+    def __init__(self, at: _Optional[int] = ..., value: _Optional[bytes] = ..., earlier: _Optional[_Mapping[int, bytes]] = ..., program: _Optional[bytes] = ...) -> None: ...
 
 class StatusRequest(_message.Message):
     __slots__ = ("state_hash", "classes")
@@ -72,7 +83,7 @@ class StatusRequest(_message.Message):
     def __init__(self, state_hash: _Optional[bool] = ..., classes: _Optional[bool] = ...) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("id", "address", "role", "term", "leader_id", "leader_address", "first_index", "last_index", "commit_index", "applied_index", "snapshot_index", "state_hash", "fsync_us", "terms_seen", "resident_bytes", "last_contact_ms", "active_levels", "newest_levels", "server_role", "order_entry", "clock_offset_ms", "certificate_ends_at", "authority_ends_at", "cluster_id", "classes", "members", "time")
+    __slots__ = ("id", "address", "role", "term", "leader_id", "leader_address", "first_index", "last_index", "commit_index", "applied_index", "snapshot_index", "state_hash", "fsync_us", "terms_seen", "resident_bytes", "last_contact_ms", "active_levels", "newest_levels", "server_role", "order_entry", "clock_offset_ms", "certificate_ends_at", "authority_ends_at", "cluster_id", "classes", "members", "time", "snapshot_fault")
     ID_FIELD_NUMBER: _ClassVar[int]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
@@ -100,6 +111,7 @@ class StatusResponse(_message.Message):
     CLASSES_FIELD_NUMBER: _ClassVar[int]
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     TIME_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_FAULT_FIELD_NUMBER: _ClassVar[int]
     id: str
     address: str
     role: str
@@ -127,7 +139,8 @@ class StatusResponse(_message.Message):
     classes: bytes
     members: _containers.RepeatedScalarFieldContainer[str]
     time: int
-    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., term: _Optional[int] = ..., leader_id: _Optional[str] = ..., leader_address: _Optional[str] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., state_hash: _Optional[bytes] = ..., fsync_us: _Optional[float] = ..., terms_seen: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., last_contact_ms: _Optional[int] = ..., active_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., newest_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., server_role: _Optional[_Union[ServerRole, str]] = ..., order_entry: _Optional[str] = ..., clock_offset_ms: _Optional[float] = ..., certificate_ends_at: _Optional[int] = ..., authority_ends_at: _Optional[int] = ..., cluster_id: _Optional[str] = ..., classes: _Optional[bytes] = ..., members: _Optional[_Iterable[str]] = ..., time: _Optional[int] = ...) -> None: ...
+    snapshot_fault: str
+    def __init__(self, id: _Optional[str] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., term: _Optional[int] = ..., leader_id: _Optional[str] = ..., leader_address: _Optional[str] = ..., first_index: _Optional[int] = ..., last_index: _Optional[int] = ..., commit_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., snapshot_index: _Optional[int] = ..., state_hash: _Optional[bytes] = ..., fsync_us: _Optional[float] = ..., terms_seen: _Optional[int] = ..., resident_bytes: _Optional[int] = ..., last_contact_ms: _Optional[int] = ..., active_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., newest_levels: _Optional[_Union[FeatureLevels, _Mapping]] = ..., server_role: _Optional[_Union[ServerRole, str]] = ..., order_entry: _Optional[str] = ..., clock_offset_ms: _Optional[float] = ..., certificate_ends_at: _Optional[int] = ..., authority_ends_at: _Optional[int] = ..., cluster_id: _Optional[str] = ..., classes: _Optional[bytes] = ..., members: _Optional[_Iterable[str]] = ..., time: _Optional[int] = ..., snapshot_fault: _Optional[str] = ...) -> None: ...
 
 class FeatureLevels(_message.Message):
     __slots__ = ("library", "machine")

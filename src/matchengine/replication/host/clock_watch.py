@@ -13,7 +13,7 @@ import logging
 import time
 from collections import deque
 from collections.abc import Callable, Container, Mapping
-from typing import Final
+from typing import Final, TypeAlias
 
 import grpc
 
@@ -45,11 +45,14 @@ _VALID_NS: Final = 15_000_000_000
 #: As many as a backend takes.
 _MAX_WAITING: Final = 65_536
 
+#: The checksums that each voter has sent with its time.
+_Told: TypeAlias = dict[ServerId, Mapping[str, Checksum]]
+
 
 class ClockWatch:
-    """The clock of ``node``; ``on_checksums`` gets those that voters send with their time."""
+    """The clock of ``node``; ``on_checksums`` gets the checksums of each round, and the number of voters."""
 
-    def __init__(self, node: LocalMember, on_checksums: Callable[[ServerId, Mapping[str, Checksum]], None]) -> None:
+    def __init__(self, node: LocalMember, on_checksums: Callable[[_Told, int], None]) -> None:
         self._node = node
         self._on_checksums = on_checksums
         self._comparison: Comparison | None = None
@@ -150,9 +153,10 @@ class ClockWatch:
             return
         own_id, voters = self._node.config.id, configuration.voters()
         answers: dict[ServerId, ClockReading | None] = {}
+        checksums: _Told = {}
         others = [server for server in configuration.servers if server.id in voters and server.id != own_id]
         await self.close(keep=[(server, current(self._node.tls)) for server in others])
-        asking = [asyncio.create_task(self._ask(server, answers, is_urgent)) for server in others]
+        asking = [asyncio.create_task(self._ask(server, answers, checksums, is_urgent)) for server in others]
         try:
             for answered in asyncio.as_completed(asking):
                 await answered
@@ -168,8 +172,11 @@ class ClockWatch:
         if found is not None:
             self._log(self._own_base_ns() - found.base_ns, found.base_ns - (self._comparison or found).base_ns)
             self._comparison = found
+        self._on_checksums(checksums, len(voters))
 
-    async def _ask(self, server: Server, answers: dict[ServerId, ClockReading | None], is_urgent: bool) -> None:
+    async def _ask(
+        self, server: Server, answers: dict[ServerId, ClockReading | None], checksums: _Told, is_urgent: bool
+    ) -> None:
         key = (server, current(self._node.tls))
         channel = self._idle.pop(key, None) or peer_channel(server.address, _ASK_S, self._node.tls, server.id)
         asked_ns = time.monotonic_ns()
@@ -186,7 +193,7 @@ class ClockWatch:
             if told.id in ("", server.id) and len({told.cluster_id, self._node.cluster_id} - {""}) < 2:
                 answers[server.id] = ClockReading(told.time_ns, asked_ns, time.monotonic_ns())
                 self._idle.setdefault(key, channel)
-                self._on_checksums(server.id, told.checksums)
+                checksums[server.id] = told.checksums
         finally:
             if self._idle.get(key) is not channel:
                 await channel.close()  # after a failure it would back off, while a new one connects at once

@@ -20,7 +20,9 @@ from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import Done, EngineStatus, Failure, Outcome, Settle
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.host.clock_watch import ClockWatch
+from matchengine.replication.host.diverged_mark import require_unmarked
 from matchengine.replication.host.feature_levels import FeatureLevels
+from matchengine.replication.host.first_contact import FirstContact
 from matchengine.replication.host.measurements import MeasuredMachine, Measurements
 from matchengine.replication.host.peer_calls import LeaderReader, settler, soon
 from matchengine.replication.host.replica_check import ReplicaCheck
@@ -50,8 +52,9 @@ class Group:
         self.measurements = measurements if config.metrics else None
         if isinstance(machine, SessionMachine):  # also without metrics, for the comparison of replicas
             machine = MeasuredMachine(machine, measurements)
-        self.replica_check = ReplicaCheck(self, measurements)
+        self.replica_check = ReplicaCheck(self, measurements, self._stop)
         self.clock = ClockWatch(self, self.replica_check.compare)
+        self.first_contact = FirstContact(self, self._stop)
         self.backend = make_backend(config, machine, self, tls)
         self.feature_levels = FeatureLevels(self, lambda: self.backend.has_founded, config.feature_level)
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
@@ -76,6 +79,7 @@ class Group:
 
     async def open(self) -> None:
         """Open the data directory, and take part in the cluster."""
+        await asyncio.to_thread(require_unmarked, self.config)
         await self.backend.open()
         self.has_opened = True
 
@@ -84,6 +88,8 @@ class Group:
         if isinstance(self.machine, SessionMachine):
             yield keep_identity(self.machine, self.backend)
             yield self.replica_check.keep_hashing()
+        if not self.first_contact.is_confirmed:
+            yield self.first_contact.compare()
         yield self.clock.keep_comparing()
         yield self.clock.settle_doubts()
 
@@ -93,11 +99,15 @@ class Group:
         asyncio.get_running_loop().call_soon(self._set_leading, False)  # an error in a watcher must not prevent this
         self._has_left = True
 
+    def _stop(self, error: Exception) -> None:
+        self.backend.stop(error)
+
     async def close(self) -> None:
         """Close the channels to peers, and the data directory."""
         try:
             await self._reader.close()
             await self.clock.close()
+            await self.first_contact.close()
         finally:
             await self.backend.close()
 
@@ -117,6 +127,8 @@ class Group:
             self.measurements.note(state)
         self._reader.follow(state.leader_address)
         leading, fields = state.role is Role.LEADER, {"node": self.config.id, "term": state.term}
+        if leading or state.leader_id:
+            self.first_contact.leader_found()
         if leading is not self._leading:
             text = f"node %(node)s {'leads' if leading else 'no longer leads'} in term %(term)d"
             text += ": %(reason)s" if state.reason else ""
@@ -199,6 +211,7 @@ class Group:
     def _propose(self, data: bytes, done: Done, extensions: bytes = b"") -> None:
         if self.measurements is not None:
             done = self.measurements.proposal(done)
+        done = self.first_contact.when_confirmed(done)
         if not self._leading and self.feature_levels.must_begin:
             done(Failure(NotLeaderError()))  # the backend may lead already, before this node was told
         else:
@@ -245,6 +258,7 @@ class Group:
     async def reach(self, index: Index) -> None:
         """Wait until this node has applied ``index``."""
         await self._copied.wait()
+        await self.first_contact.may_read.wait()
         await self._index(lambda done: self.backend.replica.wait_applied(index, done))
 
     async def snapshot(self) -> Index:
@@ -322,8 +336,9 @@ class Group:
 
     @property
     def machine_is_readable(self) -> bool:
-        """False while a command is half executed, or another thread copies or replaces the state."""
-        return self.backend.replica.machine_is_readable and self._copied.is_set()
+        """False while a command is half executed, another thread uses the state, or the classes are being compared."""
+        is_free = self.backend.replica.machine_is_readable and self._copied.is_set()
+        return is_free and self.first_contact.may_read.is_set()
 
 
 def _future_of(ask: Callable[[Settle[T]], None]) -> asyncio.Future[T]:

@@ -9,6 +9,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import reduce
 from itertools import permutations
 from time import perf_counter_ns
 from typing import Any, Final, NamedTuple, TypeAlias
@@ -19,44 +20,78 @@ from google_crc32c import extend
 from matchengine.replication.admission.guard import Serve
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
 from matchengine.replication.contracts.keeper import keeper_of
+from matchengine.replication.contracts.levels import MAJORITY_STATE
 from matchengine.replication.contracts.state_machine import Execution
 from matchengine.replication.raft.ready import SoftState
-from matchengine.replication.raft.types import Entry, Role
+from matchengine.replication.raft.types import Entry, Index, Role
 from matchengine.replication.sessions import SessionMachine
+from matchengine.util.answers import Answer
 from matchengine.util.histogram import Histogram
 
 _MINUTE_NS: Final = 60 * 10**9
+#: How many checksums of a kind a node keeps, for members that lag or were out of reach.
+_RECENT: Final = 16
+
+
+def keep_recent(checksums: dict[Index, bytes], index: Index, value: bytes) -> None:
+    """Add a checksum, and drop the oldest one if there are too many."""
+    checksums[index] = value
+    if len(checksums) > _RECENT:
+        del checksums[min(checksums)]
 
 
 class AnswersCheck:
     """The checksum of all answers in a minute of the log, by which replicas that went apart are found.
 
     Replicas give equal answers to equal entries.  The log's time is a part of the state, so a minute begins and ends
-    with the same entries on all of them, and stays the last one until a command comes in a later minute.
+    with the same entries on all of them, and stays the last one until a command comes in a later minute.  From library
+    level 7 on, only :attr:`SessionMachine.results` count: the stored answer that a repeated command gets may be from
+    an earlier version of the program on one node, and made anew on another.
     """
 
     def __init__(self) -> None:
         #: The last whole minute since the epoch, and its checksum; 0 while there was none.
         self.minute = 0
         self.checksum = 0
-        self.begin_again()
+        #: The minute of the last entry; None after a restore.
+        self._current: int | None = 0
+        self._last_index: Index = 0
+        self._running = 0
+        self._is_whole = True
+        #: Not by minute, because a repair of the log's time lets a minute come again.
+        self._ended: dict[Index, bytes] = {}
+
+    @property
+    def by_index(self) -> dict[Index, bytes]:
+        """The checksums of the recent minutes, and of the present one so far, by the index of their last entry."""
+        is_running = self._is_whole and self._last_index > 0
+        return self._ended | ({self._last_index: self._running.to_bytes(4)} if is_running else {})
 
     def begin_again(self) -> None:
-        """The state machine begins to execute in the middle of a minute."""
-        self._current = 0
-        self._running = 0
+        """A snapshot has replaced the state, in the middle of a minute; on the thread of the restore."""
         self._is_whole = False
+        self._current = None
+        self._ended = {}
 
-    def add(self, time_ns: int, answer: tuple[bytes, ...]) -> None:
-        """Add the answer of an entry at which the log's time was ``time_ns``."""
+    def add(self, index: Index, time_ns: int, answers: Iterable[Answer]) -> None:
+        """Add the answers of the entry ``index``, at which the log's time was ``time_ns``."""
         minute = time_ns // _MINUTE_NS
         if minute != self._current:
-            if self._is_whole:
-                self.minute, self.checksum = self._current, self._running
-            self._is_whole = self._current > 0
-            self._current, self._running = minute, 0
-        for chunk in answer:
-            self._running = extend(self._running, chunk)
+            self._begin_minute(minute)
+        running = self._running
+        for answer in answers:
+            running = extend(running, answer) if isinstance(answer, bytes) else reduce(extend, answer, running)
+        self._running = running
+        self._last_index = index
+
+    def _begin_minute(self, minute: int) -> None:
+        if self._is_whole and self._current:
+            self.minute = self._current
+            self.checksum = self._running
+            keep_recent(self._ended, self._last_index, self._running.to_bytes(4))
+        self._is_whole = self._current is not None
+        self._current = minute
+        self._running = 0
 
 
 class Measurements:
@@ -77,6 +112,8 @@ class Measurements:
         #: The size of the largest snapshot that was written or restored.
         self.largest_snapshot_bytes = 0
         self.answers = AnswersCheck()
+        #: The recent hashes of the state by index, since the last restore.
+        self.state_hashes: dict[Index, bytes] = {}
         self.calls = CountedCalls()
         #: By the old role and the new one.  All begin with 0: Prometheus sees no rise in a counter that appears.
         self.role_changes = dict.fromkeys(permutations(Role, 2), 0)
@@ -135,7 +172,9 @@ class MeasuredMachine:
         """See :class:`matchengine.replication.contracts.state_machine.Interruptible`."""
         started = perf_counter_ns()
         execution = self.measured.begin(entry)
-        return _MeasuredExecution(execution, self.measured.time, self._measurements, perf_counter_ns() - started)
+        return _MeasuredExecution(
+            execution, entry.index, self.measured, self._measurements, perf_counter_ns() - started
+        )
 
     def expanded_size(self, entry: Entry) -> int:
         """See :class:`matchengine.replication.contracts.state_machine.Expanding`."""
@@ -166,16 +205,20 @@ class MeasuredMachine:
             self._measurements.is_restoring = False
         self._measurements.restore_ns = perf_counter_ns() - started
         self._measurements.answers.begin_again()
+        self._measurements.state_hashes = {}
 
 
 class _MeasuredExecution:
     """Adds up the steps, because the node does other work between them."""
 
-    __slots__ = ("_execution", "_measurements", "_spent_ns", "_time_ns")
+    __slots__ = ("_execution", "_index", "_machine", "_measurements", "_spent_ns")
 
-    def __init__(self, execution: Execution, time_ns: int, measurements: Measurements, spent_ns: int) -> None:
+    def __init__(
+        self, execution: Execution, index: Index, machine: SessionMachine, measurements: Measurements, spent_ns: int
+    ) -> None:
         self._execution = execution
-        self._time_ns = time_ns
+        self._index = index
+        self._machine = machine
         self._measurements = measurements
         self._spent_ns = spent_ns
 
@@ -186,7 +229,10 @@ class _MeasuredExecution:
         self._spent_ns += perf_counter_ns() - started
         if chunks is not None:
             self._measurements.apply.add(self._spent_ns)
-            self._measurements.answers.add(self._time_ns, chunks)
+            machine = self._machine
+            compared = machine.results if machine.levels.library >= MAJORITY_STATE else chunks
+            self._measurements.answers.add(self._index, machine.time, compared)
+            machine.results.clear()  # an answer may be large, and the next entry far away
         return chunks
 
 

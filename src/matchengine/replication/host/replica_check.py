@@ -1,9 +1,12 @@
-"""Compares this replica with those of the voters, and logs when they differ.
+"""Compares this replica with the voters' replicas, logs differences, and stops a replica that a majority outvotes.
 
-Members exchange two checksums whenever they compare their clocks.  That of the answers, which the metrics have too,
-costs next to nothing at any size and under any load, but covers only whole minutes, and misses a difference that no
-answer shows.  The state hash, which ``cluster status`` compares, misses nothing, but pauses the machine and needs equal
-indexes.  So it is computed only for a small state, and while no commands arrive.
+Members exchange their recent checksums whenever they compare their clocks.  The checksum of the responses costs next to
+nothing at any size and under any load, but misses a difference that no response shows.  The state hash misses nothing,
+but pauses the machine and needs equal indexes.  So a node computes it by itself only for a small state, and while no
+entries arrive.
+
+Rules of this file.  A node stops only from library level 7 on, and only on the word of a majority of the voters that
+run its own version and have answered in the same round.  So the stop leaves a majority running.
 """
 
 from __future__ import annotations
@@ -11,13 +14,20 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import cached_property
 from typing import Final
 
+from matchengine.errors import DivergedError
+from matchengine.replication.contracts.levels import MAJORITY_STATE
 from matchengine.replication.contracts.state_machine import begin_state_hash, bytes_to_copy
-from matchengine.replication.host.measurements import Measurements
+from matchengine.replication.host.diverged_mark import mark_diverged
+from matchengine.replication.host.measurements import Measurements, keep_recent
+from matchengine.replication.host.outvoting import Checksums, Point, Verdict, differences, outvoted
 from matchengine.replication.host.peer_calls import LocalMember
-from matchengine.replication.raft.types import ServerId
+from matchengine.replication.host.program_digest import program_digest
+from matchengine.replication.raft.types import Index, ServerId
+from matchengine.replication.sessions import SessionMachine
 from matchengine.v1.cluster_pb2 import Checksum
 
 logger = logging.getLogger(__name__)
@@ -28,6 +38,7 @@ _QUIET_S: Final = 5.0
 _MAX_STATE_BYTES: Final = 4 * 1024 * 1024
 _DIFFERENCES: Final = {
     "answers": "gave different answers in minute %(at)d of the log's time",
+    "results": "gave different answers in the minute up to entry %(at)d",
     "state": "have different states at entry %(at)d",
 }
 _REMEDY: Final = (
@@ -37,39 +48,92 @@ _REMEDY: Final = (
 
 
 class ReplicaCheck:
-    """The checksums of ``group``.  All methods run on its event loop."""
+    """The checksums of ``group``; ``stop(error)`` stops it.  All methods run on its event loop."""
 
-    def __init__(self, group: LocalMember, measurements: Measurements) -> None:
+    def __init__(self, group: LocalMember, measurements: Measurements, stop: Callable[[DivergedError], None]) -> None:
         self._group = group
         self._measurements = measurements
-        self._state = Checksum()
-        #: Whether the last comparison has found a difference, by member and kind of checksum.
-        self._differs: dict[tuple[ServerId, str], bool] = {}
+        self._stop = stop
+        #: The members and kinds of checksum for which the last comparison has found a difference.
+        self._differing: set[tuple[ServerId, str]] = set()
 
     @property
     def checksums(self) -> dict[str, Checksum]:
-        """The latest checksum of each kind that this node has."""
+        """This node's recent checksums by kind, as ``cluster.proto`` describes them."""
         answers = self._measurements.answers
-        found = {"answers": Checksum(at=answers.minute, value=answers.checksum.to_bytes(4)), "state": self._state}
-        return {kind: checksum for kind, checksum in found.items() if checksum.at and checksum.value}
+        found = {"state": self._message(self._measurements.state_hashes)}
+        if self._obeys_majority:
+            found["results"] = self._message(answers.by_index)
+        elif answers.minute:
+            found["answers"] = self._message({answers.minute: answers.checksum.to_bytes(4)})
+        return found
 
-    def compare(self, member: ServerId, theirs: Mapping[str, Checksum]) -> None:
-        """Log a difference from the checksums of ``member``; once, until the two are equal again."""
-        for kind, own in self.checksums.items():
-            if kind in theirs and theirs[kind].at == own.at:
-                differs = theirs[kind].value != own.value
-                if differs and not self._differs.get((member, kind)):
-                    text = f"replicas differ: nodes %(node)s and %(member)s {_DIFFERENCES[kind]}. {_REMEDY}"
-                    logger.error(text, {"node": self._group.config.id, "member": member, "at": own.at})
-                self._differs[member, kind] = differs
+    def _message(self, values: Mapping[int, bytes]) -> Checksum:
+        earlier = dict(values)
+        at = max(earlier, default=0)
+        value = earlier.pop(at, b"")
+        return Checksum(at=at, value=value, earlier=earlier, program=self._program)
+
+    @cached_property
+    def _program(self) -> bytes:
+        machine = self._group.machine
+        return program_digest(machine) if isinstance(machine, SessionMachine) else b""
+
+    @property
+    def _obeys_majority(self) -> bool:
+        machine = self._group.machine
+        return isinstance(machine, SessionMachine) and machine.levels.library >= MAJORITY_STATE
+
+    # --- comparing -------------------------------------------------------------------------
+
+    def compare(self, told: Mapping[ServerId, Mapping[str, Checksum]], voter_count: int) -> None:
+        """Compare this replica with what the other voters have ``told`` in one round."""
+        own = _by_point(self.checksums)
+        witnesses = {}
+        for member, messages in told.items():
+            theirs = _by_point(messages)
+            self._log_differences(member, own, theirs)
+            if all(message.program == self._program for message in messages.values()):
+                witnesses[member] = theirs
+        if self._obeys_majority and (verdict := outvoted(own, witnesses, voter_count)):
+            # The mark comes first, because a node that stops gives up its directory.  A leader does not hand over its
+            # place: to bring the successor up to date, it might send its own state.
+            self._stop(mark_diverged(self._group.config, self._described(verdict)))
+
+    def _log_differences(self, member: ServerId, own: Checksums, theirs: Checksums) -> None:
+        """Log each kind of difference once, until the two are equal again."""
+        differing = differences(own, theirs)
+        for kind in sorted({point.kind for point in own.keys() & theirs.keys()}):
+            at = next((point.at for point in differing if point.kind == kind), None)
+            if at is None:
+                self._differing.discard((member, kind))
+            elif (member, kind) not in self._differing:
+                self._differing.add((member, kind))
+                text = f"replicas differ: nodes %(node)s and %(member)s {_DIFFERENCES[kind]}. {_REMEDY}"
+                logger.error(text, {"node": self._group.config.id, "member": member, "at": at})
+
+    def _described(self, verdict: Verdict) -> str:
+        difference = _DIFFERENCES[verdict.point.kind] % {"at": verdict.point.at}
+        nodes = f"node {self._group.config.id} and the voters {', '.join(verdict.majority)}"
+        return f"this replica differs from a majority: {nodes} {difference}"
+
+    # --- hashing ---------------------------------------------------------------------------
+
+    def note_state_hash(self, index: Index, digest: bytes) -> None:
+        """Compare this hash of the state at ``index`` from now on; it is empty if the machine has none."""
+        if digest:
+            keep_recent(self._measurements.state_hashes, index, digest)
 
     async def keep_hashing(self) -> None:
         """Runs beside the node, until cancelled."""
         group = self._group
+        tried_at = 0
         while True:
             applied = group.applied
             await asyncio.sleep(_QUIET_S)
-            if group.applied == applied != self._state.at and group.machine_is_readable:
+            is_quiet = group.applied == applied and group.machine_is_readable
+            if is_quiet and applied != tried_at:
+                tried_at = applied
                 with contextlib.suppress(Exception):  # the machine's own code may raise anything
                     await self._hash_if_small()
 
@@ -77,6 +141,13 @@ class ReplicaCheck:
         group, machine = self._group, self._group.machine
         size = max(self._measurements.largest_snapshot_bytes, bytes_to_copy(machine))
         if size <= _MAX_STATE_BYTES and len((await group.status()).configuration.servers) > 1:
-            self._state = Checksum(at=group.applied)  # a hash that fails is not tried again
-            index, digest = await group.examine_copy(lambda: begin_state_hash(machine))
-            self._state = Checksum(at=index, value=digest)
+            self.note_state_hash(*await group.examine_copy(lambda: begin_state_hash(machine)))
+
+
+def _by_point(messages: Mapping[str, Checksum]) -> Checksums:
+    found: dict[Point, bytes] = {}
+    for kind, message in messages.items():
+        if message.at:
+            values = {**message.earlier, message.at: message.value}
+            found |= {Point(at, kind): value for at, value in values.items()}
+    return found

@@ -76,6 +76,7 @@ class ClusterService(ClusterServicer):
         status = await self._node.status()
         levels, offset_ns = self._node.feature_levels, self._node.group.clock.offset_ns
         own = current(self._node.tls)
+        is_serving = self._node.group.first_contact.is_confirmed
         role = cluster_pb2.SERVER_ROLE_SHUTDOWN if status.is_shut_down else _ROLES[status.role]
         return cluster_pb2.StatusResponse(
             id=status.id,
@@ -101,10 +102,11 @@ class ClusterService(ClusterServicer):
             cluster_id=self._node.cluster_id,
             members=[server.address for server in status.configuration.servers],
             time=time.time_ns(),
-            classes=announced_classes(self._node.machine) if request.classes else b"",
+            classes=announced_classes(self._node.machine, is_serving=is_serving) if request.classes else b"",
             clock_offset_ms=None if offset_ns is None else round(offset_ns / 1e6),
             certificate_ends_at=0 if own is None else int(own.ends_at),
             authority_ends_at=0 if own is None else int(own.authority_ends_at),
+            snapshot_fault=status.snapshot_fault,
         )
 
     @unary
@@ -146,7 +148,9 @@ class ClusterService(ClusterServicer):
         machine = self._node.machine
         if not isinstance(machine, Hashable):
             raise UnsupportedError(f"state_hash: {type(machine).__name__} has no state hash")
-        return await self._node.examine_copy(lambda: begin_state_hash(machine))
+        index, digest = await self._node.examine_copy(lambda: begin_state_hash(machine))
+        self._node.group.replica_check.note_state_hash(index, digest)
+        return index, digest
 
 
 def _levels_of(message: cluster_pb2.FeatureLevels) -> Levels:

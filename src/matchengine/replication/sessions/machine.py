@@ -19,6 +19,7 @@ from matchengine.replication.contracts.levels import (
     EXACT_MACHINES,
     GROUPED_COMMANDS,
     KEYED_COMMANDS,
+    MAJORITY_STATE,
     MAX_LEVEL,
     OWNED_KEYS,
     REQUEST_TABLES,
@@ -109,6 +110,8 @@ class SessionMachine:
         self.levels = Levels()
         #: The highest levels that this version can execute.
         self.newest_levels = newest_levels(inner)
+        #: What replicas compare of the entry that was begun last: the answers of the commands that it has executed.
+        self.results: list[Answer] = []
         self._identity = 0
         #: Called when the cluster has got its identity, on the thread that applies or restores.
         self.on_identity: Callable[[], object] = lambda: None
@@ -211,7 +214,11 @@ class SessionMachine:
 
     def begin_state_hash(self) -> Callable[[], bytes]:
         """See :class:`matchengine.replication.contracts.state_machine.HashableLater`."""
-        return begin_state_hash(self.inner)
+        codec = codec_if_typed(self.inner)
+        if codec is None or codec.has_own_hash or self.levels.library < MAJORITY_STATE:
+            return begin_state_hash(self.inner)
+        digest = codec.compared_hash(self.inner)
+        return lambda: digest
 
     # --- StateMachine ----------------------------------------------------------------------
 
@@ -224,6 +231,7 @@ class SessionMachine:
 
         A command takes several steps if the inner machine supports that, and so does an entry with many commands.
         """
+        self.results = []
         begun = self._begin(entry)
         return _Answered(begun) if isinstance(begun, ANSWER_TYPES) else begun
 
@@ -233,7 +241,11 @@ class SessionMachine:
 
     def snapshot(self) -> Iterator[bytes]:
         """The session table, then the inner machine's chunks, in frames."""
-        return snapshot_chunks(self._table, self._first_answers, self.levels, self._identity, self.inner.snapshot())
+        return self.snapshot_around(self.inner.snapshot())
+
+    def snapshot_around(self, inner: Iterator[bytes]) -> Iterator[bytes]:
+        """The same with other chunks in the place of the inner machine's."""
+        return snapshot_chunks(self._table, self._first_answers, self.levels, self._identity, inner)
 
     def bytes_to_copy(self) -> int:
         """See :class:`matchengine.replication.contracts.state_machine.Copying`."""
@@ -422,7 +434,9 @@ class SessionMachine:
         return _Concluded(begun, partial(self._keep, session, entry.index, place))
 
     def _keep(self, session: Session, index: int, place: int, payload: Answer) -> Answer:
-        return self._table.keep(session, encode_answer(SESSION_OK, index, payload, place))
+        answer = encode_answer(SESSION_OK, index, payload, place)
+        self.results.append(answer if self.codec is None else self.codec.compared_answer(whole(payload)))
+        return self._table.keep(session, answer)
 
     def _begin_for(self, session: Session, entry: Entry, payload: bytes) -> bytes | Execution:
         command = Entry(

@@ -1,0 +1,35 @@
+"""A digest by which a node sees that another node runs another version, whose checksums may rightly differ.
+
+It covers only what decides how equal states and results are written.  The more it covered, the more wrong replicas
+would pass for another version.
+"""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import Final
+
+import msgspec
+
+from matchengine.replication.contracts.shapes import Description
+from matchengine.replication.sessions import SessionMachine
+
+_DIGEST_BYTES: Final = 8
+
+
+def program_digest(machine: SessionMachine) -> bytes:
+    """Covers the newest feature levels, and for a :class:`matchengine.Machine` its types and the version of msgspec."""
+    parts: list[object] = [str(machine.newest_levels)]
+    if machine.codec is not None:
+        parts.append(msgspec.__version__)
+        parts += map(_layout, machine.codec.comparable.descriptions)
+    return sha256(repr(parts).encode()).digest()[:_DIGEST_BYTES]
+
+
+def _layout(description: Description) -> object:
+    """The JSON form of a type, without the names of its classes and without defaults."""
+    classes = [
+        (each.tag, each.is_array, [(field.name, field.type, field.may_be_omitted) for field in each.fields])
+        for each in description.classes
+    ]
+    return description.type, classes
