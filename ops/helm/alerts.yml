@@ -98,6 +98,13 @@ groups:
           summary: "{{ $labels.peer }} is sent snapshots all the time"
           action: It restores a snapshot more slowly than the log grows. Add it again when there is less traffic, or start the leader with more --trailing-entries.
 
+      - alert: MatchengineUnstorableState
+        expr: matchengine_state_is_unstorable == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot take a snapshot, so its log grows on disk and in memory"
+          action: "`matchengine cluster status` names the field. Correct the program before memory runs out (docs/guides/library-cluster.md)."
+
       - alert: MatchengineFailures
         expr: sum by (job, instance, error) (rate(matchengine_proposals_failed_total[5m])) > 5
         for: 15m

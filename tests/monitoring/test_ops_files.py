@@ -124,6 +124,8 @@ CASES = {
         {'matchengine_peer_gets_snapshot{instance="a",peer="b"}': "1x40"},
         {'matchengine_peer_gets_snapshot{instance="a",peer="b"}': "0x35 1x5"},
     ),
+    # The second has recovered.
+    "UnstorableState": (three("state_is_unstorable", "0x40", "1x40"), three("state_is_unstorable", "1x20 0x20")),
     "Failures": (
         {'matchengine_proposals_failed_total{error="BusyError",instance="a"}': "0+100x80"},
         {'matchengine_proposals_failed_total{error="BusyError",instance="a"}': "0+10x80"},

@@ -74,8 +74,8 @@ def status(
     prints one object per line.
 
     The exit code is 1 if there is no leader, state hashes differ, or an address belongs to another cluster. It is 3 if
-    no node responds. It is 4 if a voter does not respond, does not follow the leader or has a wrong clock, or if
-    journal entries are lost.
+    no node responds. It is 4 if a voter does not respond, does not follow the leader, has a wrong clock or cannot take
+    a snapshot, or if journal entries are lost.
 
     Parameters
     ----------
@@ -283,6 +283,7 @@ def _verdict(found: ClusterStatus) -> int:
         "that do not answer": [node for node in found.voters if not node.answers],
         "that do not follow the leader": found.cut_off,
         "with a wrong clock": [node for node in found.voters if has_wrong_clock(node)],
+        "that cannot take a snapshot": [node for node in found.voters if node.snapshot_fault],
     }
     for trouble, voters in troubled.items():
         if voters:
@@ -456,6 +457,8 @@ def _troubles(node: MemberStatus) -> list[str]:
     if has_wrong_clock(node):
         offset = offset_text((node.clock_offset_ms or 0) * 1e6)
         texts.append(f"its clock is {offset}, so it does not lead; check the time service of all nodes")
+    if node.snapshot_fault:
+        texts.append(f"takes no snapshot, so its log grows until the program is corrected: {node.snapshot_fault}")
     if node.certificate_ends_at:
         own = CertificateExpiry(Identity(AccessRole.NODE, node_name(node.id)), node.certificate_ends_at)
         texts += (str(expiry) for expiry in (CertificateExpiry(None, node.authority_ends_at), own) if expiry.is_near)

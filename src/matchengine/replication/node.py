@@ -8,7 +8,6 @@ from typing import Any, Generic, Self, TypeVar, cast, overload
 
 from matchengine import compat
 from matchengine.replication.client.client import Client, MachineClient
-from matchengine.replication.client.forking import before_connecting
 from matchengine.replication.client.session import TIMEOUT_S
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.backend import EngineStatus
@@ -72,7 +71,6 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         Raises StorageError if the directory is unusable, OSError if the address is unusable, MachineError if the
         machine's classes do not fit the stored data, and StoppedError if the node was started before.
         """
-        before_connecting()
         await self._raft.start()
 
     async def stop(self) -> None:
@@ -89,7 +87,6 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         Unlike :meth:`start`, it tunes the process: threads, garbage collector, malloc, open files and gRPC's log.
         Raises the same errors as :meth:`start` and :meth:`wait_stopped`.
         """
-        before_connecting()
         await run_node(self._raft)
 
     async def __aenter__(self) -> Self:
@@ -181,7 +178,11 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     # --- standing --------------------------------------------------------------------------
 
     async def snapshot(self) -> Index:
-        """Take a snapshot and return its index; raises NothingNewError if nothing was applied since the last one."""
+        """Take a snapshot and return its index.
+
+        Raises NothingNewError if nothing was applied since the last one, and UnstorableStateError, which names the
+        field, if no snapshot can hold the state.  The node continues in both cases.
+        """
         return await self._raft.snapshot()
 
     async def status(self) -> EngineStatus:

@@ -9,7 +9,13 @@ from solo import MEMBERS, Bench
 
 from matchengine.replication.raft import replication
 from matchengine.replication.raft.match_search import SearchPhase
-from matchengine.replication.raft.messages import AppendEntries, AppendEntriesResponse, InstallSnapshot, SnapshotTaken
+from matchengine.replication.raft.messages import (
+    AppendEntries,
+    AppendEntriesResponse,
+    InstallSnapshot,
+    SnapshotFailed,
+    SnapshotTaken,
+)
 from matchengine.replication.raft.progress import Mode, Progress
 from matchengine.replication.raft.replication import is_due, replicate
 from matchengine.replication.raft.types import SnapshotMeta
@@ -81,6 +87,24 @@ def test_a_follower_in_replicate_whose_next_entry_is_compacted_waits_for_a_newer
     bench.raft.step(snapshot_at(bench.status.applied_index))
     bench.tick(20)
     assert [s.snapshot.index for s in bench.take(InstallSnapshot, "n2")] == [bench.status.snapshot_index]
+
+
+def test_it_gets_the_older_snapshot_if_the_state_machine_makes_no_newer_one() -> None:
+    """The machine is not asked again either, because each attempt pauses it."""
+    bench = leader_of_40()
+    agree_at(bench, 10)
+    flying = bench.appends("n2")
+    bring_forward(bench, "n3")
+    bench.raft.step(snapshot_at(30))
+    bench.pump()
+    bench.answer("n2", flying[0], AppendEntriesResponse(flying[0].term, 100, True))
+    asked = sum(ready.wants_snapshot for ready in bench.ready)
+    bench.raft.step(SnapshotFailed())
+    for _ in range(100):
+        bench.tick()
+        bring_forward(bench, "n3")
+    assert [s.snapshot.index for s in bench.take(InstallSnapshot, "n2")] == [30]
+    assert sum(ready.wants_snapshot for ready in bench.ready) == asked
 
 
 def test_what_was_in_flight_when_the_next_entry_was_compacted_still_counts() -> None:

@@ -50,6 +50,7 @@ class MemberStatus(msgspec.Struct, frozen=True):
     empty.  ``cluster_id`` is the identity of its cluster: empty if that has none, and None if the node does not know.
     ``clock_offset_ms`` is how far its clock is ahead of the cluster's time, None if it does not say.  Its certificate
     and the authority end at ``certificate_ends_at`` and ``authority_ends_at``, in seconds since the epoch, or 0.
+    ``snapshot_fault`` names the field that keeps the node from taking a snapshot, or is empty.
     """
 
     address: str
@@ -73,6 +74,7 @@ class MemberStatus(msgspec.Struct, frozen=True):
     clock_offset_ms: float | None = None
     certificate_ends_at: int = 0
     authority_ends_at: int = 0
+    snapshot_fault: str = ""
 
     @property
     def answers(self) -> bool:
@@ -310,6 +312,7 @@ def _of_status(address: str, status: StatusResponse) -> MemberStatus:
         clock_offset_ms=status.clock_offset_ms if status.HasField("clock_offset_ms") else None,
         certificate_ends_at=status.certificate_ends_at,
         authority_ends_at=status.authority_ends_at,
+        snapshot_fault=status.snapshot_fault,
     )
 
 

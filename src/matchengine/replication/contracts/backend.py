@@ -98,6 +98,7 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
     ``last_contact_ms`` is the time since the last message from a leader: 0 on the leader, None if there was none.  Only
     the backend ``matchengine`` reports ``syncs`` (the durations of all log syncs), ``peers`` (the leader's view of its
     followers), ``durable_index`` (the last entry on disk) and, with a metrics port, ``log`` and ``traffic``.
+    ``snapshot_fault`` names the field that no snapshot can hold, while the log grows for that reason; else it is empty.
     """
 
     address: str
@@ -110,6 +111,7 @@ class EngineStatus(ServerStatus, frozen=True, kw_only=True):
     durable_index: Index = 0
     log: LogFigures | None = None
     traffic: Mapping[ServerId, PeerTraffic] = {}
+    snapshot_fault: str = ""
 
 
 class Listener(Protocol):
@@ -184,7 +186,10 @@ class LocalReplica(Protocol):
     # --- the rest --------------------------------------------------------------------------
 
     def snapshot(self, done: Done) -> None:
-        """Take a snapshot; done with its index when it is durable.  NothingNewError if there are no new entries."""
+        """Take a snapshot; done with its index when it is durable.
+
+        NothingNewError if there are no new entries, and UnstorableStateError if no snapshot can hold the state.
+        """
         ...
 
     @property

@@ -55,6 +55,8 @@ class Core:
         self.timer_from = 0
         #: Requests that no correct cluster sends, for example from a second leader of one term.
         self.contradictions = 0
+        #: False from a snapshot that the state machine could not make until its next one.
+        self.can_snapshot = True
         self._rng = rng
         self._sessions = 0
         self._reported = SoftState(Role.FOLLOWER, self.term, "", "")

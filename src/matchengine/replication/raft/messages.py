@@ -172,4 +172,10 @@ class SnapshotTaken(msgspec.Struct, frozen=True, gc=False):
     snapshot: SnapshotMeta
 
 
-Event: TypeAlias = Received | Answered | Unanswered | Written | Applied | SnapshotReceived | SnapshotTaken
+class SnapshotFailed(msgspec.Struct, frozen=True, gc=False):
+    """Our own state machine cannot make the snapshot that the core wants, and may not for a long time."""
+
+
+Event: TypeAlias = (
+    Received | Answered | Unanswered | Written | Applied | SnapshotReceived | SnapshotTaken | SnapshotFailed
+)

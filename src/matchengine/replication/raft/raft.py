@@ -30,6 +30,7 @@ from matchengine.replication.raft.messages import (
     RequestPreVoteResponse,
     RequestVote,
     RequestVoteResponse,
+    SnapshotFailed,
     SnapshotReceived,
     SnapshotTaken,
     TimeoutNow,
@@ -100,6 +101,7 @@ class Raft:
                 _handler(Applied, self._applied),
                 _handler(SnapshotReceived, self._snapshot_received),
                 _handler(SnapshotTaken, self._snapshot_taken),
+                _handler(SnapshotFailed, self._snapshot_failed),
             )
         )
 
@@ -332,8 +334,12 @@ class Raft:
     def _snapshot_received(self, event: SnapshotReceived) -> None:
         self._installer.received(event.token, event.error)
 
+    def _snapshot_failed(self, _event: SnapshotFailed) -> None:
+        self._core.can_snapshot = False
+
     def _snapshot_taken(self, event: SnapshotTaken) -> None:
         core = self._core
+        core.can_snapshot = True
         # Only a leader sends entries, so only a leader has to keep more than usual.
         needed = self._leadership.needed_from() if self._leadership else core.log.last_index + 1
         upto = core.log.compact(event.snapshot, core.config, needed)

@@ -118,19 +118,20 @@ def _send_snapshot_or_wait(core: Core, progress: Progress) -> None:
     ):
         _send_snapshot(core, progress, snapshot)
     else:
-        core.outbox.wants_snapshot = True
+        core.outbox.wants_snapshot = core.can_snapshot  # each attempt pauses the state machine
         progress.fell_behind()  # leaves REPLICATE, where no pause is kept
         progress.back_off(core.now, core.ticks.heartbeat_timeout // 2)
 
 
 def _no_newer_will_come(core: Core, progress: Progress, snapshot: SnapshotMeta) -> bool:
-    """Whether waiting for a newer snapshot has no end, because nothing more is committed.
+    """Whether waiting for a newer snapshot has no end: the machine makes none, or nothing more is committed.
 
-    This happens when the others have no majority without this follower.  A server of this backend that refuses
+    The latter happens when the others have no majority without this follower.  A server of this backend that refuses
     everything has applied nothing after the snapshot.  One of HashiCorp Raft may be taken back by it, but it applies
-    what follows again, while without the snapshot the cluster would stand still.
+    what follows again, while without the snapshot it would stand still, and perhaps the cluster too.
     """
-    return core.log.commit <= snapshot.index and progress.failures >= _ATTEMPTS_BEFORE_OLDER_SNAPSHOT
+    is_last = not core.can_snapshot or core.log.commit <= snapshot.index
+    return is_last and progress.failures >= _ATTEMPTS_BEFORE_OLDER_SNAPSHOT
 
 
 def _send_snapshot(core: Core, progress: Progress, snapshot: SnapshotMeta) -> None:

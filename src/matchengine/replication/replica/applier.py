@@ -6,6 +6,9 @@ of the machine's keeper, unless that is overfull.  Reads wait for ``snapshot`` a
 
 An interruptible machine executes a large command in steps, and the node's thread is free between them.  Everything else
 waits for the end of the command, except a restore, which abandons it.
+
+A state that no snapshot can hold is still right, and the log can make it again.  So UnstorableStateError stops nothing:
+the log is kept, and the next snapshot that is due is tried as usual.
 """
 
 from __future__ import annotations
@@ -16,7 +19,7 @@ from heapq import heappop, heappush
 from itertools import count
 from typing import Any, Final, NamedTuple, TypeVar
 
-from matchengine.errors import BusyError, NothingNewError, RefusedError
+from matchengine.errors import BusyError, NothingNewError, RefusedError, UnstorableStateError
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
 from matchengine.replication.contracts.keeper import Job, keeper_of, run_now
 from matchengine.replication.contracts.state_machine import (
@@ -67,7 +70,8 @@ class Applier:
     ``on_applied(entries, results, index)`` is called after each batch, and without entries after each restore.
     ``on_more()`` asks the owner to call :meth:`go_on` after its other work, and again while :attr:`has_more`.
     With ``on_due``, snapshots are not taken by the policy: ``on_due()`` is called once for each that is due.
-    ``on_captured()`` is called when a snapshot's state is frozen, and entries are applied again.
+    ``on_captured()`` is called when a snapshot's state is frozen or unstorable, and entries are applied again.
+    ``on_snapshot_fault(text)`` is called whenever :attr:`snapshot_fault` changes.
     """
 
     def __init__(
@@ -84,6 +88,7 @@ class Applier:
         on_more: Callable[[], None],
         on_due: Callable[[], None] | None = None,
         on_captured: Callable[[], None] = lambda: None,
+        on_snapshot_fault: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._machine = machine
         self._interruptible = machine if isinstance(machine, Interruptible) else None
@@ -98,6 +103,7 @@ class Applier:
         self._on_more = on_more
         self._on_due = on_due
         self._on_captured = on_captured
+        self._on_snapshot_fault = on_snapshot_fault
         self._is_due_reported = False
         self._queue: deque[tuple[Entry, ...]] = deque()
         self._begun: _Begun | None = None
@@ -113,6 +119,8 @@ class Applier:
         self._is_warm = False
         self._capturing = False
         self._persisting = False
+        #: Why the last attempt found the state unstorable; empty once a snapshot was taken or restored.
+        self.snapshot_fault = ""
         self._stopped = False
         self._asked: list[Done] = []
         self._served: list[Done] = []
@@ -351,7 +359,8 @@ class Applier:
     @property
     def has_new_entries(self) -> bool:
         """Whether anything was applied since the last snapshot."""
-        return self._entries_since_snapshot > 0
+        # An attempt that failed has started the count again.
+        return self._entries_since_snapshot > 0 or bool(self.snapshot_fault)
 
     def take_snapshot(self, done: Done) -> None:
         """Take a snapshot as soon as possible; during a restore, done with the index of the restored one."""
@@ -408,31 +417,42 @@ class Applier:
             self._capturing = False
             if self._stopped:
                 return
-            if isinstance(frozen, Failure):
+            if isinstance(frozen, Failure) and not isinstance(frozen.error, UnstorableStateError):
                 self._on_error(frozen.error)
                 return
             self._on_captured()
-            # Not among the machine's jobs: an examination would wait for the disk, and entries for the examination.
-            self._worker.write(frozen, persisted)
+            if not isinstance(frozen, Failure):
+                # Not among the machine's jobs: an examination would wait for the disk, and entries for the examination.
+                self._worker.write(frozen, self._end_snapshot)
             if self.is_readable:  # unless a restore has begun meanwhile
                 self._reads.release(self.applied)
+            if isinstance(frozen, Failure):
+                self._end_snapshot(frozen)  # after the reads, because it may begin the next snapshot
             self._ask_for_more()
 
-        def persisted(written: SnapshotMeta | Failure) -> None:
-            self._persisting = False
-            if not isinstance(written, Failure):
-                self._due_bytes = self._policy.bytes_after(written.size)
-                self._on_snapshot(written)
-            elif not isinstance(written.error, RefusedError):  # a refusal by the snapshot store is not an error
-                self._on_error(written.error)
-                return
-            outcome = written if isinstance(written, Failure) else Outcome(written.index)
-            served, self._served = self._served, []
-            for done in served:
-                done(outcome)
-            self._snapshot_if_due()
-
         self._worker.run(lambda: freeze(self._machine, self._snapshots, meta, meta.index), captured)
+
+    def _end_snapshot(self, written: SnapshotMeta | Failure) -> None:
+        self._persisting = False
+        if not isinstance(written, Failure):
+            self._due_bytes = self._policy.bytes_after(written.size)
+            self._note_fault("")
+            self._on_snapshot(written)
+        elif isinstance(written.error, UnstorableStateError):
+            self._note_fault(str(written.error))
+        elif not isinstance(written.error, RefusedError):  # a refusal by the snapshot store is not an error
+            self._on_error(written.error)
+            return
+        outcome = written if isinstance(written, Failure) else Outcome(written.index)
+        served, self._served = self._served, []
+        for done in served:
+            done(outcome)
+        self._snapshot_if_due()
+
+    def _note_fault(self, fault: str) -> None:
+        if fault != self.snapshot_fault:
+            self.snapshot_fault = fault
+            self._on_snapshot_fault(fault)
 
     # --- restoring -------------------------------------------------------------------------
 
@@ -478,6 +498,7 @@ class Applier:
         self._start_counting()
         self._due_bytes = self._policy.bytes_after(meta.size)
         self._head_start = self._policy.head_start
+        self._note_fault("")
 
     def _answer_asked(self, meta: SnapshotMeta) -> None:
         """The restored snapshot is durable and newer than these requests."""

@@ -16,6 +16,7 @@ import msgspec
 from matchengine.errors import (
     StoppedError,
     UnknownOutcomeError,
+    UnstorableStateError,
 )
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle, refusal_error
 from matchengine.replication.contracts.state_machine import StateMachine
@@ -27,6 +28,7 @@ from matchengine.replication.raft.messages import (
     Received,
     Request,
     Response,
+    SnapshotFailed,
     SnapshotReceived,
     SnapshotTaken,
     Unanswered,
@@ -84,7 +86,8 @@ class Replica:
     """Runs one server.
 
     ``on_soft_state`` gets each change of role, term or leader.  ``on_notice`` gets messages for the log, about
-    elections and timeouts.  ``on_stop`` gets the error that stops the server, once.
+    elections and timeouts.  ``on_stop`` gets the error that stops the server, once.  ``on_snapshot_fault`` gets each
+    change of :attr:`snapshot_fault`.
     """
 
     def __init__(
@@ -104,6 +107,7 @@ class Replica:
         on_soft_state: Callable[[SoftState], None],
         on_stop: Callable[[Exception], None],
         on_notice: Callable[[str], None] = lambda _: None,
+        on_snapshot_fault: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._raft = Raft(config, restored, rng)
         #: The state of the core, for checkers to read after each step.
@@ -134,6 +138,7 @@ class Replica:
             on_snapshot=lambda meta: self.step(SnapshotTaken(meta)),
             on_error=self.stop,
             on_more=wake,
+            on_snapshot_fault=on_snapshot_fault,
         )
 
     # --- events ----------------------------------------------------------------------------
@@ -263,6 +268,11 @@ class Replica:
         return self._applier.is_readable
 
     @property
+    def snapshot_fault(self) -> str:
+        """See :class:`matchengine.replication.contracts.backend.EngineStatus`."""
+        return self._applier.snapshot_fault
+
+    @property
     def has_only_steps_left(self) -> bool:
         """Whether the next :meth:`pump` would do nothing but the next step of a long command."""
         return self._applier.is_executing and not self._raft.has_ready()
@@ -298,7 +308,12 @@ class Replica:
         if ready.apply:
             self._applier.apply(ready.apply)
         if ready.wants_snapshot:
-            self._applier.take_snapshot(lambda _: None)  # without new entries, the core asks again later
+            self._applier.take_snapshot(self._wanted_snapshot_ended)
+
+    def _wanted_snapshot_ended(self, outcome: Outcome | Failure) -> None:
+        """After any other failure, such as a lack of new entries, the core asks again later."""
+        if isinstance(outcome, Failure) and isinstance(outcome.error, UnstorableStateError):
+            self.step(SnapshotFailed())
 
     def _submit(self, write: Write) -> None:
         number = write.number

@@ -21,6 +21,7 @@ from matchengine.errors import (
     RefusedError,
     StoppedError,
     UnknownOutcomeError,
+    UnstorableStateError,
 )
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
 from matchengine.replication.ingress.request_errors import (
@@ -60,6 +61,7 @@ _CODES: Final[tuple[tuple[type[MatchEngineError], grpc.StatusCode, FailureReason
     (UnknownOutcomeError, grpc.StatusCode.UNKNOWN, FailureReason.UNKNOWN_OUTCOME),
     (BusyError, grpc.StatusCode.RESOURCE_EXHAUSTED, FailureReason.BUSY),
     (RefusedError, grpc.StatusCode.FAILED_PRECONDITION, FailureReason.REFUSED),
+    (UnstorableStateError, grpc.StatusCode.FAILED_PRECONDITION, FailureReason.REFUSED),
     (StoppedError, grpc.StatusCode.UNAVAILABLE, FailureReason.STOPPED),
 )
 

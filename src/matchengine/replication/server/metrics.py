@@ -175,6 +175,8 @@ def _of_status(status: EngineStatus, timing: Timing) -> Iterator[Metric]:
     yield _family("commit_index", "The newest entry that this node knows to be committed.", status.commit_index)
     yield _family("applied_index", "The newest entry that the state machine has executed.", status.applied_index)
     yield _family("snapshot_index", "The last entry of the newest snapshot.", status.snapshot_index)
+    text = "1 while no snapshot can hold the state of this node's machine, so that its log grows."
+    yield _family("state_is_unstorable", text, bool(status.snapshot_fault))
     if status.last_contact_ms is not None:
         text = "Time since the last message from a leader; 0 on the leader."
         yield _family("leader_contact_seconds", text, status.last_contact_ms / 1000)

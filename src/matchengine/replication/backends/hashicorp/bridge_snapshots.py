@@ -113,6 +113,11 @@ class BridgeSnapshots:
         self._capture = 0
         self._arrivals.put(None)
 
+    def withdraw(self, capture: int) -> None:
+        """There is no snapshot for this request.  Its connection is closed, upon which Raft keeps its log."""
+        if capture == self._capture:
+            self.give_up()
+
     def restore_from(self, stream: SnapshotConnection) -> None:
         """The next restore reads from this connection."""
         self._incoming = stream

@@ -26,6 +26,7 @@ from matchengine.errors import (
     StoppedError,
     StorageError,
     UnknownOutcomeError,
+    UnstorableStateError,
 )
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.founding import founding_state, must_found
@@ -64,6 +65,7 @@ from matchengine.replication.backends.hashicorp.raft_process import (
     how_it_ended,
 )
 from matchengine.replication.backends.peers_recovery import recover_if_asked
+from matchengine.replication.backends.snapshot_faults import log_snapshot_fault
 from matchengine.replication.backends.stored_classes import require_fitting_classes
 from matchengine.replication.backends.worker_thread import WorkerThread
 from matchengine.replication.config import NodeConfig
@@ -209,6 +211,7 @@ class HashicorpBackend:
             on_more=self._go_on_soon,
             on_due=self._ask_for_snapshot,
             on_captured=self._captured,
+            on_snapshot_fault=lambda fault: log_snapshot_fault(self._config.id, fault),
         )
 
     @property
@@ -357,8 +360,7 @@ class HashicorpBackend:
         elif kind is FrameKind.STATE:
             self._take_state(frames.decode_json(body, StateChange))
         elif kind is FrameKind.CAPTURE:
-            self._snapshots.expect(frames.decode_number(body))
-            self._applier.capture(lambda _: None)
+            self._capture(frames.decode_number(body))
         elif kind is FrameKind.RELEASE:
             self._snapshots.released(frames.decode_number(body))
         elif kind is FrameKind.PING:
@@ -422,6 +424,14 @@ class HashicorpBackend:
                 self._failed(error)
         self._send(frames.frame(FrameKind.APPLIED, frames.U64.pack(index)))
 
+    def _capture(self, number: int) -> None:
+        def ended(outcome: Outcome | Failure) -> None:
+            if isinstance(outcome, Failure) and isinstance(outcome.error, UnstorableStateError):
+                self._snapshots.withdraw(number)
+
+        self._snapshots.expect(number)
+        self._applier.capture(ended)
+
     def _captured(self) -> None:
         # Not from the writing thread, which may be busy: the Raft process hands over no entry until it gets this.
         self._send(frames.frame(FrameKind.CAPTURED, frames.U64.pack(self._snapshots.captured())))
@@ -434,7 +444,8 @@ class HashicorpBackend:
 
     def _ask_for_snapshot(self) -> None:
         def taken(outcome: frames.BridgeOutcome | Failure) -> None:
-            if isinstance(outcome, Failure) and self._stopped is None:
+            is_explained = self._stopped is not None or bool(self._applier.snapshot_fault)
+            if isinstance(outcome, Failure) and not is_explained:
                 logger.warning("the snapshot failed: %(error)s", {"error": outcome.error})
 
         # Beyond the limit for pending requests: the applier asks only once for each snapshot that is due.
@@ -539,7 +550,14 @@ class HashicorpBackend:
         if not self._applier.has_new_entries:
             done(Failure(NothingNewError()))
             return
-        self._ask_index(BridgeRequest(BridgeOperation.SNAPSHOT), done)
+
+        def ended(outcome: Outcome | Failure) -> None:
+            # Raft knows only that the connection for the snapshot was closed.
+            is_refused = isinstance(outcome, Failure) and type(outcome.error) is RefusedError
+            fault = self._applier.snapshot_fault
+            done(Failure(UnstorableStateError(fault)) if is_refused and fault else outcome)
+
+        self._ask_index(BridgeRequest(BridgeOperation.SNAPSHOT), ended)
 
     # --- status ----------------------------------------------------------------------------
 
@@ -571,7 +589,8 @@ class HashicorpBackend:
         self._ask(BridgeRequest(BridgeOperation.STATUS), on_outcome)
 
     def _status_of(self, report: StatusReport) -> EngineStatus:
-        return status_of(self._config, report, applied_index=self._applier.applied, terms_seen=self._terms_seen)
+        status = status_of(self._config, report, applied_index=self._applier.applied, terms_seen=self._terms_seen)
+        return msgspec.structs.replace(status, snapshot_fault=self._applier.snapshot_fault)
 
     def _status_after_stop(self) -> EngineStatus:
         last = self._last_status or self._status_of(

@@ -20,6 +20,7 @@ from matchengine.replication.backends.founding import founding_state, must_found
 from matchengine.replication.backends.native.disk_thread import DiskThread
 from matchengine.replication.backends.native.measured_network import MeasuredNetwork
 from matchengine.replication.backends.peers_recovery import recover_if_asked
+from matchengine.replication.backends.snapshot_faults import log_snapshot_fault
 from matchengine.replication.backends.stored_classes import require_fitting_classes
 from matchengine.replication.backends.worker_thread import WorkerThread
 from matchengine.replication.config import NodeConfig
@@ -156,6 +157,7 @@ class NativeBackend:
             on_soft_state=self._soft_state_changed,
             on_stop=self._stopped,
             on_notice=lambda text: logger.info("node %(node)s: %(notice)s", {"node": config.id, "notice": text}),
+            on_snapshot_fault=lambda fault: log_snapshot_fault(config.id, fault),
         )
         self._ticker = Ticker(self._loop, timing.tick_ms / 1000, self.replica.tick)
         self._storage.watch(self._storage_failed)
@@ -259,6 +261,7 @@ class NativeBackend:
             durable_index=server.durable_index,
             log=None if self._measured is None else self._log_figures(server.peers),
             traffic={} if self._measured is None else self._measured.traffic(server.configuration),
+            snapshot_fault=self.replica.snapshot_fault,
         )
         done(status)
 
