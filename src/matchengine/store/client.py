@@ -1,7 +1,9 @@
 """The store's client: keys, watches, leases that are kept alive, locks and elections.
 
 Rules of this file.  The client counts a lease's time from before it sends a command, and the cluster from when it has
-received it, so the client gives a lease up first.  A lease that was lost stays lost.
+received it, so the client doubts a lease before the cluster ends it.  The client cannot tell a cluster that pauses from
+one that it does not reach, so a program that asks during a doubt is told that the lease is lost.  The program may act
+on that, so such a lease stays lost and is not renewed.  Any other lease is renewed until the cluster has ended it.
 
 Commands reach the session through three lanes: writes, the commands of callers that wait for a lease, and the renewals
 of held leases.  Each lane keeps its order and admits few commands at a time, so a full lane hardly delays the others.
@@ -57,7 +59,9 @@ class Lease:
         self._ttl_s = command.ttl_ms / 1000
         self._deadline_s = monotonic() + self._ttl_s
         self._is_held = False
-        self._lost = asyncio.Event()
+        #: A plain flag beside the event, because the blocking client asks from other threads.
+        self._is_lost = False
+        self._ended = asyncio.Event()
         self._renewing: asyncio.Task[None] | None = None
 
     def __index__(self) -> int:
@@ -70,20 +74,32 @@ class Lease:
 
     @property
     def is_lost(self) -> bool:
-        """Whether the lease has ended, or may have ended because no renewal was confirmed within its time to live."""
-        return self._lost.is_set() or monotonic() >= self._deadline_s
+        """Whether the lease has ended, or may have ended because no renewal was confirmed within its time to live.
+
+        Once this has returned True, the lease is no longer renewed.
+        """
+        if self._ended.is_set() or self._is_in_doubt:
+            self._is_lost = True
+        return self._is_lost
+
+    @property
+    def _is_in_doubt(self) -> bool:
+        return monotonic() >= self._deadline_s
 
     async def wait_lost(self, timeout_s: float | None = None) -> bool:
         """Wait until the lease is lost or ``timeout_s`` has passed, and return :attr:`is_lost`."""
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
-                await self._lost.wait()
+                while not self.is_lost:
+                    with suppress(TimeoutError):
+                        async with asyncio.timeout(self._deadline_s - monotonic()):
+                            await self._ended.wait()
         return self.is_lost
 
     async def resign(self) -> None:
         """End the lease now, as leaving its block does.  If the cluster is unreachable, the lease expires instead."""
         wait_s = _SHORT_WAIT_S if self.is_lost or _is_cancelled() else None
-        self._lost.set()
+        self._ended.set()
         if self._renewing is not None:
             self._renewing.cancel()
         if self in self._store._leases:
@@ -101,21 +117,30 @@ class Lease:
         self._store._leases.add(self)
         self.id = await self._store._send(self._command, self._store._waiting_lane)
         self._renewing = asyncio.create_task(self._renew())
-        self._renewing.add_done_callback(lambda _: self._lost.set())
+        self._renewing.add_done_callback(lambda _: self._ended.set())
         return self._renewing
 
     async def _renew(self) -> None:
-        with suppress(MatchEngineError, TimeoutError):
-            while not self.is_lost:
-                async with asyncio.timeout(self._deadline_s - monotonic()):
-                    await asyncio.sleep(self._deadline_s - self._ttl_s * 2 / 3 - monotonic())
-                    sent_s = monotonic()
-                    lane = self._store._renewal_lane if self._is_held else self._store._waiting_lane
-                    # A long lease outlasts the timeout of one command, and even a session.
-                    with suppress(UnknownOutcomeError, SessionExpiredError):
-                        if not await self._store._send(KeepAlive(self.id), lane) or self.is_lost:
-                            return
-                        self._deadline_s = sent_s + self._ttl_s
+        with suppress(MatchEngineError):
+            while not self._is_lost:
+                await asyncio.sleep(self._deadline_s - self._ttl_s * 2 / 3 - monotonic())
+                if not self._is_lost:
+                    await self._keep_alive()
+
+    async def _keep_alive(self) -> None:
+        sent_s = monotonic()
+        lane = self._store._renewal_lane if self._is_held else self._store._waiting_lane
+        # A lease outlasts the timeout of one command, and even a session.
+        with suppress(UnknownOutcomeError, SessionExpiredError):
+            if await self._store._send(KeepAlive(self.id), lane):
+                self._deadline_s = max(self._deadline_s, sent_s + self._ttl_s)
+            else:
+                self._is_lost = True
+
+    async def _settle_doubt(self) -> None:
+        """A caller that has waited through a pause must not begin with a lease that counts as lost."""
+        if self._is_in_doubt:
+            await self._keep_alive()
 
 
 class StoreClient:
@@ -267,10 +292,11 @@ class StoreClient:
 
     @asynccontextmanager
     async def lease(self, ttl_s: float = TTL_S) -> AsyncIterator[Lease]:
-        """Hold a lease and renew it until the block ends.  If this process dies, it expires within ``ttl_s``."""
+        """Hold a lease and renew it until the block ends.  If this process dies, it expires after ``ttl_s``."""
         lease = Lease(self, Grant(_ttl_ms(ttl_s)))
         try:
             await lease._begin()
+            await lease._settle_doubt()
             lease._is_held = True
             yield lease
         finally:
@@ -339,6 +365,8 @@ class StoreClient:
                 renewing = await lease._begin()
                 while (standing := await self._standing(lease)) == "waits" and may_wait:
                     await self._wait_for_turn(name, lease.id, renewing)
+                if standing == "holds":
+                    await lease._settle_doubt()
             except BaseException:
                 await lease.resign()
                 raise
@@ -351,7 +379,7 @@ class StoreClient:
 
     async def _standing(self, lease: Lease) -> str:
         async with self._waiting_lane:
-            return "ended" if lease.is_lost else await self._client.query(Store.standing, lease.id)
+            return "ended" if lease._ended.is_set() else await self._client.query(Store.standing, lease.id)
 
     async def _wait_for_turn(self, name: str, token: int, renewing: asyncio.Task[None]) -> None:
         if name not in self._waiters:

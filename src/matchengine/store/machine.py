@@ -2,6 +2,11 @@
 
 Rules of this file.  A lease's id is the revision at which it was granted, and a lock passes from lease to lease in the
 order of their ids.  The id of the holder's lease therefore only rises, and is the lock's fencing token.
+
+A lease never ends before its time to live has passed since its last renewal.  From library level 7 on, time alone does
+not end it, because the holder cannot renew while the leader takes a snapshot or there is no leader.  Only a leader that
+works sends :class:`Expire`.  That command must find the lease unrenewed at three checks, and the next one ends it.
+Each wait begins at the check before it, so a pause of any length uses up at most one wait.
 """
 
 from __future__ import annotations
@@ -12,7 +17,7 @@ from operator import itemgetter
 from typing import Any, Final, Literal, TypeAlias, TypeVar
 from weakref import WeakValueDictionary
 
-from msgspec import Struct, field
+from msgspec import UNSET, Struct, UnsetType, field
 
 from matchengine import Machine, RejectedError, query, timer
 
@@ -23,6 +28,12 @@ MIN_TTL_MS: Final = 100
 MAX_TTL_MS: Final = 365 * 24 * 3600 * 1000
 #: One pass over a list costs about as much as deleting this many of its items one by one.
 _DELETES_PER_PASS: Final = 256
+#: The library level from which leases are checked before they end.
+LEASE_CHECKS: Final = 7
+#: The checks lie in the second half of the time to live, which a lease that is renewed in time never reaches.
+_CHECKS: Final = 3
+#: A holder finds the leader within seconds, so a long lease needs no longer waits.
+_MAX_WAIT_NS: Final = 5_000_000_000
 
 
 class _Command(Struct, tag=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -98,7 +109,10 @@ class Revoke(_Command):
 
 
 class Expire(_Command):
-    """End all expired leases, which every other command also does first.  Returns 0."""
+    """Check the leases that are due, and end those that have had all their checks.  Returns 0.
+
+    Below library level 7 there are no checks, and every command first ends the expired leases.
+    """
 
 
 Command: TypeAlias = Put | Delete | DeletePrefix | Grant | Acquire | Release | KeepAlive | Revoke | Expire
@@ -125,9 +139,17 @@ class _Lease(Struct):
     lock: str = ""
     value: str = ""
     owner: str = ""
+    #: The time of its next check, or of its end.
     deadline_ns: int = 0
     #: A set that has the same order on all nodes.
     keys: dict[str, None] = field(default_factory=dict)
+    #: The checks since its last renewal.  Unset for none, so that snapshots and hashes of lower levels stay the same.
+    checks: int | UnsetType = UNSET
+
+    @property
+    def wait_ns(self) -> int:
+        """The time from a check to the next one, or to the end."""
+        return min(self.ttl_ms * 1_000_000 // (2 * _CHECKS), _MAX_WAIT_NS)
 
 
 class Store(Machine[Command, int]):
@@ -149,8 +171,12 @@ class Store(Machine[Command, int]):
     elapsed_ns: int = 0
 
     def execute(self, command: Command) -> int:
-        """Execute one command, as its class describes.  Leases expire even if the command is rejected."""
+        """Execute one command, as its class describes.  Time passes even if the command is rejected."""
         self._pass_time(self.entry.appended_at)
+        if self.entry.library_level < LEASE_CHECKS:
+            self._revoke(self._due_leases())
+        elif isinstance(command, Expire):
+            self._check_leases(self._due_leases())
         match command:
             case Put():
                 return self._put(command)
@@ -180,7 +206,7 @@ class Store(Machine[Command, int]):
 
     @timer
     def next_expiry(self) -> tuple[int, Command] | None:
-        """Return when the next lease expires, so that the leader sends :class:`Expire` even if all clients are idle."""
+        """Return when the next lease is due for a check or for its end, so that the leader sends :class:`Expire`."""
         if not self.deadlines:
             return None
         return self.stamp_ns + self.deadlines[0][0] - self.elapsed_ns, Expire()
@@ -277,8 +303,19 @@ class Store(Machine[Command, int]):
         if stamp_ns:  # 0: the entry has no time
             self.elapsed_ns += max(0, stamp_ns - self.stamp_ns)
             self.stamp_ns = stamp_ns
-        if due := bisect_right(self.deadlines, self.elapsed_ns, key=itemgetter(0)):
-            self._revoke([lease_id for _, lease_id in self.deadlines[:due]])
+
+    def _due_leases(self) -> list[int]:
+        count = bisect_right(self.deadlines, self.elapsed_ns, key=itemgetter(0))
+        return [lease_id for _, lease_id in self.deadlines[:count]]
+
+    def _check_leases(self, lease_ids: list[int]) -> None:
+        self._revoke([each for each in lease_ids if self.leases[each].checks == _CHECKS])
+        checked = {each: self.leases[each] for each in lease_ids if each in self.leases}
+        _remove(self.deadlines, [(lease.deadline_ns, each) for each, lease in checked.items()])
+        for lease in checked.values():
+            lease.checks = 1 if lease.checks is UNSET else lease.checks + 1
+            lease.deadline_ns = self.elapsed_ns + lease.wait_ns
+        _insert(self.deadlines, [(lease.deadline_ns, each) for each, lease in checked.items()])
 
     def _grant(self, lease: _Lease) -> int:
         if not MIN_TTL_MS <= lease.ttl_ms <= MAX_TTL_MS:
@@ -292,6 +329,8 @@ class Store(Machine[Command, int]):
 
     def _revoke(self, lease_ids: list[int]) -> int:
         """End the leases together, so that each list is changed once.  Each lease with keys counts as a revision."""
+        if not lease_ids:
+            return 0
         leases = [self.leases[each] for each in lease_ids]
         self.revision += sum(bool(lease.keys) for lease in leases)
         self._forget([key for lease in leases for key in lease.keys])
@@ -305,6 +344,9 @@ class Store(Machine[Command, int]):
     def _set_deadline(self, lease_id: int) -> None:
         lease = self.leases[lease_id]
         lease.deadline_ns = self.elapsed_ns + lease.ttl_ms * 1_000_000
+        if self.entry.library_level >= LEASE_CHECKS:
+            lease.deadline_ns -= _CHECKS * lease.wait_ns
+            lease.checks = UNSET
         insort(self.deadlines, (lease.deadline_ns, lease_id))
 
 
@@ -317,6 +359,16 @@ def _remove(ordered: list[T], items: list[T]) -> None:
         removed = set(items)
         span = slice(bisect_left(ordered, min(items)), bisect_right(ordered, max(items)))
         ordered[span] = [item for item in ordered[span] if item not in removed]
+
+
+def _insert(ordered: list[T], items: list[T]) -> None:
+    """Insert items into a sorted list; many of them in one pass, as in :func:`_remove`."""
+    if len(items) <= _DELETES_PER_PASS:
+        for item in items:
+            insort(ordered, item)
+    else:
+        span = slice(bisect_left(ordered, min(items)), bisect_right(ordered, max(items)))
+        ordered[span] = sorted(ordered[span] + items)
 
 
 def _check_key(name: str, key: str) -> None:

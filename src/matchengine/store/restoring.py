@@ -7,7 +7,7 @@ import time
 import msgspec
 
 from matchengine import Entry
-from matchengine.store.machine import Revoke, Store
+from matchengine.store.machine import LEASE_CHECKS, Revoke, Store
 
 
 def fence_off_old_cluster(store: Store) -> None:
@@ -19,4 +19,5 @@ def fence_off_old_cluster(store: Store) -> None:
     store.revision = max(store.revision, time.time_ns() // 1000)
     # The old cluster may have passed a lock on since the backup, so a holder in the backup must not hold it again.
     revokes = [Revoke(number) for number, lease in store.leases.items() if lease.lock]
-    store.apply([Entry(0, 0, data=msgspec.json.encode(revoke)) for revoke in revokes])
+    # At a lower level, a command would also end the leases that only wait for a check.
+    store.apply([Entry(0, 0, data=msgspec.json.encode(revoke), library_level=LEASE_CHECKS) for revoke in revokes])
