@@ -1,17 +1,20 @@
 """For tests: a :class:`Venue` in the test's own process, the simulator, and the linearizability checker.
 
+A :class:`CheckedMachine` runs a machine in a unit test.
+
 :func:`redirect_ccxt` points a bot at any web gateway, and needs no extra.
 """
 
 from typing import TYPE_CHECKING, Any
 
 from matchengine.testing.ccxt_addresses import redirect_ccxt
+from matchengine.testing.checked_machine import CheckedMachine
 from matchengine.util.extras import needs_extra
 
 if TYPE_CHECKING:
     from matchengine.testing.venue import Venue
 
-__all__ = ["Venue", "redirect_ccxt"]
+__all__ = ["CheckedMachine", "Venue", "redirect_ccxt"]
 
 
 def __getattr__(name: str) -> Any:

@@ -144,12 +144,14 @@ def test_a_journal_may_lack_a_batch_with_a_later_time_once_time_is_repaired(monk
 @pytest.mark.parametrize("is_readable", [False, True])
 def test_a_restored_state_is_not_compared_half_way_through_the_next_command(is_readable):
     """A node may begin a long command before the rule looks at what it has restored."""
+    user = ExchangeWorkload().machine()
     process = SimpleNamespace(
         id="n1",
-        sessions=SessionMachine(ExchangeWorkload().machine()),
+        user=user,
+        sessions=SessionMachine(user),
         replica=SimpleNamespace(applied=9, machine_is_readable=is_readable),
     )
-    oracle = SimpleNamespace(digest=lambda _index: digest(process.sessions) + 1)
+    oracle = SimpleNamespace(digest=lambda _index: digest(process.sessions, user) + 1)
     with pytest.raises(InvariantError, match="another state at 9") if is_readable else nullcontext():
         StateMachineSafety(None, Seen(), oracle)._compare_restored(process)
 

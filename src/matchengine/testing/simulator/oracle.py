@@ -11,7 +11,8 @@ from typing import Final, NamedTuple
 import lz4.block
 import msgspec
 
-from matchengine.replication.contracts.machine import REFUSAL
+from matchengine.replication.contracts.machine import REFUSAL, Machine
+from matchengine.replication.contracts.ordering import result_json
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.types import Entry, Index
 from matchengine.replication.sessions import SessionMachine
@@ -86,7 +87,8 @@ class Oracle:
         """The right state at ``index``; None if no node has applied that entry."""
         at = self._command_at(index)
         if at and at not in self._digests:
-            self._digests[at] = digest(self._machine_at(at))
+            machine = self._machine_at(at)
+            self._digests[at] = digest(machine, machine.inner)
         return self._digests.get(at)
 
     def read(self, index: Index, query: int) -> object:
@@ -172,7 +174,10 @@ def _cut(data: bytes, sizes: Iterable[int]) -> list[bytes]:
     return [data[start:end] for start, end in pairwise((0, *ends))]
 
 
-def digest(machine: SessionMachine) -> int:
-    """The full state, including the sessions, as a number."""
+def digest(sessions: SessionMachine, user: StateMachine) -> int:
+    """The full state of the workload's machine ``user`` and of the sessions around it, as a number."""
+    # A snapshot has the members of a set in any order.
+    has_fields = type(user).snapshot is Machine.snapshot
+    state = iter([result_json(user)]) if has_fields else user.snapshot()
     # What a snapshot leaves out, it leaves out of both sides of a comparison, and few answers tell why a session ended.
-    return zlib.crc32(msgspec.msgpack.encode(machine.endings()), zlib.crc32(b"".join(machine.snapshot())))
+    return zlib.crc32(msgspec.msgpack.encode(sessions.endings()), zlib.crc32(b"".join(sessions.snapshot_around(state))))

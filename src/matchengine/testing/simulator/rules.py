@@ -49,6 +49,7 @@ from matchengine.testing.simulator.oracle import Oracle, digest
 from matchengine.testing.simulator.request_rules import GatewayRequests
 from matchengine.testing.simulator.session_rules import HeldAnswers, LivingSessions, OrderOfCommands, OwnAnswers
 from matchengine.testing.simulator.simulated_process import ProcessHost, SimulatedProcess
+from matchengine.testing.simulator.snapshot_rules import StorableState
 from matchengine.testing.simulator.watch_rules import OrderedWatches
 
 #: At every so many indexes the full states are compared, and not just the answers.
@@ -210,7 +211,7 @@ class StateMachineSafety(Checker):
 
     def _compare(self, process: SimulatedProcess, index: Index) -> None:
         known = self.oracle.digest(index)
-        if known is not None and known != digest(process.sessions):
+        if known is not None and known != digest(process.sessions, process.user):
             self.broken(f"{process.id} has another state at {index}")
 
 
@@ -478,4 +479,5 @@ RULES: Final[tuple[type[Checker], ...]] = (
     ConservedMoney,
     KeptJournal,
     OrderedWatches,
+    StorableState,
 )

@@ -320,7 +320,7 @@ class _Simulation:
         for server in membership.latest.servers:
             other = world.hosts[server.id].process
             assert other is not None
-            if digest(other.sessions) != digest(process.sessions):
+            if digest(other.sessions, other.user) != digest(process.sessions, process.user):
                 world.fail(AGREEMENT, f"{server.id} and {leader.id} differ at {process.replica.applied}")
             if other.replica.core.membership.latest != membership.latest:
                 world.fail(AGREEMENT, f"{server.id} and {leader.id} know different members")

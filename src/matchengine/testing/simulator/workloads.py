@@ -26,8 +26,9 @@ from matchengine.venue.exchange_machine import RecordedExchange
 class Workload(Protocol):
     """A state machine to simulate, with the commands and queries of its clients.
 
-    Every command must be unique, so that the simulator can detect a command that is executed twice.  Equal states must
-    produce identical snapshots.  The timers of a :class:`matchengine.Machine` run as on a real node.  The optional
+    Every command must be unique, so that the simulator can detect a command that is executed twice.  A machine's own
+    ``snapshot`` must produce identical bytes for equal states.  The timers of a :class:`matchengine.Machine` run as on
+    a real node, and the run fails at the first command after which no snapshot can hold its state.  The optional
     attribute ``watchers`` is the number of clients that each watch one query, whose answers must be encodable as JSON.
     """
 
