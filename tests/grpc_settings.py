@@ -7,6 +7,8 @@ import os
 
 os.environ.pop("GRPC_EXPERIMENTS", None)  # what the first process has set for commands, its workers get, too
 
-import grpc  # noqa: F401
+import grpc
 
-from matchengine.replication.transport import grpc_experiments  # noqa: F401
+from matchengine.util.grpc_settings import experiments
+
+os.environ["GRPC_EXPERIMENTS"] = experiments(grpc.__version__)

@@ -10,6 +10,7 @@ from typing import Final, Literal
 from cyclopts import App, CycloptsError, CycloptsPanel, Group, MissingArgumentError
 
 from matchengine.cli.exits import Exit, explained
+from matchengine.util.grpc_settings import tune_grpc
 
 
 def _version() -> str:
@@ -131,6 +132,7 @@ for _flag in ("--help", "--version"):
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command; returns the exit code (see :class:`matchengine.cli.exits.Exit`)."""
+    tune_grpc()
     words = sys.argv[1:] if arguments is None else list(arguments)
     if not words or words[0] in app.help_flags:
         import_commands()

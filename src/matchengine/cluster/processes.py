@@ -16,10 +16,10 @@ import psutil
 
 from matchengine.errors import ClusterError
 from matchengine.replication.contracts.backend import BackendName
-from matchengine.util import system
+from matchengine.util import interruptible, system
 
-#: The command ``matchengine`` of this interpreter.
-PROGRAM: Final = (sys.executable, "-m", "matchengine.cli.main")
+#: The command ``matchengine`` of this interpreter.  Without -P, a user's secrets.py would replace Python's module.
+PROGRAM: Final = (sys.executable, "-P", "-m", "matchengine.cli.main")
 _TAIL_BYTES: Final = 2000
 
 #: Below the ephemeral ports, so that no outgoing connection takes a port before its node does.
@@ -82,7 +82,7 @@ class ChildProcess:
         """Kill the process, and wait for its end."""
         if self._process is not None:
             self._process.kill()
-            self._process.wait()
+            interruptible.reap(self._process)
             if self._process.stdin is not None:
                 self._process.stdin.close()
 

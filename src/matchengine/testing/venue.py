@@ -25,6 +25,7 @@ from matchengine import sync
 from matchengine.errors import RefusedError
 from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.web.signatures import ApiKey
+from matchengine.replication.transport.grpc_threads import require_grpc_threads
 from matchengine.testing.ccxt_addresses import redirect_ccxt
 from matchengine.testing.records import Balance, Fill, OpenOrder
 from matchengine.testing.waiting import Wait
@@ -34,6 +35,7 @@ from matchengine.tools.up.events import VenueEvent
 from matchengine.tools.up.request_log import SentRequest, describe
 from matchengine.tools.venue_file.model import MAX_CLOCK_SPEED, clock_time_ns
 from matchengine.tools.venue_file.reading import read_venue
+from matchengine.util import interruptible
 from matchengine.util.grpc_poller import ignore_poller_errors
 from matchengine.util.real_time import keep_real_time
 from matchengine.util.scratch import scratch_directory
@@ -113,9 +115,9 @@ class Venue:
         self._file = replace(self._file, up=up)
         self._directory = directory
         self._thread = threading.Thread(target=self._run, name="matchengine-venue", daemon=True)
-        self._opened: Future[EmbeddedVenue] = Future()
+        self._opened: Future[EmbeddedVenue] = interruptible.InterruptibleFuture()
         #: Cancelled to end the venue.
-        self._lease: Future[None] = Future()
+        self._lease: Future[None] = interruptible.InterruptibleFuture()
         self._failure: BaseException | None = None
         self._clients = ExitStack()
 
@@ -266,7 +268,7 @@ class Venue:
 
     def _call(self, work: Coroutine[Any, Any, T]) -> T:
         """Run it in the venue's thread."""
-        return asyncio.run_coroutine_threadsafe(work, self._loop).result()
+        return interruptible.run_on(self._loop, work).result()
 
     # --- what the bot has done -------------------------------------------------------------
 
@@ -353,8 +355,7 @@ class Venue:
             self._clients.close()
         finally:
             self._lease.cancel()
-            if self._thread.is_alive():
-                self._thread.join()
+            interruptible.join(self._thread)
         failure, self._failure = self._failure, None
         if failure is not None:
             raise failure
@@ -395,6 +396,7 @@ class Venue:
     def _start(self) -> None:
         if self._thread.ident is not None or self._lease.cancelled():
             raise RefusedError("the venue was opened or closed before, and a venue opens only once; make a new one")
+        require_grpc_threads()
         self._thread.start()
 
     # --- the venue's thread ----------------------------------------------------------------

@@ -1,4 +1,4 @@
-"""An open client neither crashes the process pools of its program, nor keeps the program from ending."""
+"""An open client does not keep its program from ending, and a node does not hang a forked child."""
 
 import asyncio
 import os
@@ -14,33 +14,6 @@ from matchengine.store import Store
 from matchengine.testing import Venue
 
 pytestmark = pytest.mark.ci
-
-VARIABLE = "GRPC_ENABLE_FORK_SUPPORT"
-
-POOLS = """
-import os, sys
-from concurrent.futures import ProcessPoolExecutor
-from multiprocessing import get_context
-from matchengine.sync import StoreClient
-
-with StoreClient(sys.argv[1], timeout_s=120) as store, store.lock("report", ttl_s=120):
-    for _ in range(5):
-        with ProcessPoolExecutor(1, get_context("fork")) as pool:
-            print(len(pool.submit(os.listdir, "/proc/self/task").result()))
-"""
-
-# The hooks are called without a fork, whose child could crash.
-GRPC_FIRST = """
-import os, sys, grpc
-from matchengine.sync import StoreClient
-
-hooks = []
-os.register_at_fork = lambda before=None, **_: hooks.append(before)
-with StoreClient(sys.argv[1], timeout_s=120):
-    for hook in filter(None, hooks * 2):
-        if hook.__module__.startswith("matchengine"):
-            hook()
-"""
 
 NODE_FIRST = """
 import asyncio, os, sys
@@ -93,9 +66,9 @@ next(books)
 """
 
 
-def run(program, *arguments, **variables):
+def run(program, *arguments):
     environment = {name: value for name, value in os.environ.items() if not name.startswith("GRPC_")}
-    environment |= {"PYTHONPATH": os.pathsep.join(sys.path), **variables}
+    environment |= {"PYTHONPATH": os.pathsep.join(sys.path)}
     command = [sys.executable, "-c", program, *arguments]
     return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
 
@@ -105,23 +78,6 @@ async def address(tmp_path):
     async with Cluster(tmp_path, "a") as cluster:
         await cluster.start(machine=Store)
         yield cluster.addresses[0]
-
-
-@pytest.mark.skipif(sys.platform != "linux", reason="it counts threads in /proc")
-async def test_the_workers_of_a_pool_get_no_threads_of_grpc(address):
-    done = await asyncio.to_thread(run, POOLS, address)
-    assert (done.returncode, done.stdout.split()) == (0, ["1"] * 5), done.stderr
-    assert VARIABLE not in done.stderr
-
-
-def test_a_program_keeps_its_own_setting():
-    done = run(f"import os, matchengine; print(os.environ['{VARIABLE}'])", **{VARIABLE: "1"})
-    assert done.stdout.split() == ["1"]
-
-
-async def test_a_program_that_imports_grpc_first_is_warned_once_when_it_forks(address):
-    done = await asyncio.to_thread(run, GRPC_FIRST, address)
-    assert (done.returncode, done.stderr.count(f"{VARIABLE}=0")) == (0, 1), done.stderr
 
 
 def test_the_child_of_a_process_with_a_node_is_refused_instead_of_hanging(tmp_path):

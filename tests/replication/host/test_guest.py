@@ -28,7 +28,7 @@ def settings():
         "files": resource.getrlimit(resource.RLIMIT_NOFILE),
         "malloc": looked_up[:],
         "signals": [signal.getsignal(number) for number in signal.valid_signals()],
-        "environment": {"GRPC_ENABLE_FORK_SUPPORT": "0", **os.environ},  # for the program's process pools
+        "environment": dict(os.environ),
     }
 
 async def main():

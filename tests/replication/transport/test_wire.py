@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -24,7 +20,6 @@ from matchengine.replication.raft.messages import (
 )
 from matchengine.replication.raft.types import Configuration, Entry, EntryType, Server, SnapshotMeta
 from matchengine.replication.transport import wire
-from matchengine.replication.transport.grpc_experiments import experiments
 from matchengine.replication.transport.wire import WireError
 from matchengine.wire import raft_transport_pb2 as pb
 
@@ -188,23 +183,3 @@ def test_refused_appends(message, text):
 def test_refused_snapshots(message, text):
     with pytest.raises(WireError, match=text):
         wire.decode_install_snapshot(message)
-
-
-@pytest.mark.ci
-@pytest.mark.parametrize("given", [None, "-tcp_frame_size_tuning"])
-def test_commands_make_settings_before_grpc_is_imported(given):
-    environment = {k: v for k, v in os.environ.items() if k != "GRPC_EXPERIMENTS"}
-    environment |= {"PYTHONPATH": os.pathsep.join(sys.path)} | ({"GRPC_EXPERIMENTS": given} if given else {})
-    code = """
-import os, sys, matchengine
-print(os.environ.get("GRPC_EXPERIMENTS"))  # synchronous channels of the program would stand still
-import matchengine.cli
-print("grpc" in sys.modules, os.environ["GRPC_EXPERIMENTS"])
-"""
-    printed = subprocess.run([sys.executable, "-c", code], env=environment, capture_output=True, text=True, check=True)
-    assert printed.stdout.split() == [str(given), "False", given or "-event_engine_client,-event_engine_listener"]
-
-
-def test_no_version_of_grpc_is_given_an_experiment_that_it_does_not_know():
-    assert experiments("1.85.1") == "-event_engine_client,-event_engine_listener"
-    assert experiments("1.86.1") == "-event_engine_client"

@@ -14,12 +14,14 @@ import sys
 import threading
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Generator
 from concurrent.futures import Future
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, closing
 from functools import wraps
 from types import TracebackType
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, cast
 
 from matchengine.errors import RefusedError
+from matchengine.replication.transport.grpc_threads import require_grpc_threads
+from matchengine.util import interruptible
 from matchengine.util.grpc_poller import ignore_poller_errors
 from matchengine.util.real_time import keep_real_time
 
@@ -78,12 +80,12 @@ class BlockingClient(Generic[X]):
             return
         if self._thread is not None:
             raise RefusedError("the client was open before, and a client opens only once; make a new one")
+        require_grpc_threads()
         self._process = os.getpid()
-        self._loop = loop = asyncio.new_event_loop()
-        ignore_poller_errors(loop)
-        keep_real_time(loop)
-        self._thread = threading.Thread(target=loop.run_forever, name="matchengine-sync", daemon=True)
+        made = interruptible.InterruptibleFuture[asyncio.AbstractEventLoop]()
+        self._thread = threading.Thread(target=_run_loop, args=(made,), name="matchengine-sync", daemon=True)
         self._thread.start()
+        self._loop = made.result()
         try:
             self.run(self._client.__aenter__())
         except BaseException:
@@ -137,7 +139,7 @@ class BlockingClient(Generic[X]):
             if (loop := self._owner._loop) is None:
                 work.close()
                 raise RefusedError("the client is not open; use it with `with`, or call its open() first")
-            return asyncio.run_coroutine_threadsafe(work, loop)
+            return interruptible.run_on(loop, work)
 
     def _iterate(self, elements: AsyncGenerator[T]) -> Generator[T, None, None]:
         """The elements, each of which is waited for when it is asked for."""
@@ -167,10 +169,27 @@ class BlockingClient(Generic[X]):
             loop, thread, self._loop = self._loop, self._thread, None
         assert loop is not None
         assert thread is not None
-        asyncio.run_coroutine_threadsafe(_cancel_others(), loop).result()
+        interruptible.run_on(loop, _cancel_others()).result()
         loop.call_soon_threadsafe(loop.stop)
-        thread.join()
-        loop.close()
+        interruptible.join(thread)
+
+
+def _run_loop(made: Future[asyncio.AbstractEventLoop]) -> None:
+    """Make a loop on this thread, and run it until it is stopped.
+
+    gevent's selector works only on the thread that has made it.  On Windows, a loop that the main thread makes or
+    closes takes the wake-up at Ctrl-C away from the program's own loop.
+    """
+    try:
+        loop = asyncio.new_event_loop()
+    except Exception as error:  # noqa: BLE001 - open() raises it
+        made.set_exception(error)
+        return
+    with closing(loop):
+        ignore_poller_errors(loop)
+        keep_real_time(loop)
+        made.set_result(loop)
+        loop.run_forever()
 
 
 async def _leave(client: AbstractAsyncContextManager[Any]) -> None:

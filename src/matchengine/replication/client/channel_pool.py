@@ -16,7 +16,6 @@ from matchengine.replication.auth.expiry import CertificateExpiry
 from matchengine.replication.auth.identity import AccessRole, session_name
 from matchengine.replication.auth.probe import explain_silence
 from matchengine.replication.client.contracts import ATTEMPT_S, PROBE_S
-from matchengine.replication.client.forking import before_connecting
 from matchengine.replication.client.server_role import is_leader
 from matchengine.replication.client.shared_reads import SharingChannel, stub_on
 from matchengine.replication.transport.cluster_calls import for_cluster
@@ -92,7 +91,6 @@ class Channels:
             self._channels.clear()
         channel = self._channels.get(address)
         if channel is None:
-            before_connecting()
             plain = service_channel(address, self._tls, self._max_unread_bytes, self._connect_s)
             if isinstance(plain, RenewedChannel):
                 self._by_name[address] = plain

@@ -21,7 +21,6 @@ from grpc_health.v1.health_pb2_grpc import HealthStub
 from matchengine.errors import NoLeaderError
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.cluster_check import learn_cluster, require_cluster
-from matchengine.replication.client.forking import require_no_inherited_connections
 from matchengine.replication.client.grpc_calls import Calls, may_retry, refusal
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_search import LeaderSearch, pause_s
@@ -29,6 +28,7 @@ from matchengine.replication.client.server_role import is_leader
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.config import check_address
 from matchengine.replication.contracts.failures import FailureReason, read_reason
+from matchengine.replication.transport.grpc_threads import require_grpc_threads
 from matchengine.v1.cluster_pb2 import StatusResponse
 
 #: How users of github.com/Jille/grpc-multi-resolver write a list of addresses.
@@ -90,7 +90,7 @@ class LeaderFinder:
 
     async def find(self, timeout_s: float) -> str:
         """The address of a node that leads now; raises NoLeaderError after ``timeout_s``."""
-        require_no_inherited_connections()
+        require_grpc_threads()
         found: asyncio.Future[str] = asyncio.get_running_loop().create_future()
         nodes = KnownNodes(self.addresses, self._channels)
         calls = Calls(

@@ -31,12 +31,12 @@ from matchengine.replication.client.channel_pool import Channels, ClusterIdentit
 from matchengine.replication.client.command_queue import CommandQueue, LoneCommand, MovedError
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, CommandStream, SliceBounds
 from matchengine.replication.client.failover import SessionDriver
-from matchengine.replication.client.forking import require_no_inherited_connections
 from matchengine.replication.client.grpc_calls import Calls, SessionCalls, failure
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import no_leader, parse_addresses
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.transport.bundles import BundledStream, BundleError
+from matchengine.replication.transport.grpc_threads import require_grpc_threads
 from matchengine.v1 import machine_pb2 as pb
 
 C = TypeVar("C")
@@ -187,7 +187,7 @@ class ClientSession(Generic[C, A]):
 
         Raises NoLeaderError, SessionRefusedError, WrongClusterError or NodeTooOldError.
         """
-        require_no_inherited_connections()
+        require_grpc_threads()
         if self._loop is not None:
             self.require_open()
         async with self._opening:

@@ -16,6 +16,7 @@ from matchengine.replication.admission.guard import Guard
 from matchengine.replication.auth.directory import Credentials, TlsDirectory
 from matchengine.replication.auth.handshakes import HANDSHAKE_S
 from matchengine.replication.auth.identity import ANY_NODE, host_of
+from matchengine.replication.transport.grpc_threads import guarded
 from matchengine.replication.transport.renewed_channel import RenewedChannel
 from matchengine.util.answers import MAX_MESSAGE_BYTES
 
@@ -128,11 +129,11 @@ def _new_channel(address: str, options: _Options, tls: TlsDirectory | None, host
     # A proxy in the environment is meant for the web.  gRPC would use it even for 127.0.0.1.
     options = (*options, ("grpc.enable_http_proxy", 0))
     if tls is None:
-        return grpc.aio.insecure_channel(address, options=options)
+        return guarded(lambda: grpc.aio.insecure_channel(address, options=options))
     own = tls.current
     credentials = grpc.ssl_channel_credentials(own.authorities, own.key, own.certificate)
     options = (*options, ("grpc.ssl_target_name_override", host))
-    return grpc.aio.secure_channel(address, credentials, options)
+    return guarded(lambda: grpc.aio.secure_channel(address, credentials, options))
 
 
 def make_server(open_calls: int = 0, *, has_tls: bool = False) -> grpc.aio.Server:
@@ -141,7 +142,8 @@ def make_server(open_calls: int = 0, *, has_tls: bool = False) -> grpc.aio.Serve
     gRPC takes somewhat more, so that the node can refuse those with the name of the limit.  Others wait in the client.
     """
     streams = (("grpc.max_concurrent_streams", open_calls + _REFUSED_CALLS),) if open_calls else ()
-    return grpc.aio.server(options=(*_SERVER_OPTIONS, *streams, *(_TLS_OPTIONS if has_tls else ())))
+    options = (*_SERVER_OPTIONS, *streams, *(_TLS_OPTIONS if has_tls else ()))
+    return guarded(lambda: grpc.aio.server(options=options))
 
 
 def services_of(server: grpc.aio.Server, guard: Guard | None = None) -> grpc.aio.Server:

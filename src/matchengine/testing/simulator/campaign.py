@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 import multiprocessing
+import os
 import tempfile
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, ProcessPoolExecutor, wait
+from contextlib import contextmanager
 from importlib import import_module
 from importlib.util import find_spec
 from itertools import islice, takewhile
@@ -20,9 +22,11 @@ from typing import Any, Final, Self
 import msgspec
 
 from matchengine.testing.simulator.simulation import Plan, Result, run
+from matchengine.util.interruptible import STEP_S
 
 #: Under a tracer everything is slow, so coverage is taken from a few seeds only, for this part of the time.
 _COVERED: Final = 0.2
+_SAFE_PATH: Final = "PYTHONSAFEPATH"
 
 
 class Campaign(msgspec.Struct):
@@ -84,14 +88,29 @@ def campaign(
         for each in rest:
             note(*_timed(each))
         return found
-    with ProcessPoolExecutor(workers, mp_context=multiprocessing.get_context("spawn")) as pool:
+    with _worker_pool(workers) as pool:
         running = {pool.submit(_timed, each) for each in islice(rest, workers)}
         while running:
-            done, running = wait(running, return_when=FIRST_COMPLETED)
+            done, running = wait(running, timeout=STEP_S, return_when=FIRST_COMPLETED)
             running.update(pool.submit(_timed, each) for each in islice(rest, len(done)))
             for future in done:
                 note(*future.result())
     return found
+
+
+@contextmanager
+def _worker_pool(workers: int) -> Iterator[ProcessPoolExecutor]:
+    """Workers that import no file of the current directory.  They take no option -P, only its variable."""
+    before = os.environ.get(_SAFE_PATH)
+    os.environ[_SAFE_PATH] = "1"
+    try:
+        with ProcessPoolExecutor(workers, mp_context=multiprocessing.get_context("spawn")) as pool:
+            yield pool
+    finally:
+        if before is None:
+            del os.environ[_SAFE_PATH]
+        else:
+            os.environ[_SAFE_PATH] = before
 
 
 def _timed(plan: Plan) -> tuple[Result, float]:

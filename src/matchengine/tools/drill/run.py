@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import signal
 import subprocess
 import time
@@ -30,7 +29,8 @@ from matchengine.tools.faults.proxy import proxying
 from matchengine.tools.faults.traffic import UNDER_WAY_S
 from matchengine.tools.up.running import open_venue
 from matchengine.tools.venue_file.model import VenueFile
-from matchengine.util import system
+from matchengine.util import interruptible, system
+from matchengine.util.grpc_settings import users_environment
 from matchengine.util.scratch import scratch_path
 from matchengine.venue.client.exchange import ExchangeReader
 
@@ -140,14 +140,15 @@ async def _with_command(
         return BotEnding(stopped_s, exit_code=bot.returncode)
     finally:
         system.kill_group(bot)
-        bot.wait()
+        interruptible.reap(bot)
 
 
 def _start(command: Sequence[str], variables: Mapping[str, str]) -> subprocess.Popen[bytes]:
     """Not by the event loop, which may fork beside the threads of gRPC."""
+    environment = {**users_environment(), **variables}
     try:
         # In a group of its own, the bot gets no Ctrl-C from the terminal while a fault still lasts.
-        return system.start_process(command, {**os.environ, **variables}, stdin=subprocess.DEVNULL, output=_STDERR)
+        return system.start_process(command, environment, stdin=subprocess.DEVNULL, output=_STDERR)
     except OSError as error:
         raise ClusterError(f"{command[0]} cannot be started: {error.strerror}") from error
 

@@ -126,6 +126,8 @@ def locked_directory(directory: Path) -> Iterator[None]:
         fcntl.flock(handle, fcntl.LOCK_EX)
         yield
     finally:
+        # Closing alone would keep the lock while a forked child has the handle, or while gevent delays the closing.
+        fcntl.flock(handle, fcntl.LOCK_UN)
         os.close(handle)
 
 
@@ -141,11 +143,31 @@ _M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
 _KEPT_BYTES: Final = 64 * 1024 * 1024
 _LARGEST_KEPT_BYTES: Final = 32 * 1024 * 1024
+#: Twice the size of the largest ``pthread_attr_t``.
+_THREAD_ATTRIBUTE_WORDS: Final = 16
+_MACOS_OPEN_MAX: Final = 10_240
 
 
-def call_before_fork(action: Callable[[], None]) -> None:
-    """Call ``action`` whenever this process is about to fork."""
-    os.register_at_fork(before=action)
+def on_fork(*, before: Callable[[], None], in_child: Callable[[], None]) -> None:
+    """Call ``before`` whenever this process is about to fork, and then ``in_child`` in the child."""
+    os.register_at_fork(before=before, after_in_child=in_child)
+
+
+def retire_thread_stacks() -> None:
+    """Keep later threads from getting the stack of a thread that runs now, by making their stacks one page larger.
+
+    In a forked child, glibc gives the stacks of the parent's threads to new threads for which they are large enough.
+    """
+    library = ctypes.CDLL(None)
+    attributes = (ctypes.c_uint64 * _THREAD_ATTRIBUTE_WORDS)()
+    if not hasattr(library, "pthread_getattr_default_np") or library.pthread_getattr_default_np(attributes) != 0:
+        return
+    size_bytes = ctypes.c_size_t()
+    library.pthread_attr_getstacksize(attributes, ctypes.byref(size_bytes))
+    size_bytes.value += resource.getpagesize()
+    library.pthread_attr_setstacksize(attributes, size_bytes)
+    library.pthread_setattr_default_np(attributes)
+    library.pthread_attr_destroy(attributes)
 
 
 def on_signals(numbers: Iterable[signal.Signals], callback: Callable[[], object]) -> None:
@@ -180,8 +202,11 @@ def max_open_files() -> int:
 def allow_files() -> None:
     """Let this process open as many files as the system permits, as Go's programs do."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with suppress(ValueError, OSError):  # some systems have a lower limit than they say
+    try:
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    except (ValueError, OSError):  # macOS reports no limit, and may refuse more than its OPEN_MAX
+        with suppress(ValueError, OSError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (max(max_open_files(), _MACOS_OPEN_MAX), hard))
 
 
 def keep_freed_memory() -> None:

@@ -26,6 +26,7 @@ from typing import Final
 
 import psutil
 
+from matchengine.util.interruptible import STEP_S
 from matchengine.util.system import win32_api as api
 
 assert sys.platform == "win32"  # the type checker skips the rest for other systems
@@ -152,8 +153,9 @@ def set_owner(handle: int, user: int) -> None:
 
 def try_lock(handle: int) -> bool:
     """Child processes do not inherit the lock; see :func:`start_process`."""
+    flags = api.LOCKFILE_EXCLUSIVE_LOCK | api.LOCKFILE_FAIL_IMMEDIATELY
     try:
-        _lock(handle, api.LOCKFILE_FAIL_IMMEDIATELY)
+        api.LockFileEx(msvcrt.get_osfhandle(handle), flags, 0, 1, 0, api.Overlapped(Offset=_LOCKED_BYTE))
     except OSError as error:
         if error.winerror != api.ERROR_LOCK_VIOLATION:
             raise
@@ -166,15 +168,11 @@ def locked_directory(directory: Path) -> Iterator[None]:
     """Only files can be locked, so the directory gets a file for that."""
     handle = open_file(directory / ".matchengine.lock", os.O_RDWR | os.O_CREAT)
     try:
-        _lock(handle, 0)
+        while not try_lock(handle):  # Ctrl-C would not end a wait inside the call
+            time.sleep(_BUSY_POLL_S)
         yield
     finally:
         os.close(handle)
-
-
-def _lock(handle: int, flags: int) -> None:
-    position = api.Overlapped(Offset=_LOCKED_BYTE)
-    api.LockFileEx(msvcrt.get_osfhandle(handle), api.LOCKFILE_EXCLUSIVE_LOCK | flags, 0, 1, 0, position)
 
 
 # --- this process --------------------------------------------------------------------------
@@ -184,8 +182,12 @@ TERMINATE_SIGNALS: Final[tuple[signal.Signals, ...]] = (signal.SIGTERM, signal.S
 RELOAD_SIGNALS: Final[tuple[signal.Signals, ...]] = ()
 
 
-def call_before_fork(action: Callable[[], None]) -> None:
+def on_fork(*, before: Callable[[], None], in_child: Callable[[], None]) -> None:
     """Windows has no fork."""
+
+
+def retire_thread_stacks() -> None:
+    """Without a fork, no thread gets the stack of another one."""
 
 
 def on_signals(numbers: Iterable[signal.Signals], callback: Callable[[], object]) -> None:
@@ -200,8 +202,13 @@ def on_signals(numbers: Iterable[signal.Signals], callback: Callable[[], object]
         else:
             loop.call_soon_threadsafe(callback)
 
+    def wake() -> None:
+        loop.call_later(STEP_S, wake)
+
     for number in numbers:
         signal.signal(number, pass_on)
+    if isinstance(loop, asyncio.SelectorEventLoop):
+        wake()  # no signal ends its wait for sockets
 
 
 def terminate_self() -> None:

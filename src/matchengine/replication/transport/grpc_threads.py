@@ -1,0 +1,124 @@
+"""Keeps gRPC's threads from crashing or hanging a program that forks, or that runs under gevent.
+
+All channels and servers of ``grpc.aio`` in a process share one thread, the poller, which lives as long as any of them.
+After a fork, gRPC starts its other threads again in the child, but not the poller.
+
+Rules of this file.  gRPC's settings belong to the program, and nothing happens before the first channel or server of
+this package is made.  Whatever would wait for a poller that cannot run raises RefusedError instead.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+import weakref
+from collections.abc import Callable
+from typing import Final, NoReturn, TypeVar
+
+import grpc
+
+from matchengine.errors import RefusedError
+from matchengine.util import system
+
+E = TypeVar("E")
+
+_REMEDY: Final = 'use them only after the fork, or start processes with the method "spawn"'
+#: The function that the poller's thread runs.
+_POLLER: Final = "_poll_wrapper"
+
+
+class _Endpoints:
+    """The channels and servers that this package has made."""
+
+    def __init__(self) -> None:
+        #: The process that made the first one, or 0.
+        self.process = 0
+        self.alive = weakref.WeakSet[object]()
+        self._inherited: list[object] = []
+        #: Whether the poller may have started since the last fork.
+        self._is_poller_new = False
+
+    def add(self, endpoint: object) -> None:
+        """Note a new channel or server."""
+        if not self.process:
+            self.process = os.getpid()
+            system.on_fork(before=self._protect_poller_stack, in_child=self._abandon_poller)
+        if not self.alive:
+            self._is_poller_new = True
+        self.alive.add(endpoint)
+
+    def _protect_poller_stack(self) -> None:
+        """In the child, gRPC fails the calls in flight, and wakes the poller through a record on the poller's stack.
+
+        The child crashes if one of its new threads has got that stack.
+        """
+        if self._is_poller_new:
+            self._is_poller_new = False
+            system.retire_thread_stacks()
+
+    def _abandon_poller(self) -> None:
+        # Whoever frees the last endpoint waits for the poller to end.
+        self._inherited = list(self.alive)
+        if self._inherited:
+            # The program's own new channels and servers would wait for the poller too.
+            for kind in (grpc.aio.Channel, grpc.aio.Server):
+                kind.__new__ = self._refuse_aio  # type: ignore[method-assign]
+
+    def _refuse_aio(self, *_args: object, **_kwargs: object) -> NoReturn:
+        raise RefusedError(
+            f"this process was forked from process {self.process} after that had used a client or a node of "
+            f"matchengine, and the channels and servers of grpc.aio do not survive this; {_REMEDY}"
+        )
+
+
+_endpoints: Final = _Endpoints()
+
+
+def guarded(make: Callable[[], E]) -> E:
+    """The new channel or server of ``make``; raises like :func:`require_grpc_threads`."""
+    require_grpc_threads()
+    endpoint = make()
+    _endpoints.add(endpoint)
+    return endpoint
+
+
+def require_grpc_threads() -> None:
+    """Raise RefusedError, with the cause, if gRPC's threads cannot run in this process."""
+    if _endpoints.process not in (0, os.getpid()):
+        raise RefusedError(
+            f"this process was forked from process {_endpoints.process} after that had used a client or a node, and "
+            f"gRPC does not survive this; {_REMEDY}"
+        )
+    if _endpoints.alive:
+        return  # the poller runs
+    if _has_gevent_patched_threads():
+        raise RefusedError(
+            "gevent has patched this program's threads or queues, and clients and nodes need real threads; "
+            "call patch_all(thread=False, queue=False), or use them in a process without gevent"
+        )
+    if _has_lost_poller():
+        raise RefusedError(
+            "this process was forked while its parent had a channel or a server of grpc.aio, and gRPC does not "
+            f"survive this; {_REMEDY}"
+        )
+
+
+def _has_gevent_patched_threads() -> bool:
+    """A poller that is a greenlet never yields, and gevent's queues give no work to asyncio's pool of threads."""
+    monkey = sys.modules.get("gevent.monkey")
+    return monkey is not None and any(map(monkey.is_module_patched, ("threading", "queue")))
+
+
+def _has_lost_poller() -> bool:
+    """Whether a fork has left the poller behind.  Neither gRPC nor Python tells in public.
+
+    Python lists all objects of threads, and a thread forgets its function only when that has returned.  Should either
+    library change, the answer is False.
+    """
+    known = getattr(threading, "_dangling", None)
+    # A copy in one step, because other threads may add to the set.
+    threads = [reference() for reference in list(getattr(known, "data", ()))]
+    started = {thread for thread in threads if thread is not None and thread.ident is not None}
+    gone = started - set(threading.enumerate())
+    return any(getattr(getattr(thread, "_target", None), "__name__", "") == _POLLER for thread in gone)

@@ -1,0 +1,85 @@
+"""Ctrl-C ends each wait, even if it does not end the system's call, as on Windows."""
+
+import _thread
+import asyncio
+import signal
+import subprocess
+import sys
+import threading
+from concurrent.futures import CancelledError
+from contextlib import contextmanager
+
+import pytest
+
+from matchengine import BlockingClient
+from matchengine.util import interruptible
+
+
+@pytest.fixture(autouse=True)
+def _short_steps(monkeypatch):
+    monkeypatch.setattr(interruptible, "STEP_S", 0.005)
+
+
+@contextmanager
+def ends_at_ctrl_c():
+    """``interrupt_main`` sends no signal, so its handler runs only when the wait returns to the interpreter."""
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    pressing = threading.Timer(0.03, _thread.interrupt_main)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            pressing.start()
+            yield
+    finally:
+        pressing.cancel()
+        signal.signal(signal.SIGINT, before)
+
+
+@pytest.fixture
+def client():
+    with BlockingClient(asyncio.Lock()) as opened:
+        yield opened
+
+
+@pytest.mark.parametrize("method", ["result", "exception"])
+def test_a_wait_for_a_future(method):
+    future = interruptible.InterruptibleFuture()
+    with ends_at_ctrl_c():
+        getattr(future, method)()
+
+
+def test_a_call_of_a_blocking_client(client):
+    with ends_at_ctrl_c():
+        client.run(asyncio.Event().wait())
+
+
+def test_a_wait_for_a_thread():
+    released = threading.Event()
+    thread = threading.Thread(target=released.wait, daemon=True)
+    thread.start()
+    with ends_at_ctrl_c():
+        interruptible.join(thread)
+    released.set()
+
+
+@pytest.mark.ci
+def test_a_wait_for_a_process():
+    with subprocess.Popen([sys.executable, "-S", "-c", "input()"], stdin=subprocess.PIPE) as process:
+        with ends_at_ctrl_c():
+            interruptible.reap(process)
+        process.kill()
+        interruptible.reap(process)
+        assert process.returncode is not None
+
+
+def test_a_timeout_of_the_work_is_not_taken_for_the_end_of_a_step(client):
+    with pytest.raises(TimeoutError):
+        client.run(asyncio.wait_for(asyncio.Event().wait(), 0.02))
+
+
+def test_a_future_keeps_its_timeout_and_its_cancellation():
+    future = interruptible.InterruptibleFuture()
+    with pytest.raises(TimeoutError):
+        future.result(0)
+    future.cancel()
+    with pytest.raises(CancelledError):
+        future.result()
