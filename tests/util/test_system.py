@@ -3,6 +3,7 @@
 import errno
 import fcntl
 import os
+import resource
 
 import pytest
 
@@ -45,6 +46,21 @@ def test_a_full_sync_that_fails_is_not_hidden_by_a_plain_one(handle, monkeypatch
         system.sync_file(handle)
     assert caught.value.errno == errno.EIO
     assert syncs == ["full"]
+
+
+@pytest.mark.parametrize(("before", "after"), [(256, 10_240), (20_000, 20_000)])
+def test_macos_gets_more_files_although_it_refuses_its_own_hard_limit(before, after, monkeypatch):
+    limits = [(before, resource.RLIM_INFINITY)]
+
+    def set_limit(_resource, wanted):
+        if wanted[0] == resource.RLIM_INFINITY:
+            raise ValueError("current limit exceeds maximum limit")
+        limits.append(wanted)
+
+    monkeypatch.setattr(resource, "getrlimit", lambda _resource: limits[-1])
+    monkeypatch.setattr(resource, "setrlimit", set_limit)
+    system.allow_files()
+    assert system.max_open_files() == after
 
 
 def test_without_fallocate_a_file_gets_its_blocks_and_keeps_its_bytes(handle, monkeypatch):

@@ -26,6 +26,8 @@ def run(main: Coroutine[Any, Any, T], *, watches_sockets: bool = False) -> T:
     Background jobs of a shell script need this: they are started with SIGINT ignored.  ``watches_sockets`` is for
     libraries that call ``add_reader``, such as psycopg; the default event loop of Windows lacks that method.
     """
+    # Every server among the commands starts here, and a Mac's terminal allows only 256 files and sockets.
+    system.allow_files()
     _show_waiting()
     handled = (signal.SIGINT, *system.TERMINATE_SIGNALS, *system.RELOAD_SIGNALS)
     handlers = {number: signal.getsignal(number) for number in handled}
