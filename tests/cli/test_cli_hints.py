@@ -44,4 +44,4 @@ def test_a_command_below_the_working_directory_has_a_relative_path(scripts, tmp_
 
 
 def test_without_a_command_python_runs_the_module(scripts):
-    assert _program() == [sys.executable, "-m", "matchengine.cli.main"]
+    assert _program() == [sys.executable, "-P", "-m", "matchengine.cli.main"]

@@ -16,6 +16,7 @@ from matchengine.cli.exits import Exit, complain
 from matchengine.cli.loop import run, stop_at_eof
 from matchengine.cli.options import Json, Whole
 from matchengine.cluster.local import ClusterEngine, require_engine
+from matchengine.cluster.processes import PROGRAM
 from matchengine.errors import ClusterError
 from matchengine.replication.contracts.backend import BackendName
 from matchengine.tools.chaos.nodes import backends_named
@@ -157,7 +158,7 @@ def _require_kafka(libraries: Path) -> None:
 
 
 def _same_command(options: Options, engine: str, faults: str, *, json: bool) -> list[str]:
-    command = [sys.executable, "-m", "matchengine.cli.main", "chaos", "--inside", "--engine", engine]
+    command = [*PROGRAM, "chaos", "--inside", "--engine", engine]
     command += ["--faults", faults]
     for name in ("minutes", "seed", "nodes", "nonvoters", "clients", "rate"):
         command += [f"--{name}", str(getattr(options, name))]
