@@ -25,7 +25,7 @@ from matchengine import sync
 from matchengine.errors import RefusedError
 from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.web.signatures import ApiKey
-from matchengine.replication.transport.grpc_threads import require_grpc_threads
+from matchengine.replication.transport.grpc_threads import require_node_threads
 from matchengine.testing.ccxt_addresses import redirect_ccxt
 from matchengine.testing.records import Balance, Fill, OpenOrder
 from matchengine.testing.waiting import Wait
@@ -396,7 +396,7 @@ class Venue:
     def _start(self) -> None:
         if self._thread.ident is not None or self._lease.cancelled():
             raise RefusedError("the venue was opened or closed before, and a venue opens only once; make a new one")
-        require_grpc_threads()
+        require_node_threads()
         self._thread.start()
 
     # --- the venue's thread ----------------------------------------------------------------

@@ -113,9 +113,15 @@ async def test_pools_work_beside_a_busy_client(address):
     await check_cases(address, "matchengine", {"busy_client:fork:compute:100": DONE})
 
 
-@pytest.mark.parametrize("patched", [("thread", "queue"), pytest.param(("queue",), marks=pytest.mark.nightly)])
-async def test_clients_and_a_venue_name_gevent_when_it_has_patched_threads(address, patched):
-    lines = await printed("-c", GEVENT, address, *patched)
+@pytest.mark.nightly
+async def test_only_a_node_needs_real_queues(address):
+    *clients, venue = await printed("-c", GEVENT, address, "queue")
+    assert clients == [DONE] * 2
+    assert "patch_all(thread=False, queue=False)" in venue
+
+
+async def test_clients_and_a_venue_name_gevent_when_it_has_patched_threads(address):
+    lines = await printed("-c", GEVENT, address, "thread", "queue")
     assert len(lines) == 3
     assert all("patch_all(thread=False, queue=False)" in line for line in lines), lines
 

@@ -25,7 +25,7 @@ from matchengine.replication.raft.types import Configuration
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.cluster_calls import OtherClusters
 from matchengine.replication.transport.grpc_endpoints import add_port, make_server, services_of
-from matchengine.replication.transport.grpc_threads import require_grpc_threads
+from matchengine.replication.transport.grpc_threads import require_node_threads
 from matchengine.util.bind_errors import bind_failure
 from matchengine.util.shielding import shield_opening
 
@@ -88,7 +88,7 @@ class Host:
                 f"node {self._config.id} was started before, and a node starts only once; "
                 "make a new one with the same settings"
             )
-        require_grpc_threads()
+        require_node_threads()
         self._was_started = True
         # Before anything is written: a cluster that is founded or recovered with a foreign address would keep it.
         with await shield_opening(asyncio.to_thread(reserve_ports, self._config)):

@@ -24,6 +24,7 @@ from matchengine.util import system
 E = TypeVar("E")
 
 _REMEDY: Final = 'use them only after the fork, or start processes with the method "spawn"'
+_GEVENT_REMEDY: Final = "call patch_all(thread=False, queue=False), or use a process without gevent"
 #: The function that the poller's thread runs.
 _POLLER: Final = "_poll_wrapper"
 
@@ -92,11 +93,8 @@ def require_grpc_threads() -> None:
         )
     if _endpoints.alive:
         return  # the poller runs
-    if _has_gevent_patched_threads():
-        raise RefusedError(
-            "gevent has patched this program's threads or queues, and clients and nodes need real threads; "
-            "call patch_all(thread=False, queue=False), or use them in a process without gevent"
-        )
+    if _has_gevent_patched("threading"):  # a poller that is a greenlet never yields
+        raise RefusedError(f"gevent has patched this program's threads, and gRPC needs real ones; {_GEVENT_REMEDY}")
     if _has_lost_poller():
         raise RefusedError(
             "this process was forked while its parent had a channel or a server of grpc.aio, and gRPC does not "
@@ -104,10 +102,16 @@ def require_grpc_threads() -> None:
         )
 
 
-def _has_gevent_patched_threads() -> bool:
-    """A poller that is a greenlet never yields, and gevent's queues give no work to asyncio's pool of threads."""
+def require_node_threads() -> None:
+    """Like :func:`require_grpc_threads`, for a node, which also gives work to pools of threads."""
+    require_grpc_threads()
+    if _has_gevent_patched("queue"):
+        raise RefusedError(f"gevent has patched this program's queues, which a node's threads need; {_GEVENT_REMEDY}")
+
+
+def _has_gevent_patched(module: str) -> bool:
     monkey = sys.modules.get("gevent.monkey")
-    return monkey is not None and any(map(monkey.is_module_patched, ("threading", "queue")))
+    return monkey is not None and bool(monkey.is_module_patched(module))
 
 
 def _has_lost_poller() -> bool:
