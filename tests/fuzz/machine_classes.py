@@ -1,4 +1,4 @@
-"""Descriptions of a machine's classes, from the disk and from a joining node, up to their comparison."""
+"""Descriptions of a machine's classes, from the disk and from another node, up to their comparison."""
 
 from __future__ import annotations
 
@@ -7,9 +7,10 @@ from typing import Annotated, Literal
 import msgspec
 
 from matchengine import Machine
-from matchengine.replication.backends.stored_classes import decode_versions
-from matchengine.replication.contracts.shapes import describe, misfits
-from matchengine.replication.host.member_classes import announced_classes, joining_misfit
+from matchengine.replication.backends.stored_classes import decode_record
+from matchengine.replication.contracts.differences import misfits, state_misfits
+from matchengine.replication.contracts.shapes import describe
+from matchengine.replication.host.member_classes import announced_classes, contact_with, joining_misfit
 from matchengine.replication.sessions import SessionMachine
 
 
@@ -27,14 +28,15 @@ class Tree(Machine[Branch, None]):
 
 _COMMAND, _STATE, _MACHINE = describe(Branch), describe(Tree), SessionMachine(Tree())
 FILES = (msgspec.json.encode({"format": 1, "versions": [{"command": _COMMAND, "state": _STATE}]}),)
-ANNOUNCED = (announced_classes(_MACHINE),)
+ANNOUNCED = (announced_classes(_MACHINE, is_serving=True),)
 
 
 def run_file(data: bytes) -> None:
-    for version in decode_versions(data):
+    for version in decode_record(data).versions:
         misfits(version.command, [_COMMAND], "")
-        misfits(version.state or _STATE, [_STATE], "")
+        state_misfits(version.state or _STATE, [_STATE, _COMMAND])
 
 
 def run_announced(data: bytes) -> None:
     joining_misfit(_MACHINE, data)
+    contact_with(_MACHINE, data)

@@ -25,6 +25,9 @@ def restore(
     the restored state afterwards; start the node with another new one.  ``prepare(machine)`` may change that state
     before it is written, for example to skip ids that were issued after the backup.  The call blocks.
 
+    The fields of a :class:`matchengine.Machine` may have other types than in the backup.  A :func:`migration` from the
+    backup's types converts them; without one, each value is decoded as its new type.
+
     Raises ValueError for a damaged file, an id of the old cluster, or classes that do not fit the backup,
     NewerVersionError for a feature level that the machine lacks, and DataDirError for a directory that a node has used.
     Nothing is written in these cases.

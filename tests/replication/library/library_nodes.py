@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 
 from backend_nodes import ALONE, TIMING
 
-from matchengine import Machine, MachineClient, Node, NodeConfig, RejectedError, query
+from matchengine import Machine, MachineClient, Node, NodeConfig, NotLeaderError, RejectedError, query
 from matchengine.cluster.processes import free_addresses
+from matchengine.replication.client.admin import Admin
+from matchengine.replication.client.backup import fetch_backup
+from matchengine.replication.client.channel_pool import Channels
 
 TIMEOUT_S = 120
 
@@ -26,6 +30,27 @@ class Words(Machine[str, int]):
     @query
     def count(self, word: str) -> int:
         return self.counts[word]
+
+
+async def served_by(node):
+    """The machine of a node, once it has a leader and serves reads."""
+    async with asyncio.timeout(TIMEOUT_S):
+        while True:
+            with suppress(NotLeaderError):
+                await node.read_index()
+                return node.machine
+            await asyncio.sleep(0.01)
+
+
+async def back_up(node, path):
+    """Do what ``matchengine backup`` does; returns ``path``."""
+    channels = Channels()
+    try:
+        with path.open("wb") as file:
+            await fetch_backup(Admin(channels), [node.config.address], file)
+    finally:
+        await channels.close()
+    return path
 
 
 class Cluster:

@@ -7,14 +7,11 @@ from typing import Self
 import msgspec
 import pytest
 from backend_nodes import ALONE
-from library_nodes import TIMEOUT_S
+from library_nodes import TIMEOUT_S, back_up
 
 from command_line import run_here
 from matchengine import Machine, MachineError, Node, NodeConfig, migration, restore
 from matchengine.cluster.processes import free_addresses
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.backup import fetch_backup
-from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.storage.backup_file import DIGEST_BYTES
 from tiers import ci
 
@@ -83,14 +80,9 @@ async def backup(tmp_path):
 
 async def backup_of(machine, tmp_path):
     first = config(tmp_path, "a", bootstrap=True)
-    path = tmp_path / "notes.backup"
-    channels = Channels()
     async with Node(first, machine) as node, node.client(timeout_s=TIMEOUT_S) as client:
         await client.apply("kept")
-        with path.open("wb") as file:
-            await fetch_backup(Admin(channels), [first.address], file)
-        await channels.close()
-    return path
+        return await back_up(node, tmp_path / "notes.backup")
 
 
 def drop_description(path):

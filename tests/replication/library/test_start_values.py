@@ -21,7 +21,11 @@ def with_roles(*start):
     return SessionMachine(Roles())
 
 
+def announced_with(*start):
+    return announced_classes(with_roles(*start), is_serving=False)
+
+
 def test_a_set_whose_members_have_no_order_is_compared():
     leader = with_roles(Role.READER, Role.WRITER)
-    assert not joining_misfit(leader, announced_classes(with_roles(Role.WRITER, Role.READER)))
-    assert "Roles.roles" in joining_misfit(leader, announced_classes(with_roles(Role.READER, Role.OWNER)))
+    assert not joining_misfit(leader, announced_with(Role.WRITER, Role.READER))
+    assert "Roles.roles" in joining_misfit(leader, announced_with(Role.READER, Role.OWNER))

@@ -3,26 +3,25 @@
 import asyncio
 import dataclasses
 import enum
-from collections import Counter, deque
+from collections import deque
 from contextlib import nullcontext
 from decimal import Decimal
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Literal, Self
 
 import msgspec
 import pytest
 from backend_nodes import ALONE
+from library_nodes import back_up
 from tests.replication.conftest import on_each_backend
 
 from matchengine import Entry, Levels, Machine, MachineError, Node, NodeConfig, RefusedError, migration
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import DataDirError
 from matchengine.replication.backends.backup_restore import restore_backup
-from matchengine.replication.client.admin import Admin
-from matchengine.replication.client.backup import fetch_backup
-from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.contracts.defaults import changed_defaults
+from matchengine.replication.contracts.differences import differences
 from matchengine.replication.contracts.machine import codec_of
-from matchengine.replication.contracts.shapes import describe, differences
+from matchengine.replication.contracts.shapes import describe
 from matchengine.replication.sessions import SessionMachine
 
 
@@ -57,8 +56,7 @@ Put, PutWithTtl, Other = put(KEY), put(KEY, TTL), msgspec.defstruct("Other", [],
     [
         (Put, PutWithTtl, ""),
         (put(KEY, tag=True), put(KEY, tag=True) | Other, ""),
-        (list[int], list[float | None], ""),
-        (Literal["a"], enum.Enum("Letter", {"A": "a", "B": "b"}), ""),
+        (list[int], list[int | None], ""),
         (Tree, Tree, ""),
         (Status, enum.Enum("Status", "OPEN SETTLED CANCELLED"), ""),
         (dict[Status, int], dict[Inserted, int], "PAID of it was 2 and is now 3"),
@@ -247,6 +245,8 @@ Sparing = put(KEY, TTL, omit_defaults=True)
         ([(frozenset[int], frozenset([0, 8]))], (frozenset[int], frozenset([8, 0])), False),
         ([(int, 0)], (Decimal, Decimal(0)), False),
         ([(int, 0)], (float, 0.0), False),
+        ([(float, 0.0)], (Decimal, Decimal(0)), False),
+        ([(int, 1)], (Decimal, Decimal(5)), True),
         ([(Put, made_by(lambda: Put("a")))], (PutWithTtl, made_by(lambda: PutWithTtl("a"))), False),
         ([(Put, made_by(lambda: Put("a")))], (PutWithTtl, made_by(lambda: PutWithTtl("a", 1))), True),
         ([(Sparing, made_by(lambda: Sparing("a", 1)))], (Sparing, made_by(lambda: Sparing("a"))), True),
@@ -315,9 +315,7 @@ async def test_a_restored_backup_opens_with_a_migration_and_not_without(tmp_path
     first, second, backup = alone("a", tmp_path, bootstrap=True), alone("b", tmp_path), tmp_path / "backup"
     async with Node(first, machine(Put)()) as node, node.client(timeout_s=120) as client:
         await client.apply(Put("a"))
-        with backup.open("wb") as file:
-            await fetch_backup(Admin(channels := Channels()), [first.address], file)
-        await channels.close()
+        await back_up(node, backup)
     with pytest.raises(ValueError, match=r"Names\.keys was removed"):
         restore_backup(backup, second, SessionMachine(Names()))
     restore_backup(backup, second, SessionMachine(machine(Put)()))
@@ -339,10 +337,6 @@ class Identity:
     ("kind", "value", "words"),
     [
         (dict[str, str], {**dict.fromkeys(map(str, range(10_000)), "x" * 30), "n": 1}, r"\$\.field"),
-        (dict[str, int], Counter("a"), r"Store\.field is .* \(Counter\) and would come back as .* \(dict\)"),
-        (dict, {7: True}, r"key of Store\.field is 7 \(int\)"),
-        (Any, {"a": [(1, 2)]}, r"Store\.field\['a'\]\[0\] is \(1, 2\)"),
-        (Any, Identity(1), r"Store\.field is "),
         (list, [1, object()], r"Store\.field\[1\] cannot be encoded"),
     ],
 )

@@ -1,4 +1,4 @@
-"""Whether the classes of a :class:`matchengine.Machine` read the state in a backup as its writer meant it."""
+"""Reads the state in a backup with those classes of a :class:`matchengine.Machine` that keep its meaning."""
 
 from __future__ import annotations
 
@@ -7,9 +7,11 @@ from typing import Any
 
 import msgspec
 
+from matchengine.replication.contracts.differences import differences
 from matchengine.replication.contracts.levels import MAX_LEVEL
-from matchengine.replication.contracts.machine import MIGRATE, MachineCodec
-from matchengine.replication.contracts.shapes import Description, misfits
+from matchengine.replication.contracts.machine import SNAPSHOT_FORMS, MachineCodec
+from matchengine.replication.contracts.migrations import Form
+from matchengine.replication.contracts.shapes import Description
 from matchengine.replication.raft.types import Entry
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.storage.backup_file import MAX_CLASSES_BYTES, BackupHeader
@@ -26,21 +28,51 @@ def state_classes(machine: SessionMachine) -> Description | msgspec.UnsetType:
     return description if len(msgspec.json.encode(description)) <= MAX_CLASSES_BYTES else msgspec.UNSET
 
 
-def require_fitting_backup(header: BackupHeader, state: Iterable[bytes], codec: MachineCodec[Any, Any]) -> None:
-    """Raise ValueError, naming the field, if the classes of ``codec`` would lose or misread a value."""
+def restore_typed(machine: SessionMachine, header: BackupHeader, state: Sequence[bytes]) -> None:
+    """Give a :class:`matchengine.Machine` the state; raises ValueError, naming the field, if it would lose a value.
+
+    The new cluster has only this one snapshot and no older log, so here a field may change its type.
+    """
+    assert machine.codec is not None
+    token = SNAPSHOT_FORMS.set(_forms_for(header, machine.codec))
+    try:
+        _require_complete(state, machine.codec)
+        machine.restore(state)
+    finally:
+        SNAPSHOT_FORMS.reset(token)
+
+
+def _forms_for(header: BackupHeader, codec: MachineCodec[Any, Any]) -> list[Form]:
+    """The forms that would not misread the backup; those that have its own types come first."""
+    if header.classes is msgspec.UNSET:
+        return codec.states
+    # The data shows every other difference that matters.
+    hidden = {
+        form: [each for each in differences(header.classes, form.description, "the state") if each.is_hidden]
+        for form in codec.states
+    }
+    forms = [form for form, found in hidden.items() if all(each.is_conversion for each in found)]
+    if not forms:
+        raise _misfit(codec, [each.text for each in hidden[codec.states[0]] if not each.is_conversion])
+    return sorted(forms, key=lambda form: bool(hidden[form]))
+
+
+def _require_complete(state: Iterable[bytes], codec: MachineCodec[Any, Any]) -> None:
     fields = _Fields()
     SessionMachine(fields).restore(state)
     try:
         faults = [f"this program would lose {field}" for field in codec.read_state(fields.json).unknown]
     except ValueError as error:
         faults = [str(error)]
-    if header.classes is not msgspec.UNSET:
-        # The data shows every other difference that matters.
-        readers = [form.description for form in codec.states]
-        faults += [each.text for each in misfits(header.classes, readers, "the state") if each.is_hidden]
     if faults:
-        found = "; ".join(dict.fromkeys(faults))
-        raise ValueError(f"the classes of {codec.name} do not fit the backup: {found}. {MIGRATE}")
+        raise _misfit(codec, faults)
+
+
+def _misfit(codec: MachineCodec[Any, Any], faults: list[str]) -> ValueError:
+    return ValueError(
+        f"the classes of {codec.name} do not fit the backup: {'; '.join(dict.fromkeys(faults))}. Restore it with the "
+        "program that wrote it, or add a @migration from a struct with that program's fields"
+    )
 
 
 class _Fields:

@@ -10,10 +10,10 @@ from pathlib import Path
 import msgspec
 
 from matchengine.errors import DataDirError
-from matchengine.replication.backends.backup_classes import require_fitting_backup
+from matchengine.replication.backends.backup_classes import restore_typed
 from matchengine.replication.backends.choose import open_files
 from matchengine.replication.backends.cluster_identity import new_identity
-from matchengine.replication.backends.stored_classes import require_fitting_classes
+from matchengine.replication.backends.stored_classes import confirm_classes, require_fitting_classes
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.raft.types import Configuration, HardState, Server, SnapshotMeta
 from matchengine.replication.replica.applier import write_snapshot
@@ -54,8 +54,7 @@ class OpenBackup:
         header = self._reader.header
         if machine.codec is not None and machine.codec.states:
             # The hash cannot be compared: it changes with a new field or a migration.
-            require_fitting_backup(header, self._state, machine.codec)
-            machine.restore(self._state)
+            restore_typed(machine, header, self._state)
             return
         machine.restore(self._state)
         found = machine.state_hash().hex()
@@ -122,6 +121,7 @@ def _write_directory(
         try:
             files.data_dir.keep_cluster_id(machine.cluster_id)
             require_fitting_classes(files, machine)
+            confirm_classes(files.data_dir.path)
             add_files(backup)
             backup.finish()
             members = Configuration((Server(config.id, config.address),))

@@ -4,8 +4,9 @@
 would not do: it does not show that a value has another meaning, and below library level 6 the log also has bytes that
 never were a command.
 
-Rule of this file: a version is recorded before it stores anything, and only after the stored data has been read with
-it, so a program that is refused leaves no trace.
+Rules of this file.  A version is recorded before it stores anything, and only after the stored data has been read with
+it, so a program that is refused leaves no trace.  The same holds for one that the other members refuse: until they have
+confirmed a version, it keeps no other from starting.
 """
 
 from __future__ import annotations
@@ -22,9 +23,16 @@ import msgspec
 from matchengine.errors import DataDirError, MachineError, NewerVersionError, StorageError
 from matchengine.replication.backends.node_files import NodeFiles
 from matchengine.replication.contracts.defaults import changed_defaults
+from matchengine.replication.contracts.differences import (
+    Difference,
+    differences,
+    misfits,
+    replaced_types,
+    state_misfits,
+)
 from matchengine.replication.contracts.levels import EXACT_MACHINES, MAX_LEVEL
-from matchengine.replication.contracts.machine import MIGRATE, REFUSAL, MachineCodec
-from matchengine.replication.contracts.shapes import Description, Difference, UnknownField, misfits
+from matchengine.replication.contracts.machine import CONVERT, MIGRATE, REFUSAL, MachineCodec
+from matchengine.replication.contracts.shapes import Description, UnknownField
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.raft.types import Entry, EntryType
 from matchengine.replication.sessions import SessionMachine
@@ -35,6 +43,7 @@ logger = logging.getLogger(__name__)
 
 #: A log from below library level 6 may hold any bytes, so only so many different reasons are logged.
 _MAX_WARNINGS: Final = 32
+_NAME: Final = "classes.json"
 _FORMAT: Final = 1
 _MAX_BYTES: Final = 64 * 1024 * 1024
 
@@ -45,9 +54,12 @@ class _Version(msgspec.Struct, frozen=True):
     state: Description | None
 
 
-class _File(msgspec.Struct):
+class _Record(msgspec.Struct, omit_defaults=True):
     format: int
+    #: The version that ran last is the last.
     versions: list[_Version]
+    #: The versions as they were before the last one was added; None once the other members have confirmed that one.
+    confirmed: list[_Version] | None = None
 
 
 class _Format(msgspec.Struct):
@@ -67,24 +79,52 @@ def require_fitting_classes(files: NodeFiles, replicated: StateMachine) -> None:
         return
     codec.on_misfit = partial(_warn_of_command, set())
     codec.on_newer_snapshot = _warn_of_snapshot
-    path = files.data_dir.path / "classes.json"
-    recorded = _load(path)
-    change = _Change(codec, recorded)
+    path = files.data_dir.path / _NAME
+    record = _load(path)
+    present = _version_of(codec)
+    confirmed = record.versions if record.confirmed is None else record.confirmed
+    is_restart_of_new_node = not confirmed and record.versions == [present]
+    versions = _versions_after_start(codec, files, record.versions if is_restart_of_new_node else confirmed)
+    if versions != record.versions:
+        _save(path, _Record(_FORMAT, versions, confirmed))
+
+
+def confirm_classes(directory: Path) -> None:
+    """Note that the cluster runs the classes which were recorded last; blocks, and raises StorageError."""
+    path = directory / _NAME
+    record = _load(path)
+    if record.confirmed is not None:
+        _save(path, _Record(_FORMAT, record.versions))
+
+
+def _version_of(codec: MachineCodec[Any, Any]) -> _Version:
+    return _Version(codec.commands[0].description, next(iter(codec.state_descriptions), None))
+
+
+def _versions_after_start(codec: MachineCodec[Any, Any], files: NodeFiles, recorded: list[_Version]) -> list[_Version]:
+    """What has to be recorded before the classes of ``codec`` run; raises MachineError if they must not."""
+    change = _Change(codec, [old for old in recorded if not _was_converted(old, recorded[-1])])
     if recorded and not change.has_differences:
-        if change.present not in recorded:
-            _save(path, [*recorded, change.present])
-        return
+        return [*change.readable_versions(), change.present]
     stored = _StoredData(codec, files)
-    faults = change.faults_with(stored)
-    if faults:
-        found = "; ".join(dict.fromkeys(faults))
-        raise MachineError(f"{path.parent}: the classes of {codec.name} do not fit the stored data: {found}. {MIGRATE}")
+    if faults := change.faults_with(stored):
+        found = "; ".join(dict.fromkeys(each.text for each in faults))
+        remedy = CONVERT if any(each.is_hidden for each in faults) else MIGRATE
+        place = files.data_dir.path
+        raise MachineError(f"{place}: the classes of {codec.name} do not fit the stored data: {found}. {remedy}")
+    if stored.is_empty:
+        return [change.present]
     # Recording wrong classes would lock the right ones out.
     may_be_wrong = not recorded and bool(stored.command_fault)
-    if stored.is_empty:
-        _save(path, [change.present])
-    elif not may_be_wrong:
-        _save(path, [*change.readable_versions(), change.present])
+    return [] if may_be_wrong else [*change.readable_versions(), change.present]
+
+
+def _was_converted(old: _Version, last: _Version) -> bool:
+    """Whether a release up to 0.5.0 has let ``last`` change the types of ``old``, which no refusal can undo."""
+    found = differences(old.command, last.command, "")
+    if old.state and last.state:
+        found += differences(old.state, last.state, "") + replaced_types(old.state, last.state)
+    return any(each.is_hidden for each in found)
 
 
 class _Change:
@@ -93,9 +133,7 @@ class _Change:
     def __init__(self, codec: MachineCodec[Any, Any], recorded: Sequence[_Version]) -> None:
         self._recorded = recorded
         self._commands = [form.description for form in codec.commands]
-        states = codec.state_descriptions
-        state = states[0] if states else None
-        self.present = _Version(self._commands[0], state)
+        self.present = _version_of(codec)
         old_commands = [old.command for old in recorded]
         old_states = [old.state for old in recorded if old.state]
 
@@ -106,27 +144,28 @@ class _Change:
 
         self._state_differences: list[Difference] = []
         for old_state in old_states:
-            self._state_differences += misfits(old_state, states, "the state")
-        if state:
-            self._state_differences += changed_defaults(old_states, state, is_state=True)
+            self._state_differences += state_misfits(old_state, codec.state_descriptions)
 
-        self.has_differences = bool(self._command_differences or self._state_differences)
+        state = self.present.state
+        #: These count without a snapshot too, because the log is executed from the start values on.
+        self._default_differences = changed_defaults(old_states, state, is_state=True) if state else []
 
-    def faults_with(self, stored: _StoredData) -> list[str]:
+        self.has_differences = bool(self._command_differences or self._state_differences or self._default_differences)
+
+    def faults_with(self, stored: _StoredData) -> list[Difference]:
         """What forbids the start: a difference that reading cannot see, and one that reading has run into."""
         if stored.is_empty:
             return []
-        differences = self._command_differences + self._state_differences
-        faults = [each.text for each in differences if each.is_hidden]
-        if stored.state_fault and self._state_differences:
-            faults += [each.text for each in self._state_differences]
-        elif stored.state_fault:
-            faults.append(stored.state_fault)
+        of_snapshot = self._state_differences if stored.has_snapshot else []
+        faults = [each for each in self._command_differences + of_snapshot if each.is_hidden]
+        faults += self._default_differences
+        if stored.state_fault:
+            faults += of_snapshot or [Difference(stored.state_fault)]
         # Below library level 6 the node would skip an earlier command that the leader has yet to send.
-        is_new = all(old.command != self.present.command for old in self._recorded)
+        is_new = not any(_are_equivalent(old.command, self.present.command) for old in self._recorded)
         may_skip_commands = is_new and not stored.is_checked
         if stored.command_fault or may_skip_commands:
-            faults += [each.text for each in self._command_differences]
+            faults += self._command_differences
         return faults
 
     def readable_versions(self) -> list[_Version]:
@@ -140,6 +179,11 @@ class _Change:
             state = None if self._state_differences else old.state
             versions.append(_Version(old.command, state))
         return versions
+
+
+def _are_equivalent(one: Description, other: Description) -> bool:
+    """Unlike ``==``, this holds for the descriptions that two releases make of one type."""
+    return not differences(one, other, "") and not differences(other, one, "")
 
 
 def _warn_of_command(logged: set[str], entry: Entry, fault: str) -> None:
@@ -176,6 +220,7 @@ class _StoredData:
     def __init__(self, codec: MachineCodec[Any, Any], files: NodeFiles) -> None:
         self._codec = codec
         self.is_empty = True
+        self.has_snapshot = False
         self.state_fault = ""
         self.command_fault = ""
         sessions = SessionMachine(self)
@@ -215,6 +260,7 @@ class _StoredData:
 
     def restore(self, chunks: Iterable[bytes]) -> None:
         self.is_empty = False
+        self.has_snapshot = True
         if not self._codec.states:
             return
         try:
@@ -225,28 +271,28 @@ class _StoredData:
             self.state_fault = f"this program would lose {unknown[0]}" if unknown else ""
 
 
-def decode_versions(data: bytes) -> list[_Version]:
-    """The versions in the bytes of the file; raises ValueError with the fault and the remedy."""
+def decode_record(data: bytes) -> _Record:
+    """The contents of the file; raises ValueError with the fault and the remedy."""
     try:
         found = msgspec.json.decode(data, type=_Format).format
         if found == _FORMAT:
-            return msgspec.json.decode(data, type=_File).versions
+            return msgspec.json.decode(data, type=_Record)
     except (ValueError, RecursionError, msgspec.MsgspecError) as error:
         raise ValueError(f"{error}; delete the file, and start the program that ran last") from error
     raise ValueError(f"format version {found}, this version reads {_FORMAT}; use the newer version")
 
 
-def _load(path: Path) -> list[_Version]:
+def _load(path: Path) -> _Record:
     try:
-        return decode_versions(read_file(OsFileSystem(), path, _MAX_BYTES))
+        return decode_record(read_file(OsFileSystem(), path, _MAX_BYTES))
     except FileNotFoundError:
-        return []
+        return _Record(_FORMAT, [])
     except (OSError, ValueError) as error:
         raise DataDirError(f"{path}: {error}") from error
 
 
-def _save(path: Path, versions: list[_Version]) -> None:
+def _save(path: Path, record: _Record) -> None:
     try:
-        replace_file(OsFileSystem(), path, msgspec.json.encode(_File(_FORMAT, versions)) + b"\n")
+        replace_file(OsFileSystem(), path, msgspec.json.encode(record) + b"\n")
     except OSError as error:
         raise StorageError(f"{path}: {error}; check the disk, then restart the node") from error

@@ -9,8 +9,9 @@ from typing import Any, NamedTuple, Self, TypeVar, get_type_hints
 
 import msgspec
 
+from matchengine.replication.contracts.differences import differences
 from matchengine.replication.contracts.round_trip import ENCODE_ERRORS
-from matchengine.replication.contracts.shapes import UnknownField, describe, differences, has_post_init, unknown_fields
+from matchengine.replication.contracts.shapes import UnknownField, describe, has_post_init, unknown_fields
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -18,9 +19,10 @@ F = TypeVar("F", bound=Callable[..., Any])
 def migration(method: F) -> F:
     """Mark a :class:`Machine` class method that converts a command or the state of an earlier version.
 
-    Annotate its only parameter with the earlier class.  It returns ``Self`` for a state, and otherwise a command.  It
-    is called for data that the current classes cannot read completely, and must be deterministic.  If there can be
-    no such data, the machine's nodes and clients raise TypeError.
+    Annotate its only parameter with the earlier class.  It returns ``Self`` for a state, and otherwise a command, and
+    must be deterministic.  A node calls it for data that the current classes cannot read completely.
+    :func:`matchengine.restore` also calls it for a backup whose fields have the earlier types.  If there can be no such
+    data, the machine's nodes and clients raise TypeError.
     """
     getattr(method, "__func__", method).__dict__["is_migration"] = True
     return method
@@ -82,7 +84,7 @@ def read(forms: Sequence[Form], data: bytes) -> Reading:
 
 
 def require_reachable(machine: str, forms: Sequence[Form]) -> None:
-    """Raise TypeError for a migration that :func:`read` would never choose."""
+    """Raise TypeError for a migration that neither :func:`read` nor the classes of a backup would ever choose."""
     for (place, first), (_, later) in combinations(enumerate(forms), 2):
         if first.has_own_checks or differences(later.description, first.description, ""):
             continue

@@ -211,5 +211,5 @@ class FeatureLevels:
         if answer.id == change.server_id and (misfit := joining_misfit(self._node.machine, answer.classes)):
             raise RefusedError(
                 f"the classes of {change.server_id} at {change.address} do not fit the cluster's data: {misfit}. "
-                "Start it with the leader's program, or with one that has a @migration from those classes"
+                "Start it with the leader's program"
             )

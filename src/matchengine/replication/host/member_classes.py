@@ -1,18 +1,19 @@
-"""Compares the classes of a :class:`matchengine.Machine` on the leader with those of a node that is to join.
+"""Compares the classes of a :class:`matchengine.Machine` on this node with those that another node announces.
 
-A new node has no record of its own (:mod:`backends.stored_classes`).  Reading would not show it that a value has
-another meaning, and below library level 6 not even that it misses commands.
+A node's own record (:mod:`backends.stored_classes`) says nothing about the data of the others.  Reading would not show
+it that a value has another meaning, and below library level 6 not even that it misses commands.
 """
 
 from __future__ import annotations
 
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import msgspec
 
 from matchengine.replication.backends.stored_classes import codec_in
 from matchengine.replication.contracts.defaults import changed_defaults
-from matchengine.replication.contracts.shapes import Description, misfits
+from matchengine.replication.contracts.differences import Difference, misfits, state_misfits
+from matchengine.replication.contracts.shapes import Description
 from matchengine.replication.contracts.state_machine import StateMachine
 
 
@@ -21,14 +22,29 @@ class _Classes(msgspec.Struct):
 
     commands: Annotated[list[Description], msgspec.Meta(min_length=1)]
     states: list[Description]
+    #: Whether the node serves with these classes.  Releases up to 0.5.0 do so from their start.
+    is_serving: bool = True
 
-    def misfits_of(self, writer: _Classes) -> list[str]:
+    def misfits_of(self, writer: _Classes) -> list[Difference]:
         found = misfits(writer.commands[0], self.commands, "the command")
-        if writer.states:  # the node sees any other difference itself, if it ever gets a snapshot
-            found += [each for each in misfits(writer.states[0], self.states, "the state") if each.is_hidden]
         if writer.states and self.states:
+            # The node sees any other difference itself, if it ever gets a snapshot.
+            found += [each for each in state_misfits(writer.states[0], self.states) if each.is_hidden]
             found += changed_defaults(writer.states[:1], self.states[0], is_state=True)
-        return list(dict.fromkeys(each.text for each in found))
+        return found
+
+    def conflicts_with(self, other: _Classes) -> list[Difference]:
+        """What one of the two would misread in the other's data, as this one sees it if it can."""
+        hidden = [each for each in self.misfits_of(other) if each.is_hidden]
+        return hidden or [each for each in other.misfits_of(self) if each.is_hidden]
+
+
+class Contact(NamedTuple):
+    """What the announced classes of another member mean for this node."""
+
+    #: The values that the two would understand differently; empty if there are none, or if the member does not say.
+    conflict: str = ""
+    is_serving: bool = False
 
 
 def _classes_of(machine: StateMachine) -> _Classes | None:
@@ -37,19 +53,39 @@ def _classes_of(machine: StateMachine) -> _Classes | None:
     return _Classes([form.description for form in codec.commands], codec.state_descriptions)
 
 
-def announced_classes(machine: StateMachine) -> bytes:
-    """What a node tells the leader; empty unless it runs a :class:`matchengine.Machine`."""
+def _decoded(announced: bytes) -> _Classes | None:
+    try:
+        return msgspec.json.decode(announced, type=_Classes)
+    except (ValueError, RecursionError, msgspec.MsgspecError):
+        return None
+
+
+def _text_of(found: list[Difference]) -> str:
+    return "; ".join(dict.fromkeys(each.text for each in found))
+
+
+def announced_classes(machine: StateMachine, *, is_serving: bool) -> bytes:
+    """What a node tells the others; empty unless it runs a :class:`matchengine.Machine`."""
     classes = _classes_of(machine)
-    return b"" if classes is None else msgspec.json.encode(classes)
+    return b"" if classes is None else msgspec.json.encode(msgspec.structs.replace(classes, is_serving=is_serving))
+
+
+def contact_with(machine: StateMachine, announced: bytes) -> Contact:
+    """Compare ``machine`` with the ``announced`` classes of another member, which may be older or newer."""
+    own = _classes_of(machine)
+    other = _decoded(announced)
+    if own is None or other is None:
+        return Contact()
+    return Contact(_text_of(own.conflicts_with(other)), other.is_serving)
 
 
 def joining_misfit(machine: StateMachine, announced: bytes) -> str:
     """Why a node with the ``announced`` classes cannot replicate ``machine``; ``""`` if it can, or does not say."""
-    try:
-        own, other = _classes_of(machine), msgspec.json.decode(announced, type=_Classes)
-    except (ValueError, RecursionError, msgspec.MsgspecError):
+    own = _classes_of(machine)
+    other = _decoded(announced)
+    if own is None or other is None:
         return ""
     # An older version, to which this one has only added, can take part as it does in a rolling upgrade.
-    if own is None or not _Classes(own.commands[:1], own.states[:1]).misfits_of(other):
-        return ""
-    return "; ".join(other.misfits_of(own))
+    is_older = not _Classes(own.commands[:1], own.states[:1]).misfits_of(other)
+    unreadable = [] if is_older else other.misfits_of(own)
+    return _text_of(unreadable or other.conflicts_with(own))

@@ -1,0 +1,163 @@
+"""Keeps a node from serving until it has compared the classes of its :class:`matchengine.Machine` with the others'.
+
+Rules of this file.  After each start, a node that has a leader serves no read and no result before the comparison has
+ended.  Members that serve already decide it, because they have given the data its meaning.  If none does, as among
+founders, a majority of the voters decides.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Final, Protocol
+
+from matchengine.errors import MachineError, MatchEngineError, UnknownOutcomeError
+from matchengine.replication.backends.stored_classes import codec_in, confirm_classes
+from matchengine.replication.contracts.backend import Done, Failure, Outcome
+from matchengine.replication.host.member_classes import Contact, contact_with
+from matchengine.replication.host.peer_calls import LocalMember, ask_levels
+from matchengine.replication.raft.types import Server, ServerId
+
+logger = logging.getLogger(__name__)
+
+#: Time limit for a member to announce its classes, with a new connection.
+_ASK_S: Final = 3.0
+_RETRY_S: Final = 0.2
+_REMEDY: Final = (
+    "Start this node with the program of the others. Other types, start values or values of enum members need a stop "
+    "of the whole cluster (docs/guides/library-upgrade.md, Changing a type)"
+)
+
+
+class _Member(LocalMember, Protocol):
+    @property
+    def leader_id(self) -> str: ...
+
+    @property
+    def leader_address(self) -> str: ...
+
+
+class FirstContact:
+    """``stop(error)`` stops ``node``.  All methods run on its event loop."""
+
+    def __init__(self, node: _Member, stop: Callable[[Exception], None]) -> None:
+        self._node = node
+        self._stop = stop
+        #: Whether the classes are known to be those of the cluster.  Other state machines have none to compare.
+        self.is_confirmed = codec_in(node.machine) is None
+        self._has_leader = asyncio.Event()
+        #: Cleared from the first leader on, whose entries the node may misread, until the comparison has ended.
+        self.may_read = asyncio.Event()
+        self.may_read.set()
+        self._held: list[tuple[Done, Outcome]] = []
+        self._logged: set[ServerId] = set()
+        self._recording: asyncio.Future[None] | None = None
+
+    def leader_found(self) -> None:
+        """Begin the comparison, unless it has begun."""
+        if not self.is_confirmed and not self._has_leader.is_set():
+            self._has_leader.set()
+            self.may_read.clear()
+
+    def when_confirmed(self, done: Done) -> Done:
+        """A callback that passes the result of a proposal on to ``done``, but not before the comparison has ended."""
+
+        def hold(result: Outcome | Failure) -> None:
+            if self.is_confirmed or isinstance(result, Failure):
+                done(result)
+            else:
+                self._held.append((done, result))
+
+        return done if self.is_confirmed else hold
+
+    async def compare(self) -> None:
+        """Runs beside the node, until the classes are confirmed or the node stops."""
+        try:
+            await self._has_leader.wait()
+            while not await self._is_accepted():  # noqa: ASYNC110 - no event tells that a member has started
+                await asyncio.sleep(_RETRY_S)
+            directory = Path(self._node.config.data_dir)
+            self._recording = asyncio.ensure_future(asyncio.to_thread(confirm_classes, directory))
+            await asyncio.shield(self._recording)
+            self.is_confirmed = True
+        except MatchEngineError as error:
+            self._stop(error)
+        finally:
+            self._release()
+
+    async def close(self) -> None:
+        """Wait until no thread uses the data directory any more."""
+        if self._recording is not None:
+            await asyncio.gather(self._recording, return_exceptions=True)
+
+    def _release(self) -> None:
+        """Without a confirmation the backend has stopped, so the reads fail there."""
+        self.may_read.set()
+        held, self._held = self._held, []
+        for done, outcome in held:
+            unknown = Failure(UnknownOutcomeError("node stopped before it had compared its classes"))
+            done(outcome if self.is_confirmed else unknown)
+
+    async def _is_accepted(self) -> bool:
+        """Ask the members once; False if that decides nothing, and MachineError if this node has to stop."""
+        node = self._node
+        try:
+            configuration = (await node.status()).configuration
+        except MatchEngineError:
+            return False
+        # A new member may hear from the leader before its log has the members.
+        addresses = {server.id: server.address for server in configuration.servers}
+        addresses.setdefault(node.leader_id, node.leader_address)
+        others = [
+            Server(member, address) for member, address in addresses.items() if member not in ("", node.config.id)
+        ]
+        contacts = await self._contacts(others)
+        if any(map(_vouches, contacts.values())):
+            return True
+        conflicts = {member: contact for member, contact in contacts.items() if contact.conflict}
+        voters = set(configuration.voters())
+        majority = len(voters) // 2 + 1
+        is_outvoted = bool(voters) and len(voters - conflicts.keys()) < majority
+        if is_outvoted or any(contact.is_serving for contact in conflicts.values()):
+            raise MachineError(f"{self._described(conflicts)}. {_REMEDY}")
+        agreeing = (contacts.keys() - conflicts.keys()) | {node.config.id}
+        has_majority = len(voters & agreeing) >= majority
+        if not has_majority and not self._logged.issuperset(conflicts):
+            self._logged.update(conflicts)
+            text = "%(conflict)s. Neither serves until a majority of the voters runs the same classes"
+            logger.error(text, {"conflict": self._described(conflicts)})
+        return has_majority
+
+    async def _contacts(self, servers: list[Server]) -> dict[ServerId, Contact]:
+        """The members that answer; a member that hangs delays nothing once another vouches for this node."""
+        contacts: dict[ServerId, Contact] = {}
+        asking = [asyncio.create_task(self._ask(server, contacts)) for server in servers]
+        try:
+            for answered in asyncio.as_completed(asking):
+                await answered
+                if any(map(_vouches, contacts.values())):
+                    break
+        finally:
+            for task in asking:
+                task.cancel()
+        return contacts
+
+    async def _ask(self, server: Server, contacts: dict[ServerId, Contact]) -> None:
+        node = self._node
+        answer = await ask_levels(server.address, _ASK_S, node.tls)
+        if answer is None:
+            return
+        is_of_other_cluster = len({answer.cluster_id, node.cluster_id} - {""}) > 1
+        if answer.id in ("", server.id) and not is_of_other_cluster:
+            contacts[server.id] = contact_with(node.machine, answer.classes)
+
+    def _described(self, conflicts: Mapping[ServerId, Contact]) -> str:
+        member = min(conflicts)
+        own = self._node.config.id
+        return f"the classes of node {own} do not fit the classes of node {member}: {conflicts[member].conflict}"
+
+
+def _vouches(contact: Contact) -> bool:
+    return contact.is_serving and not contact.conflict
