@@ -13,16 +13,19 @@ from random import Random
 
 from generated_programs import (
     HAZARDS,
+    RETYPINGS,
     RISKY_CHANGES,
     SAFE_CHANGES,
-    UNSTORABLE,
+    WRONG_KEYS,
     Classes,
     Plain,
     draw_order,
     draw_program,
     draw_slot,
     picture,
+    with_corrected_keys,
 )
+from library_nodes import back_up
 
 from matchengine import (
     Machine,
@@ -33,6 +36,7 @@ from matchengine import (
     NodeConfig,
     RefusedError,
     RejectedError,
+    restore,
 )
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import NothingNewError, StoppedError
@@ -46,7 +50,7 @@ OF_OTHERS = Timing("test", 500, 500, 5000, 5000, 5000, 500)
 #: Safe changes whose new commands are sent while old nodes still run.
 HASTY = {f"hasty {name}": name for name in ("new field with a default", "appended member", "added migration")}
 #: What a life is about; seeds take them in turn.
-THEMES = ("unchanged", *SAFE_CHANGES, *HASTY, *RISKY_CHANGES, *HAZARDS)
+THEMES = ("unchanged", *SAFE_CHANGES, *HASTY, *RISKY_CHANGES, *HAZARDS, WRONG_KEYS, *RETYPINGS)
 
 
 def theme_of(seed):
@@ -117,10 +121,12 @@ class Life:
         # With a short log, a new member gets a snapshot; with a long one, it gets all commands.
         self._trailing_entries = self._random.choice([0, 10_240])
         self._program = draw_program(self._random)
-        if self._theme in HAZARDS:
+        if self._theme in RETYPINGS:
+            self._program = RETYPINGS[self._theme].first_version(self._program)
+        if self._theme in (*HAZARDS, WRONG_KEYS):
             slot = draw_slot(self._random, len(self._program.slots), holder=self._theme)
             self._program = replace(self._program, slots=(*self._program.slots, slot))
-        self._snapshot_causes = [self._program.slots[-1].name] if self._theme in UNSTORABLE else []
+        self._snapshot_causes = [self._program.slots[-1].name] if self._theme == WRONG_KEYS else []
         self._plain = Plain(self._program)
         self._made = []
         self._serving = []
@@ -142,7 +148,7 @@ class Life:
 
     async def _live(self):
         classes = Classes(self._program)
-        self._leader = self._new_member(bootstrap=True)
+        self._leader = self._new_member(leads=True)
         await self._leader.start(classes)
         self._serving.append(self._leader)
         await self._send(classes, 4)
@@ -157,6 +163,11 @@ class Life:
         elif self._theme in RISKY_CHANGES:
             await self._upgrade_at_risk(self._theme)
             return
+        elif self._theme in RETYPINGS:
+            await self._change_type(RETYPINGS[self._theme])
+            return
+        elif self._theme == WRONG_KEYS:
+            await self._correct_keys()
         # In this order, a restored replica executes commands beside one that was not restored.
         member = self._random.choice(self._serving)
         await self._snapshot(member)
@@ -167,20 +178,22 @@ class Life:
     def _earlier_changes(self):
         if self._theme == "deleted migration":
             return ["added migration"]
-        if self._theme == "unchanged" or self._theme in HAZARDS or self._random.random() < 0.7:
+        if self._theme not in (*SAFE_CHANGES, *HASTY, *RISKY_CHANGES) or self._random.random() < 0.7:
             return []
         has_migration = "migration" in self._theme  # a program has migrations from one version only
         return [self._random.choice([name for name in SAFE_CHANGES if not (has_migration and "migration" in name)])]
 
     async def _pass_time(self):
-        for member in self._serving:
-            if self._random.random() < 0.5:
+        """Commands come between the snapshots, so that no two replicas have theirs at the same entry."""
+        for member in self._in_any_order():
+            if self._random.random() < 0.6:
                 await self._snapshot(member)
+                await self._send(self._leader.classes, 1)
         if self._random.random() < 0.2:
             await self._restart(self._random.choice(self._serving))
         if self._random.random() < 0.2:
             await self._send_nonsense()
-        if self._random.random() < 0.6:
+        if self._random.random() < 0.3:
             await self._send(self._leader.classes, 2)
 
     def _change(self, name):
@@ -233,13 +246,67 @@ class Life:
         if self._leader.classes is new:
             await self._join(new, causes)
 
+    async def _change_type(self, retyping):
+        """Replicas refuse the new type or agree.  After a backup and a restore, all have the converted state."""
+        old = self._leader.classes
+        self._program, causes = retyping.next_version(self._program)
+        self._steps.append(f"{self._theme}: {self._program}")
+        new = Classes(self._program)
+        if self._random.random() < 0.6:
+            await self._start_all_at_risk(new, causes)
+            await self._start_all(old)
+        await self._start_one_at_risk(new, causes)
+        backup = await back_up(self._leader.node, self._directory / "backup")
+        await self._stop_all()
+        self._steps.append("the backup is restored with the new program")
+        self._leader = self._new_member(leads=True)
+        await asyncio.to_thread(restore, backup, self._leader.config, new.machine())
+        self._plain.convert(self._program, retyping.convert)
+        self._serving = [self._leader]
+        await self._restart(self._leader, new)
+        await self._join(new)
+        await self._send(new, 2)
+        self._counts["changed types"] += 1
+
+    async def _start_all_at_risk(self, classes, causes):
+        """A replica without a snapshot may execute its log with the new types, so the plain object is no measure."""
+        await self._stop_all()
+        self._steps.append("all nodes start the new program")
+        started = []
+        for member in self._serving:
+            try:
+                await member.start(classes)
+            except MachineError as error:
+                self._excuse("refused types", error, causes, remedy="matchengine.restore")
+            else:
+                started.append(member)
+        if self._leader in started:
+            for member in started:
+                await self._compare_with_leader(member)
+
+    async def _start_one_at_risk(self, classes, causes):
+        member = self._serving[-1]
+        self._steps.append(f"{member.config.id} starts the new program beside the old one")
+        try:
+            await member.start(classes)
+            await self._compare_with_leader(member)
+        except MachineError as error:
+            self._excuse("refused types", error, causes)
+
+    async def _correct_keys(self):
+        """No snapshot was possible, so none can be misread."""
+        await self._snapshot(self._leader)
+        self._program = with_corrected_keys(self._program)
+        self._snapshot_causes = []
+        await self._start_all(Classes(self._program))
+
     # --- steps -----------------------------------------------------------------------------
 
-    def _new_member(self, *, bootstrap=False):
+    def _new_member(self, *, leads=False):
         name = f"n{len(self._made)}"
         (address,) = free_addresses(1)
-        timing = OF_LEADER if bootstrap else OF_OTHERS
-        settings = {"bootstrap": bootstrap, "timing": timing, "trailing_entries": self._trailing_entries}
+        timing = OF_LEADER if leads else OF_OTHERS
+        settings = {"bootstrap": not self._made, "timing": timing, "trailing_entries": self._trailing_entries}
         self._made.append(Member(NodeConfig(name, address, self._directory / name, **settings)))
         return self._made[-1]
 
@@ -269,6 +336,14 @@ class Life:
         await self._compare(member)
         self._counts["restarts"] += 1
 
+    async def _stop_all(self):
+        await asyncio.gather(*(member.stop() for member in self._serving))
+
+    async def _start_all(self, classes):
+        await self._stop_all()
+        for member in self._serving:
+            await self._restart(member, classes)
+
     async def _snapshot(self, member):
         self._steps.append(f"{member.config.id} takes a snapshot")
         try:
@@ -277,7 +352,7 @@ class Life:
                 self._counts["snapshots"] += 1
         except MachineError as error:
             self._excuse("refused snapshots", error, self._snapshot_causes)
-            await self._restart(member)  # its log must still be whole
+            await self._compare(member)  # it goes on serving
 
     def _client(self, machine):
         return MachineClient(machine, [self._leader.config.address], timeout_s=TIMEOUT_S)
@@ -329,10 +404,17 @@ class Life:
             assert machine.state_hash() == self._leader.node.machine.state_hash(), f"wrong hash of {name}"
             self._counts["equal hashes"] += 1
 
-    def _excuse(self, outcome, error, causes):
+    async def _compare_with_leader(self, member):
+        await self._leader.serve()
+        await member.serve()
+        shown = member.node.machine.shown()
+        _require_same(f"replicas differ: the result of {member.config.id}", shown, self._leader.node.machine.shown())
+
+    def _excuse(self, outcome, error, causes, remedy=""):
         self._steps.append(f"{outcome}: {error}")
         assert causes, f"a correct program was stopped: {error}"
         assert any(cause in str(error) for cause in causes), f"the error names none of {causes}: {error}"
+        assert remedy in str(error), f"the error does not name {remedy}: {error}"
         self._counts[outcome] += 1
 
 

@@ -39,6 +39,16 @@ class Job(msgspec.Struct):
     runs: int = 0
 
 
+class Colour(enum.StrEnum):
+    RED = "red"
+    BLUE = "blue"
+
+
+class Due(NamedTuple):
+    day: int
+    key: int
+
+
 MOMENTS = ("2026-03-28T09:00", "2026-03-28T09:00Z", "2026-10-25T02:30:00.000001+02:00", "1999-12-31T23:59-03:30")
 SAMPLES = {
     "int": [0, -1, 9, 10, 100, 2**53 + 1],
@@ -51,11 +61,19 @@ SAMPLES = {
 }
 ENUMS = {"enum": "Status", "flag": "Marks"}
 KINDS = (*SAMPLES, *ENUMS)
+#: Only for fields whose type changes.  The floats have sums that are not exact.
+SAMPLES_TO_CONVERT = {
+    "count": [1, 3, 10],
+    "price": [0.1, 0.2, 0.7],
+    "exact price": [Decimal(text) for text in ("0.1", "0.20", "0.7")],
+    "name of a colour": ["red", "blue"],
+    "colour": list(Colour),
+}
 
 
 def types_with(members):
     """The type of each kind of value.  The members are numbered as by ``enum.auto()``."""
-    types = {kind: type(samples[0]) for kind, samples in SAMPLES.items()}
+    types = {kind: type(samples[0]) for kind, samples in (SAMPLES | SAMPLES_TO_CONVERT).items()}
     return types | {"enum": enum.Enum(ENUMS["enum"], members), "flag": enum.Flag(ENUMS["flag"], members)}
 
 
@@ -65,7 +83,7 @@ def draw(random, kind, members):
         return random.choice(members)
     if kind == "flag":
         return random.sample(members, 2)
-    return random.choice(SAMPLES[kind])
+    return random.choice((SAMPLES | SAMPLES_TO_CONVERT)[kind])
 
 
 def value_of(drawn, kind, types):
@@ -81,13 +99,13 @@ def picture(value):
     if isinstance(value, enum.Flag):
         return sorted(member.name for member in value)
     if isinstance(value, enum.Enum):
-        return value.name
+        return type(value).__name__, value.name
     if isinstance(value, dict):
         return [(key, picture(part)) for key, part in value.items()]
     if isinstance(value, set):
         return sorted(repr(picture(part)) for part in value)
     if isinstance(value, list | tuple):
-        return type(value)(map(picture, value))
+        return type(value).__name__, [picture(part) for part in value]
     if isinstance(value, datetime):
         return value.isoformat(), str(value.tzinfo)
     return repr(value)
@@ -138,6 +156,15 @@ def _open_account(held, key, _value):
     return held
 
 
+def _count(held, key, _value):
+    return _add(held, key, 1)
+
+
+def _add(held, key, value):
+    held[key] = held.get(key, 0) + value
+    return held
+
+
 HOLDERS = {
     "last": Holder(lambda kind: kind | None, lambda: None, lambda _held, _key, value: value),
     "list": Holder(lambda kind: list[kind], list, lambda held, _key, value: [*held, value]),
@@ -147,15 +174,26 @@ HOLDERS = {
     # Shares its values too, but they cannot change.
     "index": Holder(lambda kind: tuple[dict[int, kind], list[kind]], lambda: ({}, []), _index),
 }
-#: Fields that no snapshot can hold.
-UNSTORABLE = {
+#: Fields that plain JSON does not give back as they were.
+HAZARDS = {
     "shared object": Holder(lambda _: tuple[dict[int, Job], list[Job]], lambda: ({}, []), _run_shared_job),
     "time zone": Holder(lambda _: datetime | None, lambda: None, _postpone),
-}
-#: Fields that plain JSON gives back equal, but not the same.
-HAZARDS = UNSTORABLE | {
+    "enum member as a str": Holder(lambda _: list[str], list, lambda held, _key, _value: [*held, Colour.RED]),
+    "named tuple": Holder(lambda _: list[tuple[int, int]], list, lambda held, key, _value: [*held, Due(1, key)]),
     "int in a float": Holder(lambda _: dict[int, float], dict, _open_account),
     "int in a decimal": Holder(lambda _: dict[int, Decimal], dict, _open_account),
+}
+#: No snapshot can hold this field, until its annotation is corrected.
+WRONG_KEYS = "keys of another type"
+ALL_HOLDERS = {
+    **HOLDERS,
+    **HAZARDS,
+    WRONG_KEYS: Holder(lambda _: dict[str, int], dict, _count),
+    "corrected keys": Holder(lambda _: dict[int, int], dict, _count),
+    "sums": Holder(lambda kind: dict[int, kind], dict, _add),
+    "float sums": Holder(lambda _: dict[int, float], dict, _add),
+    "decimal sums": Holder(lambda _: dict[int, Decimal], dict, _add),
+    "tuple": Holder(lambda kind: tuple[kind, ...], tuple, lambda held, _key, value: (*held, value)),
 }
 
 
@@ -172,15 +210,20 @@ class Slot:
     is_optional: bool
     #: Drawn values that the field holds at the start.
     start: tuple = ()
+    #: Whether results describe the field in a text.  Decoding the field itself would hide the types of its values.
+    is_shown_as_text: bool = False
+
+    def shown(self, held):
+        return repr(picture(held)) if self.is_shown_as_text else held
 
     def put(self, held, key, value):
-        return (HOLDERS | HAZARDS)[self.holder].put(held, key, value)
+        return ALL_HOLDERS[self.holder].put(held, key, value)
 
     def annotation(self, types):
-        return (HOLDERS | HAZARDS)[self.holder].annotation(types[self.kind])
+        return ALL_HOLDERS[self.holder].annotation(types[self.kind])
 
     def start_value(self, types):
-        held = (HOLDERS | HAZARDS)[self.holder].empty()
+        held = ALL_HOLDERS[self.holder].empty()
         for key, drawn in enumerate(self.start):
             held = self.put(held, key, value_of(drawn, self.kind, types))
         return held
@@ -216,6 +259,8 @@ class Program:
     has_turnover: bool = False
     #: The version whose state the migrations read, and whose commands if its unit is another.
     earlier: "Program | None" = None
+    #: What the migration of the state makes of the first slot.
+    convert: Callable = lambda held: held
 
 
 MAX_STRICT_AMOUNT = 2
@@ -272,7 +317,12 @@ class Plain:
         return self.shown()
 
     def shown(self):
-        return self._held[0]
+        return self._slots[0].shown(self._held[0])
+
+    def convert(self, program, convert):
+        """Give the first slot the type that it has in ``program``."""
+        self._slots[0] = program.slots[0]
+        self._held[0] = convert(self._held[0])
 
     def fields_in(self, program):
         """The state, under the names that ``program`` has for it."""
@@ -324,7 +374,8 @@ class Classes:
 
     def _behaviour(self):
         program = self.program
-        result = program.slots[0].annotation(self._types)
+        first = program.slots[0]
+        result = str if first.is_shown_as_text else first.annotation(self._types)
 
         class Behaviour(Machine[self._command, result]):
             def execute(self, command):
@@ -341,7 +392,7 @@ class Classes:
 
             @query
             def shown(self) -> result:
-                return getattr(self, program.slots[0].name)
+                return first.shown(getattr(self, first.name))
 
         return Behaviour
 
@@ -361,6 +412,7 @@ class Classes:
         def from_old_state(cls, old: old_state) -> Self:
             cents = getattr(old, earlier.unit) * CENTS_IN[earlier.unit]
             fields = {names[slot.number]: getattr(old, slot.name) for slot in earlier.slots}
+            fields[names[0]] = program.convert(fields[names[0]])
             fields[program.unit] = cents // CENTS_IN[program.unit]
             if program.has_turnover:
                 fields["turnover"] = cents
@@ -473,3 +525,55 @@ RISKY_CHANGES = {
     "changed start value": _changed_start,
     "changed start of a collection": _changed_start_of_slot,
 }
+
+
+# --- changes of a type ---------------------------------------------------------------------
+
+
+class Retyping(NamedTuple):
+    """The kind and the holder of the first slot, before and after, and what becomes of its value."""
+
+    before: tuple[str, str]
+    after: tuple[str, str]
+    convert: Callable
+    #: Without a migration, ``convert`` says what decoding does.
+    has_migration: bool = False
+    #: The new name of the field, if it gets one.
+    name: str = ""
+
+    def first_version(self, program):
+        kind, holder = self.before
+        changes = {"kind": kind, "holder": holder, "is_optional": False, "start": (), "is_shown_as_text": True}
+        return _with_slot(program, program.slots[0], **changes)
+
+    def next_version(self, program):
+        """The next program, and the names of which an error about the change must have one."""
+        kind, holder = self.after
+        slot = program.slots[0]
+        name = self.name or slot.name
+        changed = _with_slot(program, slot, kind=kind, holder=holder, name=name, stored_name=name)
+        if self.has_migration:
+            changed = replace(changed, earlier=program, convert=self.convert)
+        return changed, [slot.name, slot.argument]
+
+
+def _each_sum(convert):
+    return lambda sums: {key: convert(value) for key, value in sums.items()}
+
+
+_to_cents = _each_sum(lambda value: Decimal(f"{value:.2f}"))
+RETYPINGS = {
+    "int to float": Retyping(("count", "sums"), ("count", "float sums"), _each_sum(float)),
+    "int to decimal": Retyping(("count", "sums"), ("count", "decimal sums"), _each_sum(Decimal)),
+    "float to decimal": Retyping(("price", "sums"), ("exact price", "sums"), _to_cents, has_migration=True),
+    "decimal under a new name": Retyping(
+        ("count", "sums"), ("count", "decimal sums"), _to_cents, has_migration=True, name="exact_sums"
+    ),
+    "set to list": Retyping(("count", "set"), ("count", "list"), sorted, has_migration=True),
+    "list to tuple": Retyping(("count", "list"), ("count", "tuple"), tuple),
+    "str to enum": Retyping(("name of a colour", "list"), ("colour", "list"), lambda names: list(map(Colour, names))),
+}
+
+
+def with_corrected_keys(program):
+    return _with_slot(program, program.slots[-1], holder="corrected keys")

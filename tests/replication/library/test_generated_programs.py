@@ -10,6 +10,7 @@ from generated_lives import THEMES, Life
 #: Most of a life is waiting for nodes to start and stop.
 AT_ONCE = 6
 SERVED = ("results", "equal states", "equal hashes", "snapshots", "restarts", "safe upgrades", "members from the log")
+CONVERTED = ("changed types", "refused types")
 REFUSED = ("refused commands", "refused programs", "refused members", "refused snapshots")
 #: These depend on more than the theme, so fresh seeds may miss them.
 BY_CHANCE = ("members from a snapshot", "stopped replicas")
@@ -29,16 +30,27 @@ async def counts_of(seeds, directory):
 
 
 @pytest.mark.parametrize(
-    "seeds",
+    ("seed", "outcomes"),
     [
-        pytest.param([28, 30, 37, 40, 44], id="few"),
-        pytest.param(range(len(THEMES)), id="each theme", marks=pytest.mark.ci),
+        pytest.param(7, ("refused commands",), id="hasty upgrade"),
+        pytest.param(13, ("refused members", "refused programs"), id="inserted member"),
+        pytest.param(20, ("snapshots", "members from a snapshot"), id="shared object"),
+        pytest.param(26, ("refused snapshots", "equal hashes"), id="wrong annotation"),
+        pytest.param(27, CONVERTED, id="int to float"),
+        pytest.param(64, CONVERTED, id="decimal under a new name"),
     ],
 )
-async def test_a_replica_is_right_or_names_the_cause(seeds, tmp_path, record_property):
-    counts = await counts_of(seeds, tmp_path)
+async def test_a_replica_is_right_or_names_the_cause(seed, outcomes, tmp_path):
+    counts = await Life(seed, tmp_path).run()
+    for outcome in outcomes:
+        assert counts[outcome], outcome
+
+
+@pytest.mark.ci
+async def test_the_same_holds_for_each_theme(tmp_path, record_property):
+    counts = await counts_of(range(len(THEMES)), tmp_path)
     record_property("counted", ", ".join(f"{count} {outcome}" for outcome, count in sorted(counts.items())))
-    for outcome in (*SERVED, *REFUSED, *BY_CHANCE):
+    for outcome in (*SERVED, *REFUSED, *CONVERTED, *BY_CHANCE):
         assert counts[outcome], outcome
 
 
@@ -47,5 +59,5 @@ async def test_a_replica_is_right_or_names_the_cause(seeds, tmp_path, record_pro
 async def test_the_same_holds_on_fresh_seeds(_part, tmp_path):
     first = secrets.randbits(40)
     counts = await counts_of(range(first, first + len(THEMES)), tmp_path)
-    for outcome in (*SERVED, *REFUSED):
+    for outcome in (*SERVED, *REFUSED, *CONVERTED):
         assert counts[outcome], outcome
