@@ -10,6 +10,7 @@ import msgspec
 import pytest
 from library_nodes import TIMEOUT_S, Cluster
 
+import waiting
 from async_waiting import until
 from matchengine import Entry, RefusedError, RejectedError
 from matchengine.replication.contracts.levels import LEASE_CHECKS
@@ -114,20 +115,28 @@ class SlowStore(Store):
         return super().snapshot()
 
 
+def outlasted_lease():
+    """A condition that holds once any lease that was renewed before now is overdue."""
+    end_s = time.monotonic() + TTL_S * 1.5
+    return lambda: time.monotonic() > end_s
+
+
 async def slow_snapshot(leader, other):
     """The leader applies nothing, but appends another client's writes, which the followers apply."""
     MAY_END.clear()
     snapshot = asyncio.create_task(leader.snapshot())
-    await asyncio.sleep(TTL_S * 1.5)
+    await until(outlasted_lease())
+    last_index = (await leader.status()).last_index
     write = asyncio.create_task(other.put("during", "the pause"))
-    await asyncio.sleep(0.1)
+    while (await leader.status()).last_index == last_index:  # noqa: ASYNC110 - a node has no event for an append
+        await asyncio.sleep(0.01)
     MAY_END.set()
     await asyncio.gather(snapshot, write)
 
 
 async def stalled_loop(_leader, other):
     """As under a snapshot that holds the interpreter's lock."""
-    time.sleep(TTL_S * 1.5)  # noqa: ASYNC251
+    waiting.until(outlasted_lease(), "the lease's time is over")
     await other.put("after", "the pause")
 
 
@@ -135,7 +144,7 @@ async def lost_leadership(leader, other):
     """No node takes a renewal, and then another term begins."""
     MAY_END.clear()
     snapshot = asyncio.create_task(leader.snapshot())
-    await asyncio.sleep(TTL_S * 1.5)
+    await until(outlasted_lease())
     while leader.is_leader:
         with suppress(RefusedError):  # on a busy machine, a transfer can time out
             await leader.transfer_leadership()
