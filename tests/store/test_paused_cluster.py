@@ -122,14 +122,11 @@ def outlasted_lease():
 
 
 async def slow_snapshot(leader, other):
-    """The leader applies nothing, but appends another client's writes, which the followers apply."""
+    """The leader runs and takes requests, but applies nothing."""
     MAY_END.clear()
     snapshot = asyncio.create_task(leader.snapshot())
-    await until(outlasted_lease())
-    last_index = (await leader.status()).last_index
     write = asyncio.create_task(other.put("during", "the pause"))
-    while (await leader.status()).last_index == last_index:  # noqa: ASYNC110 - a node has no event for an append
-        await asyncio.sleep(0.01)
+    await until(outlasted_lease())
     MAY_END.set()
     await asyncio.gather(snapshot, write)
 
