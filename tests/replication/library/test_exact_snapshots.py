@@ -6,18 +6,20 @@ import math
 import sys
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Sequence
+from contextvars import copy_context
 from datetime import UTC, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
 from functools import cached_property
 from pathlib import Path
 from random import Random
-from typing import Any, Generic, NamedTuple, TypedDict, TypeVar
+from typing import Any, Generic, NamedTuple, Self, TypedDict, TypeVar
 from zoneinfo import ZoneInfo
 
 import msgspec
 import pytest
 
-from matchengine import Machine, UnstorableStateError
+from matchengine import Machine, UnstorableStateError, migration
+from matchengine.replication.contracts.machine import IS_CHECKED_SNAPSHOT
 from tiers import ci, nightly
 
 T = TypeVar("T")
@@ -33,8 +35,11 @@ def holder(kind, **options):
 
 
 def restored(machine, kind=None):
+    """As a node restores it, which stops at a field that its classes lack."""
     other = (kind or type(machine))()
-    other.restore(machine.snapshot())
+    context = copy_context()
+    context.run(IS_CHECKED_SNAPSHOT.set, True)
+    context.run(other.restore, machine.snapshot())
     return other
 
 
@@ -92,6 +97,10 @@ class Token(msgspec.Struct, frozen=True, eq=False):
 
 class Pending(msgspec.Struct, tag=True):
     pass
+
+
+class Overdue(Pending):
+    days: int = 1
 
 
 class Page(msgspec.Struct, Generic[T]):
@@ -217,6 +226,8 @@ TOKENS = [Token(number % 2) for number in range(20)]
         (Any, [Size.SMALL, (1, {2: Decimal(3)}), {MARCH.astimezone(BERLIN)}, *both(Basket([1])), b"x", Pending()]),
         (Basket, basket(owner=Job(), total=4)),
         (Doubling, Doubling([1])),
+        (list[Pending], [Pending(), Overdue(3)]),
+        (set[float], {10**16}),
         (Line, {"price": 2.0, "count": 1, "note": "extra"}),
         (tuple[msgspec.Raw, float], (msgspec.Raw(b'{"a":1,\n"$repairs":[]}'), 1)),
     ],
@@ -345,6 +356,19 @@ class Draft:
         self.is_new = True
 
 
+class Stock(msgspec.Struct):
+    count: int
+
+    def __post_init__(self):
+        assert self.count > 0
+
+
+def sold_out():
+    stock = Stock(1)
+    stock.count = 0
+    return stock
+
+
 def draft_without_its_attribute():
     draft = Draft()
     del draft.is_new
@@ -359,6 +383,7 @@ def draft_without_its_attribute():
         (list[float], [None], r"Holder\.field\[0\] is None .* store a value of the declared type", [0.0]),
         (list[str], [Path("a")], r"Holder\.field\[0\] cannot be encoded.* store a value of the declared", ["a"]),
         (Draft | None, draft_without_its_attribute(), r"Holder\.field\.is_new .* keep all data in fields", Draft()),
+        (Stock, sold_out(), r"AssertionError(?s:.*) let __post_init__ accept", Stock(1)),
         (Link, own_parent(), r"Holder\.field\.left.* store a key instead of the object", Link(size=1)),
         (int, local_size(), r"Holder\.field is .* define Size under a name at the top", Size.SMALL),
         (dict[str, int], defaultdict(lambda: 0), r"Holder\.field is .* define <lambda> under", defaultdict(int)),
@@ -385,6 +410,31 @@ def test_repairs_outlast_new_fields_and_new_names():
     first, second = restored(old, holder(dict[str, list[JobWithOwner]])).field["a"]
     assert first is second
     assert first == JobWithOwner(is_done=True)
+
+
+class OldBest(msgspec.Struct):
+    record: int = 0
+
+
+class Best(Idle):
+    seconds: float = math.inf
+    jobs: list[Job] = []
+
+    @classmethod
+    @migration
+    def from_record(cls, old: OldBest) -> Self:
+        return cls(old.record)
+
+
+def test_a_repaired_snapshot_is_not_taken_for_an_earlier_class():
+    machine = Best(jobs=[UrgentJob()])
+    assert anatomy(restored(machine)) == anatomy(machine)
+
+
+def test_a_field_that_no_repair_brings_back_is_still_missed():
+    newer = holder(list[JobWithOwner])(field=both(JobWithOwner()))
+    with pytest.raises(ValueError, match=r"lacks the field Job\.owner"):
+        restored(newer, holder(list[Job]))
 
 
 def test_a_version_without_repairs_reads_the_fields():
@@ -461,3 +511,18 @@ def test_a_derived_attribute_follows_the_repairs_and_one_that_is_not_derived_can
     assert other.open[0] is other.open[1] is other.jobs[0]
     declared = holder(tuple[list[Job], list[Job]])(field=(machine.jobs, machine.open[:1]))
     assert anatomy(restored(declared)) == anatomy(declared)
+
+
+class Summed(Idle, dict=True):
+    prices: list[float] = []
+
+    def __post_init__(self):
+        self.total = sum(self.prices)
+
+
+def test_an_attribute_is_derived_from_the_integers_as_they_come_back():
+    machine = Summed(prices=[5])
+    assert repr(restored(machine).total) == "5"
+    machine.total = 5.0
+    with pytest.raises(UnstorableStateError, match=r"Summed\.total is 5\.0"):
+        machine.snapshot()

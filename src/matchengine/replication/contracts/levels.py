@@ -39,9 +39,6 @@ REQUEST_TABLES: Final = 6
 EXACT_MACHINES: Final = 6
 #: A replica that differs from a majority stops serving.
 MAJORITY_STATE: Final = 7
-#: Only the leader's checks end a lease of the store, so a pause ends none.  The store, which imports nothing private,
-#: has its own copy of this number.
-LEASE_CHECKS: Final = 7
 #: The highest library level that this version can execute.
 NEWEST_LIBRARY_LEVEL: Final = 7
 #: A snapshot has two bytes for a level.

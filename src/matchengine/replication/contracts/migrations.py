@@ -66,15 +66,27 @@ def read(forms: Sequence[Form], data: bytes) -> Reading:
 
     Raises ValueError with the reason of the first form if none does.
     """
+    return first_complete(forms, lambda form: _read_in(form, data))
+
+
+def _read_in(form: Form, data: bytes) -> Reading:
+    try:
+        value = form.decoder.decode(data)
+    except (msgspec.MsgspecError, TypeError) as error:  # a list cannot be in a set, for example
+        raise ValueError(str(error)) from None
+    return Reading(form, value, form.unknown_fields(data, value))
+
+
+def first_complete(forms: Sequence[Form], read_in: Callable[[Form], Reading]) -> Reading:
+    """:func:`read` with another way to read one form, which raises ValueError if the form does not accept the data."""
     partial: Reading | None = None
     reason = ""
     for form in forms:
         try:
-            value = form.decoder.decode(data)
-        except (msgspec.MsgspecError, TypeError) as error:  # a list cannot be in a set, for example
+            reading = read_in(form)
+        except ValueError as error:
             reason = reason or str(error)
             continue
-        reading = Reading(form, value, form.unknown_fields(data, value))
         if not reading.unknown:
             return reading
         partial = partial or reading

@@ -1,13 +1,13 @@
 """Reads the JSON of well-typed values that msgspec writes, but refuses to read.
 
-Those are a ``bool`` in the place of a number, and a float that is not finite, which is written as ``null``.  Each gets
-a placeholder, which a repair then replaces.  The stored JSON has no placeholder, so that a version without repairs
-refuses it instead of restoring a wrong number.
+Those are a ``bool`` in the place of a number, a float that is not finite, which is written as ``null``, and the tag of
+a subclass.  Each gets a placeholder, which a repair then replaces.  The stored JSON has no placeholder, so that a
+version without repairs refuses it instead of restoring a wrong value.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import suppress
 from itertools import repeat
 from typing import Any
@@ -18,15 +18,14 @@ from matchengine.replication.contracts.migrations import Form, Reading, read
 from matchengine.replication.contracts.shapes import Description, Shape, Shapes
 
 
-def read_with_placeholders(forms: Sequence[Form], data: bytes) -> Reading:
+def read_with_placeholders(form: Form, data: bytes) -> Reading:
     """Like :func:`migrations.read`; raises ValueError if placeholders do not help either."""
     try:
-        return read(forms, data)
+        return read([form], data)
     except ValueError:
-        for form in forms:
-            with suppress(ValueError, RecursionError, msgspec.MsgspecError):
-                plain = _with_placeholders(form.description, form.description.type, msgspec.json.decode(data))
-                return read([form], msgspec.json.encode(plain))
+        with suppress(ValueError, RecursionError, msgspec.MsgspecError):
+            plain = _with_placeholders(form.description, form.description.type, msgspec.json.decode(data))
+            return read([form], msgspec.json.encode(plain))
         raise
 
 
@@ -36,6 +35,11 @@ def _with_placeholders(description: Description, shapes: Shapes, value: Any) -> 
         return 0.0
     if isinstance(value, bool) and kinds.isdisjoint({"bool", "any"}):
         return int(value)
+    if isinstance(value, dict):
+        classes = [description.classes[shape.number] for shape in shapes if shape.kind == "class"]
+        tags = [each.tag for each in classes if each.tag and not each.is_array]
+        if tags and not any(value.get(field) == tag for field, tag in tags):
+            value.update(tags[:1])
     if isinstance(value, list | dict):
         for shape in shapes:
             for key, inner in _parts(description, shape, value):

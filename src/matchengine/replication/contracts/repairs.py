@@ -177,7 +177,7 @@ _form_of = cache(Form)
 def _replaced(kind: type, repair: Replace, _present: object) -> object:
     if kind is float:
         return float(repair.json)
-    reading = read_with_placeholders([_form_of(kind)], repair.json.encode())
+    reading = read_with_placeholders(_form_of(kind), repair.json.encode())
     if reading.unknown:
         raise ValueError(f"{reading.unknown[0]} was removed or renamed")
     if isinstance(reading.value, Enum) and reading.value.name != repair.member:

@@ -13,12 +13,12 @@ import msgspec
 
 from matchengine.errors import UnstorableStateError
 from matchengine.replication.contracts.fields import field_names
-from matchengine.replication.contracts.migrations import Form, Reading, read
+from matchengine.replication.contracts.migrations import Form, Reading, first_complete, read
 from matchengine.replication.contracts.placeholders import read_with_placeholders
 from matchengine.replication.contracts.places import CONTAINERS, named, stored_names
 from matchengine.replication.contracts.repairs import Repair, Repairs, described, remedy_for
 from matchengine.replication.contracts.round_trip import ENCODE_ERRORS, Change, changes_of
-from matchengine.replication.contracts.whole_numbers import mark_whole_numbers, restore_whole_numbers
+from matchengine.replication.contracts.whole_numbers import are_marks_certain, mark_whole_numbers, restore_whole_numbers
 
 #: A repair can uncover further changes inside its value, which the next round repairs.
 _Rounds: TypeAlias = list[list[Repair]]
@@ -45,35 +45,70 @@ def encode_state(machine: object) -> bytes:
 
 def write_state(machine: object, form: Form) -> bytes:
     """A snapshot that restores ``machine``, whose type is ``form``, exactly; raises UnstorableStateError."""
-    data = encode_state(machine)
+    try:
+        return _checked_snapshot(machine, form, encode_state(machine))
+    except UnstorableStateError:
+        raise
+    except RecursionError as error:
+        raise _unstorable(machine, "the state is nested too deeply; store a key instead of the object") from error
+    except Exception as error:  # the user's __post_init__ may raise anything, and the state itself is still right
+        reason = f"reading it back raises {error!r}; let __post_init__ accept every value that the state can have"
+        raise _unstorable(machine, reason) from error
+
+
+def _checked_snapshot(machine: object, form: Form, data: bytes) -> bytes:
     restored = _read_back(machine, form, data)
     derive_attributes(restored)
     changes = changes_of(machine, restored)
     looks_repaired = _REPAIRS_FIELD in data
-    if not looks_repaired and (marked := mark_whole_numbers(machine, data, changes)):
+    marked = None if looks_repaired else mark_whole_numbers(machine, data, changes)
+    if marked and (are_marks_certain(machine, changes) or not _fault_of_restore(machine, form, marked)):
         return marked
-    try:
-        rounds = _rounds_of_repairs(machine, restored, changes)
-    except RecursionError as error:
-        raise _unstorable(machine, "the state is nested too deeply; store a key instead of the object") from error
+
+    rounds = _rounds_of_repairs(machine, restored, changes)
+    del restored, changes  # the next restore needs as much memory again
     separator = b"" if len(data) == len(b"{}") else b","
-    return b"".join((data[:-1], separator, _REPAIRS_FIELD, msgspec.json.encode(rounds), data[-1:]))
+    repaired = b"".join((data[:-1], separator, _REPAIRS_FIELD, msgspec.json.encode(rounds), data[-1:]))
+    if fault := _fault_of_restore(machine, form, repaired):
+        raise _unstorable(machine, f"{fault}; store a value of the declared type")
+    return repaired
+
+
+def _fault_of_restore(machine: object, form: Form, snapshot: bytes) -> str:
+    """Why a node would not get ``machine`` back from the finished snapshot; empty if it would."""
+    reading = read_state([form], snapshot, type(machine).__module__)
+    if reading.unknown:
+        return f"{reading.unknown[0]} would be lost"
+    derive_attributes(reading.value)
+    changes = changes_of(machine, reading.value)
+    return f"{named(machine, changes[0].path)} {described(changes[0])}" if changes else ""
 
 
 def read_state(forms: Sequence[Form], data: bytes, home: str) -> Reading:
     """A snapshot in one of ``forms``, of a machine in the module ``home``; raises ValueError if it does not fit."""
-    fields, has_repairs, rounds = data.rpartition(_REPAIRS_FIELD)
+    head, has_repairs, tail = data.rpartition(_REPAIRS_FIELD)
     if not has_repairs:
         reading = read(forms, data)
         restore_whole_numbers(data, reading.value)
         return reading
-    reading = read_with_placeholders(forms, fields.removesuffix(b",") + rounds[-1:])
     try:
-        for repairs in _decode_rounds(rounds[:-1]):
-            Repairs(home).apply(reading.value, repairs)
+        rounds = _decode_rounds(tail[:-1])
     except (RecursionError, msgspec.MsgspecError) as error:
         raise ValueError(f"its repairs cannot be read: {error}") from error
-    return reading
+    fields = head.removesuffix(b",") + tail[-1:]
+    return first_complete(forms, lambda form: _read_repaired(form, fields, rounds, Repairs(home)))
+
+
+def _read_repaired(form: Form, fields: bytes, rounds: _Rounds, repairs: Repairs) -> Reading:
+    reading = read_with_placeholders(form, fields)
+    for each in rounds:
+        repairs.apply(reading.value, each)
+    if not reading.unknown:
+        return reading
+    # The declared class lacks the fields of a subclass, which its repair has brought back.
+    rewritten = read_with_placeholders(form, msgspec.json.encode(reading.value))
+    held = {(field.owner, field.key) for field in rewritten.unknown}
+    return reading._replace(unknown=[field for field in reading.unknown if (field.owner, field.key) not in held])
 
 
 def derive_attributes(machine: object) -> None:
@@ -87,7 +122,7 @@ def _read_back(machine: object, form: Form, data: bytes) -> object:
         return form.decoder.decode(data)
     except (msgspec.MsgspecError, TypeError):
         try:
-            return read_with_placeholders([form], data).value
+            return read_with_placeholders(form, data).value
         except ValueError as error:
             raise _unstorable(machine, f"{error}; store a value of the declared type") from error
 

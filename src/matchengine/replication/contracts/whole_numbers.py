@@ -26,6 +26,7 @@ _MARKED: Final = re.compile(r"-?[0-9]+E0")
 #: The end of a marked value or key.  A string may look the same, which only costs time.
 _END_OF_MARKED: Final = re.compile(rb'E0(?:[,\]}]|":)')
 _CONVERTED: Final = (float, Decimal)
+_MAX_PLAIN_FLOAT: Final = 10**15
 
 
 class _Marked(int):
@@ -50,6 +51,17 @@ def mark_whole_numbers(state: object, data: bytes, changes: Sequence[Change]) ->
     # An attribute that is not a field has no place in the JSON.
     has_all_marks = len(marked) == len(data) + len(changes) * len(_MARK)
     return marked if has_all_marks else None
+
+
+def are_marks_certain(state: object, changes: Sequence[Change]) -> bool:
+    """Whether the marks for these changes need no trial, which would take several times as long as the snapshot.
+
+    Marks can change what a machine derives from its fields.  And a member of a set is found by its digits, which a
+    large float does not show.
+    """
+    if not changes:
+        return True
+    return not hasattr(state, "__dict__") and all(abs(each.value) < _MAX_PLAIN_FLOAT for each in changes)
 
 
 def _marked_key(number: int) -> str:
