@@ -12,9 +12,9 @@ from library_nodes import TIMEOUT_S, Cluster
 
 import waiting
 from async_waiting import until
-from matchengine import Entry, RefusedError, RejectedError
-from matchengine.replication.contracts.levels import LEASE_CHECKS
+from matchengine import Entry, RefusedError, RejectedError, SessionExpiredError
 from matchengine.store import Acquire, Expire, Grant, KeepAlive, Put, Store, StoreClient, machine
+from matchengine.store.machine import LEASE_CHECKS
 from tiers import nightly
 
 START_NS = 1_800_000_000 * 10**9
@@ -189,4 +189,20 @@ async def test_a_lease_that_was_reported_as_lost_stays_lost_and_is_left_to_expir
             MAY_END.set()
             await snapshot
             await until(lambda: not node.machine.leases)
+            assert lease.is_lost
+
+
+async def test_a_lease_in_doubt_does_not_outlast_its_session(tmp_path, monkeypatch):
+    """After a recovery from a lost majority, its id may belong to another holder."""
+
+    async def expired(_command, _lane):
+        await asyncio.sleep(0)
+        raise SessionExpiredError("the cluster does not know the session")
+
+    async with Cluster(tmp_path, "a") as cluster:
+        await cluster.start(machine=Store)
+        async with StoreClient(cluster.addresses, timeout_s=TIMEOUT_S) as store, store.lease(ttl_s=0.1) as lease:
+            with monkeypatch.context() as outage:
+                outage.setattr(store, "_send", expired)
+                await until(lease._renewing.done)
             assert lease.is_lost

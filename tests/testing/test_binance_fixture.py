@@ -24,6 +24,7 @@ def answer(*arguments, **values):
     return call(*arguments, **values)[2]
 
 
+@pytest.mark.ci
 def test_the_same_bytes_buy_twice_and_the_fee_is_missing_from_what_was_bought(binance):
     binance.move_price("BTCUSDT", "60000")
     timestamp = time.time_ns() // 10**6
@@ -34,6 +35,7 @@ def test_the_same_bytes_buy_twice_and_the_fee_is_missing_from_what_was_bought(bi
 
 
 @pytest.mark.binance_with('instruments.SOLUSDT = { like = "ETHUSDT", base = "SOL" }', 'accounts.bob.funds.USDT = "50"')
+@pytest.mark.ci
 def test_markers_add_up_and_another_pair_has_binances_filters(binance):
     assert [binance.balances("bob")[asset].total for asset in ("USDT", "BTC", "SOL")] == [50, 1, 0]
     binance.move_price("SOLUSDT", "3000")

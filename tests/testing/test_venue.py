@@ -67,6 +67,7 @@ def test_the_clock_can_begin_at_any_time():
         Venue(clock_speed=-1)
 
 
+@pytest.mark.ci
 def test_orders_by_fix_rest_and_client_meet_in_one_book(caplog):
     with Venue() as venue:
         bob = FixClient(venue.fix_address, "BOB")
@@ -96,6 +97,7 @@ async def test_two_venues_answer_async_and_blocking_calls_from_one_loop(caplog):
     assert [record for record in caplog.records if record.levelno >= logging.ERROR] == []
 
 
+@pytest.mark.ci
 def test_a_file_for_up_gives_its_market_but_not_its_nodes_and_ports(tmp_path):
     (tmp_path / "venue.toml").write_text(FOR_UP)
     with Venue(tmp_path / "venue.toml") as venue:
@@ -193,6 +195,7 @@ def test_a_venue_is_open_once():
         venue.open()
 
 
+@pytest.mark.ci
 async def test_an_opening_that_is_cancelled_leaves_the_directory_free(tmp_path, monkeypatch):
     async def never(*_):
         loop.call_soon_threadsafe(opening.cancel)

@@ -63,6 +63,7 @@ def test_an_assertion_inside_a_with_block_has_the_requests():
     assert "-1121" in caught.value.__notes__[0]
 
 
+@pytest.mark.ci
 def test_a_refusal_has_its_detail_and_polling_does_not_hide_it(venue):
     refusal = send(venue, "POST", "order", **{**MARKET, "quantity": "0.000001"})
     for limit in range(1, 26):
@@ -84,6 +85,7 @@ def test_faults_are_shown_as_the_bot_met_them(venue):
     assert [(each.status, each.code) for each in venue.requests()] == [(0, 0), (429, -1003)]
 
 
+@pytest.mark.ci
 def test_records_print_readably_and_sides_are_still_numbers(venue):
     send(venue, "POST", "order", **MARKET)
     (fill,) = venue.fills("alice")

@@ -130,12 +130,18 @@ class Lease:
     async def _keep_alive(self) -> None:
         sent_s = monotonic()
         lane = self._store._renewal_lane if self._is_held else self._store._waiting_lane
-        # A lease outlasts the timeout of one command, and even a session.
-        with suppress(UnknownOutcomeError, SessionExpiredError):
-            if await self._store._send(KeepAlive(self.id), lane):
-                self._deadline_s = max(self._deadline_s, sent_s + self._ttl_s)
-            else:
-                self._is_lost = True
+        try:
+            is_renewed = await self._store._send(KeepAlive(self.id), lane)
+        except UnknownOutcomeError:
+            return  # a lease outlasts the timeout of one command
+        except SessionExpiredError:
+            # It also outlasts a session, but not in a doubt: a cluster that has lost entries may reuse the lease's id.
+            self._is_lost = self._is_lost or self._is_in_doubt
+            return
+        if is_renewed:
+            self._deadline_s = max(self._deadline_s, sent_s + self._ttl_s)
+        else:
+            self._is_lost = True
 
     async def _settle_doubt(self) -> None:
         """A caller that has waited through a pause must not begin with a lease that counts as lost."""

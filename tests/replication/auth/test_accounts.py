@@ -135,6 +135,7 @@ async def test_a_revocation_cuts_the_log_in_two_while_orders_arrive_and_the_lead
     assert [reason for reason, _ in groupby(reasons)] == ["", "ACCOUNT_NOT_GRANTED"]
 
 
+@pytest.mark.ci
 def test_the_command_grants_revokes_and_lists(certificates, tmp_path, portal):
     exchange = Exchange(certificates, tmp_path, ["a"])
 
@@ -221,6 +222,7 @@ METHODS = {
 }
 
 
+@pytest.mark.ci
 async def test_every_method_with_an_account_refuses_the_trader_of_another(certificates, tmp_path):
     """Orders are refused by the exchange, everything else before it is answered; also if a gateway asks."""
     assert len(METHODS) == 9

@@ -143,6 +143,7 @@ def packed(_symbol, instrument, count):
 # Few orders and many take different ways through the exchange.
 @pytest.mark.parametrize("count", [1, 20])
 @pytest.mark.parametrize(("name", "is_told"), [("tom", False), ("ada", True)])
+@pytest.mark.ci
 async def test_no_answer_to_an_order_tells_a_trader_of_the_maker(certificates, tmp_path, name, is_told, count):
     async def main():
         found = {}

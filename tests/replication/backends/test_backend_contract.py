@@ -66,6 +66,7 @@ async def test_a_read_sees_what_was_acknowledged_before_it(nodes, engine):
         assert len(node.machine.commands) == number
 
 
+@pytest.mark.ci
 async def test_thousands_may_wait_and_ask_at_once(nodes, engine):
     node = await nodes.led()
     await node.propose(b"x")
@@ -440,6 +441,7 @@ class Unfinished(Journal):
         raise RuntimeError("no more")
 
 
+@pytest.mark.ci
 async def test_a_recovery_that_fails_changes_nothing_and_one_that_is_done_can_be_repeated(nodes, engine):
     node = await nodes.led(machine=Journal(bytes(3_000_000)))
     directory, address = node.config.data_dir, node.config.address

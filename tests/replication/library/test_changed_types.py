@@ -256,6 +256,40 @@ async def test_a_directory_whose_types_an_earlier_release_has_changed_opens(
     assert await answers(founder, new, command) == [answer]
 
 
+def till(command, *earlier):
+    """Counts its commands; each of the ``earlier`` commands has a migration."""
+
+    def migration_from(kind):
+        def convert(cls, old):
+            return command(*msgspec.structs.astuple(old))
+
+        convert.__annotations__ = {"old": kind, "return": command}
+        return classmethod(migration(convert))
+
+    def execute(self, command):
+        self.count += 1
+        return self.count
+
+    members = {"execute": execute, **{f"from_{kind.__name__}": migration_from(kind) for kind in earlier}}
+
+    class Counting(Machine[command, int]):
+        count: int = 0
+
+    return msgspec.defstruct("Till", [], bases=(Counting,), namespace=members)
+
+
+async def test_a_type_that_an_earlier_release_has_changed_can_be_renamed_and_then_needs_its_migration(config, tmp_path):
+    whole = msgspec.defstruct("Whole", [("quantity", int)])
+    widened = msgspec.defstruct("Widened", [("quantity", float)])
+    renamed = msgspec.defstruct("Renamed", [("amount", float)])
+    founder = config("a", bootstrap=True)
+    await answers(founder, till(whole), whole(1))
+    record_as_an_earlier_release(tmp_path / "a", till(whole), till(widened), till(renamed, widened))
+    assert await answers(founder, till(renamed, widened), renamed(0.5)) == [2]
+    with pytest.raises(MachineError, match="quantity"):
+        await answers(founder, till(renamed))
+
+
 async def test_below_level_6_classes_that_an_earlier_release_has_recorded_are_not_new(config, tmp_path):
     class Add(msgspec.Struct):
         amount: int

@@ -86,11 +86,14 @@ async def test_two_founders_that_differ_wait_for_the_third_and_the_odd_one_stops
 
         await until(make_odd_one_lead, despite=MatchEngineError)
         paying = asyncio.create_task(pay())
+        snapshot = asyncio.create_task(odd.snapshot())
         await cluster.start("b", machine=Orders, **settings)
         error = await stopping
         assert "the member PAID of the command" in error
         assert "Start this node with the program of the others" in error
         assert await paying == "PAID"
+        with pytest.raises(MatchEngineError):
+            await snapshot
         (corrected,) = await cluster.start("c", machine=Orders, **settings)
         assert (await served_by(corrected)).names == ["PAID"]
 
@@ -117,6 +120,7 @@ def configs(tmp_path, settings):
 
 
 @on_each_backend
+@pytest.mark.ci
 async def test_a_member_that_was_added_while_it_was_down_stops_and_starts_with_the_right_program(configs):
     first, second = configs
     async with Node(first, Orders()) as leader, leader.client(timeout_s=TIMEOUT_S) as client:
@@ -127,6 +131,7 @@ async def test_a_member_that_was_added_while_it_was_down_stops_and_starts_with_t
             assert (await served_by(corrected)).names == ["PAID"]
 
 
+@pytest.mark.ci
 async def test_another_type_of_the_state_needs_a_stop_of_the_whole_cluster(configs):
     """No node has a snapshot, so the own files of each would allow it."""
     first, second = configs

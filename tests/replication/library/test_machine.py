@@ -100,6 +100,7 @@ def test_what_cannot_be_in_a_set_is_no_command():
 
 
 @given(st.one_of(st.binary(), st.text(alphabet='[]{}",:\\u0123456789.-eE ntrufals', max_size=200).map(str.encode)))
+@pytest.mark.ci
 def test_no_bytes_stop_a_machine(data):
     for machine in (Counter(), Bank()):
         (answer,) = machine.apply(entries(data))

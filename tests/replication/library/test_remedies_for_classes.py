@@ -265,6 +265,7 @@ def notes(note):
 
 
 @pytest.mark.parametrize("note", [ExpiringNote, SparingNote])
+@pytest.mark.ci
 async def test_a_dataclass_gains_a_field_in_a_rolling_upgrade_as_a_struct_does(tmp_path, note):
     """The old node takes commands and a snapshot from the new one, and the new one can be rolled back."""
     old = notes(Note)

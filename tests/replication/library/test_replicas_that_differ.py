@@ -227,6 +227,14 @@ async def test_below_the_level_a_replica_only_logs_and_at_the_level_it_stops(fou
     assert "have different states" in await last_words(cluster.nodes["c"])
 
 
+async def test_what_may_differ_at_the_level_does_not_count_from_before_it_either(found):
+    cluster = await found(Till, Till, Skewed, feature_level=Levels(MAJORITY_STATE - 1, 0))
+    await send(cluster, "reject")
+    await at_leader(cluster, lambda leader: leader.upgrade())
+    await send(cluster, "anything")
+    await survive_comparison(cluster.nodes.values())
+
+
 @on_each_backend
 async def test_a_node_of_an_exchange_stops_if_its_books_differ_and_not_for_a_restored_snapshot(nodes):
     a = await nodes.led(trailing_entries=0, **of_exchange())

@@ -53,6 +53,7 @@ def test_a_new_search_begins_with_small_steps(refusals: int) -> None:
 
 
 @given(st.data())
+@pytest.mark.ci
 def test_every_place_is_tried_before_a_snapshot_is_sent(data: st.DataObject) -> None:
     """From where the search begins down to what is known to match, or to the start of the log.
 

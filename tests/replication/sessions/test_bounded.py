@@ -574,6 +574,7 @@ def test_a_restored_machine_behaves_as_one_that_was_never_restored(seed, raised_
 
 
 @given(st.integers(0, 2**32), st.sampled_from([1, 40]))
+@pytest.mark.ci
 def test_what_is_held_is_bounded_by_the_limit_and_the_answer_that_has_just_been_made(seed, raised_at):
     log = Log(SMALL)
     for index, envelope in enumerate(some_log(seed, raised_at), 1):
@@ -585,6 +586,7 @@ def test_what_is_held_is_bounded_by_the_limit_and_the_answer_that_has_just_been_
 
 
 @given(st.integers(0, 2**32))
+@pytest.mark.ci
 def test_only_sessions_beyond_their_allowance_are_evicted(seed):
     log = Log(SMALL)
     for envelope in some_log(seed, 1):

@@ -265,6 +265,7 @@ def moved(log: GatheringLog, to: dict[int, tuple[int, int]]) -> bytes:
 
 
 @given(st.integers(0, 2**32))
+@pytest.mark.ci
 def test_it_does_not_matter_how_commands_are_cut_into_entries(seed):
     random = Random(seed)
     single, gathered = GatheringLog(SMALL), GatheringLog(SMALL)

@@ -109,6 +109,7 @@ stamps = st.integers(GO_ZERO_TIME, 2**62)
 
 
 @given(st.lists(st.tuples(numbers, st.sampled_from(EntryType), st.binary(), st.binary(), stamps)), numbers, numbers)
+@pytest.mark.ci
 def test_what_is_encoded_is_decoded(rows, prev, term):
     entries = tuple(Entry(prev + 1 + i, *row) for i, row in enumerate(rows))
     request = AppendEntries(term, prev, term, entries, prev)

@@ -9,7 +9,8 @@ from planted_store import STALE_READS, STORE
 from planting import like, with_habits
 from store_workload import StoreWorkload
 
-from matchengine.replication.contracts.levels import GROUPED_COMMANDS, LEASE_CHECKS
+from matchengine.replication.contracts.levels import GROUPED_COMMANDS
+from matchengine.store.machine import LEASE_CHECKS
 from matchengine.testing.simulator import Plan, failure_report, run, shrink
 from tiers import ci, nightly
 

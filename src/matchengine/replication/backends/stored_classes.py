@@ -15,6 +15,7 @@ import logging
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import combinations
 from pathlib import Path
 from typing import Any, Final
 
@@ -103,7 +104,7 @@ def _version_of(codec: MachineCodec[Any, Any]) -> _Version:
 
 def _versions_after_start(codec: MachineCodec[Any, Any], files: NodeFiles, recorded: list[_Version]) -> list[_Version]:
     """What has to be recorded before the classes of ``codec`` run; raises MachineError if they must not."""
-    change = _Change(codec, [old for old in recorded if not _was_converted(old, recorded[-1])])
+    change = _Change(codec, recorded)
     if recorded and not change.has_differences:
         return [*change.readable_versions(), change.present]
     stored = _StoredData(codec, files)
@@ -119,11 +120,15 @@ def _versions_after_start(codec: MachineCodec[Any, Any], files: NodeFiles, recor
     return [] if may_be_wrong else [*change.readable_versions(), change.present]
 
 
-def _was_converted(old: _Version, last: _Version) -> bool:
-    """Whether a release up to 0.5.0 has let ``last`` change the types of ``old``, which no refusal can undo."""
-    found = differences(old.command, last.command, "")
-    if old.state and last.state:
-        found += differences(old.state, last.state, "") + replaced_types(old.state, last.state)
+def _converted_versions(recorded: Sequence[_Version]) -> list[_Version]:
+    """The versions whose types a release up to 0.5.0 has let a later one change, which no refusal can undo."""
+    return [old for old, later in combinations(recorded, 2) if _changes_types(old, later)]
+
+
+def _changes_types(old: _Version, later: _Version) -> bool:
+    found = differences(old.command, later.command, "")
+    if old.state and later.state:
+        found += differences(old.state, later.state, "") + replaced_types(old.state, later.state)
     return any(each.is_hidden for each in found)
 
 
@@ -134,23 +139,31 @@ class _Change:
         self._recorded = recorded
         self._commands = [form.description for form in codec.commands]
         self.present = _version_of(codec)
-        old_commands = [old.command for old in recorded]
-        old_states = [old.state for old in recorded if old.state]
+        self._converted = _converted_versions(recorded)
+        unconverted = [old for old in recorded if old not in self._converted]
+        old_commands = [old.command for old in unconverted]
+        old_states = [old.state for old in unconverted if old.state]
 
         self._command_differences: list[Difference] = []
-        for old_command in old_commands:
-            self._command_differences += misfits(old_command, self._commands, "the command")
-        self._command_differences += changed_defaults(old_commands, self.present.command, is_state=False)
-
         self._state_differences: list[Difference] = []
-        for old_state in old_states:
-            self._state_differences += state_misfits(old_state, codec.state_descriptions)
+        for old in recorded:
+            self._command_differences += self._command_misfits(old)
+            if old.state:
+                self._state_differences += self._counted(old, state_misfits(old.state, codec.state_descriptions))
+        self._command_differences += changed_defaults(old_commands, self.present.command, is_state=False)
 
         state = self.present.state
         #: These count without a snapshot too, because the log is executed from the start values on.
         self._default_differences = changed_defaults(old_states, state, is_state=True) if state else []
 
         self.has_differences = bool(self._command_differences or self._state_differences or self._default_differences)
+
+    def _command_misfits(self, old: _Version) -> list[Difference]:
+        return self._counted(old, misfits(old.command, self._commands, "the command"))
+
+    def _counted(self, old: _Version, found: list[Difference]) -> list[Difference]:
+        """The data of a converted version has its new meaning already, but must still be readable."""
+        return [each for each in found if not each.is_hidden] if old in self._converted else found
 
     def faults_with(self, stored: _StoredData) -> list[Difference]:
         """What forbids the start: a difference that reading cannot see, and one that reading has run into."""
@@ -174,7 +187,7 @@ class _Change:
         for old in self._recorded:
             if old == self.present:
                 continue
-            if misfits(old.command, self._commands, ""):
+            if self._command_misfits(old):
                 continue
             state = None if self._state_differences else old.state
             versions.append(_Version(old.command, state))

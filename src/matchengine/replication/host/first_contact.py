@@ -1,19 +1,20 @@
 """Keeps a node from serving until it has compared the classes of its :class:`matchengine.Machine` with the others'.
 
-Rules of this file.  After each start, a node that has a leader serves no read and no result before the comparison has
-ended.  Members that serve already decide it, because they have given the data its meaning.  If none does, as among
-founders, a majority of the voters decides.
+Rules of this file.  After each start, a node that has a leader serves no read and no result, and takes no snapshot,
+before the comparison has ended.  Members that serve already decide it, because they have given the data its meaning.
+If none does, as among founders, a majority of the voters decides.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import threading
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final, Protocol
 
-from matchengine.errors import MachineError, MatchEngineError, UnknownOutcomeError
+from matchengine.errors import MachineError, MatchEngineError, StoppedError, UnknownOutcomeError
 from matchengine.replication.backends.stored_classes import codec_in, confirm_classes
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
 from matchengine.replication.host.member_classes import Contact, contact_with
@@ -40,7 +41,7 @@ class _Member(LocalMember, Protocol):
 
 
 class FirstContact:
-    """``stop(error)`` stops ``node``.  All methods run on its event loop."""
+    """``stop(error)`` stops ``node``.  All methods but :meth:`wait_for_confirmation` run on its event loop."""
 
     def __init__(self, node: _Member, stop: Callable[[Exception], None]) -> None:
         self._node = node
@@ -51,6 +52,7 @@ class FirstContact:
         #: Cleared from the first leader on, whose entries the node may misread, until the comparison has ended.
         self.may_read = asyncio.Event()
         self.may_read.set()
+        self._has_ended = threading.Event()
         self._held: list[tuple[Done, Outcome]] = []
         self._logged: set[ServerId] = set()
         self._recording: asyncio.Future[None] | None = None
@@ -72,6 +74,18 @@ class FirstContact:
 
         return done if self.is_confirmed else hold
 
+    def wait_for_confirmation(self) -> None:
+        """Block the thread of a snapshot during the comparison; raises StoppedError if the node stops instead.
+
+        A snapshot by the wrong classes would stay in the directory, and the right program would restore it.
+        """
+        if not self._has_leader.is_set():
+            return  # nothing of a leader has been applied; a recovery takes its snapshot now
+        while not self._has_ended.wait(_RETRY_S):
+            pass
+        if not self.is_confirmed:
+            raise StoppedError("node stopped before it had compared its classes")
+
     async def compare(self) -> None:
         """Runs beside the node, until the classes are confirmed or the node stops."""
         try:
@@ -89,12 +103,14 @@ class FirstContact:
 
     async def close(self) -> None:
         """Wait until no thread uses the data directory any more."""
+        self._has_ended.set()
         if self._recording is not None:
             await asyncio.gather(self._recording, return_exceptions=True)
 
     def _release(self) -> None:
         """Without a confirmation the backend has stopped, so the reads fail there."""
         self.may_read.set()
+        self._has_ended.set()
         held, self._held = self._held, []
         for done, outcome in held:
             unknown = Failure(UnknownOutcomeError("node stopped before it had compared its classes"))

@@ -51,7 +51,7 @@ class Group:
         measurements = Measurements()
         self.measurements = measurements if config.metrics else None
         if isinstance(machine, SessionMachine):  # also without metrics, for the comparison of replicas
-            machine = MeasuredMachine(machine, measurements)
+            machine = MeasuredMachine(machine, measurements, self._before_snapshot)
         self.replica_check = ReplicaCheck(self, measurements, self._stop)
         self.clock = ClockWatch(self, self.replica_check.compare)
         self.first_contact = FirstContact(self, self._stop)
@@ -98,6 +98,9 @@ class Group:
         self.backend.stop(StoppedError("the node was asked to stop"))
         asyncio.get_running_loop().call_soon(self._set_leading, False)  # an error in a watcher must not prevent this
         self._has_left = True
+
+    def _before_snapshot(self) -> None:
+        self.first_contact.wait_for_confirmation()
 
     def _stop(self, error: Exception) -> None:
         self.backend.stop(error)

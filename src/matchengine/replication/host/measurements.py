@@ -60,6 +60,7 @@ class AnswersCheck:
         self._is_whole = True
         #: Not by minute, because a repair of the log's time lets a minute come again.
         self._ended: dict[Index, bytes] = {}
+        self._covers_results = False
 
     @property
     def by_index(self) -> dict[Index, bytes]:
@@ -72,6 +73,13 @@ class AnswersCheck:
         self._is_whole = False
         self._current = None
         self._ended = {}
+
+    def cover_only_results(self) -> None:
+        """Forget the checksums from below library level 7, which may rightly differ between replicas."""
+        if not self._covers_results:
+            self._covers_results = True
+            self._ended = {}
+            self._running = 0
 
     def add(self, index: Index, time_ns: int, answers: Iterable[Answer]) -> None:
         """Add the answers of the entry ``index``, at which the log's time was ``time_ns``."""
@@ -157,9 +165,15 @@ class Measurements:
 
 
 class MeasuredMachine:
-    """``inner`` for a backend, with the time that it takes.  Everything else of the node uses ``inner`` itself."""
+    """``inner`` for a backend, with the time that it takes.  Everything else of the node uses ``inner`` itself.
 
-    def __init__(self, inner: SessionMachine, measurements: Measurements) -> None:
+    ``before_snapshot()`` is called on the thread of a snapshot, which it may delay or refuse.
+    """
+
+    def __init__(
+        self, inner: SessionMachine, measurements: Measurements, before_snapshot: Callable[[], None] = lambda: None
+    ) -> None:
+        self._before_snapshot = before_snapshot
         self.measured = inner
         self.keeper = keeper_of(inner)
         self._measurements = measurements
@@ -182,6 +196,7 @@ class MeasuredMachine:
 
     def snapshot(self) -> Iterator[bytes]:
         """See :class:`matchengine.replication.contracts.state_machine.StateMachine`."""
+        self._before_snapshot()
         return self._sized(self.measured.snapshot())
 
     def _sized(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
@@ -230,7 +245,10 @@ class _MeasuredExecution:
         if chunks is not None:
             self._measurements.apply.add(self._spent_ns)
             machine = self._machine
-            compared = machine.results if machine.levels.library >= MAJORITY_STATE else chunks
+            compared: Iterable[Answer] = chunks
+            if machine.levels.library >= MAJORITY_STATE:
+                self._measurements.answers.cover_only_results()
+                compared = machine.results
             self._measurements.answers.add(self._index, machine.time, compared)
             machine.results.clear()  # an answer may be large, and the next entry far away
         return chunks
