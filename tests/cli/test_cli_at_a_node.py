@@ -133,6 +133,7 @@ def test_orders_of_every_kind_on_the_command_line(here):
     assert run_here("cancel-all", "ACME", *here).out.splitlines()[-1] == "3 orders canceled"
 
 
+@pytest.mark.ci
 def test_an_order_ends_at_its_time_although_nothing_else_happens(here):
     run_here("instrument", "add", "ACME", *here)
     seconds = 0.2
@@ -145,6 +146,7 @@ def test_an_order_ends_at_its_time_although_nothing_else_happens(here):
         assert time.monotonic() < deadline, orders
 
 
+@pytest.mark.ci
 def test_sessions_are_listed_and_closed_on_the_command_line(address, here):
     with grpc.insecure_channel(address) as channel:
         sessions = SessionsStub(channel)

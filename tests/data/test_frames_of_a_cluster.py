@@ -2,6 +2,8 @@
 
 from decimal import Decimal
 
+import pytest
+
 from matchengine import BUY, SELL, data
 from matchengine.sync import ExchangeClient, ExchangeReader
 from matchengine.testing import Venue
@@ -72,6 +74,7 @@ def send_a_file(addresses, directory):
     assert set(reports["account"].to_pylist()) == {7}
 
 
+@pytest.mark.ci
 def test_trades_executions_and_the_book_of_a_node(tmp_path):
     with Venue("[venue]") as venue:
         check(venue.address)

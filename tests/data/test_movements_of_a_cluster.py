@@ -36,6 +36,7 @@ def rows_of(reader, **query):
     return [row for page in reader.pages(reader.past_movements, **query) for row in page.movements]
 
 
+@pytest.mark.ci
 def test_pages_and_feeds_have_the_same_rows(reader):
     own, every = rows_of(reader), rows_of(reader, all_accounts=True)
     assert own == [row for row in every if row.account == 1] == rows_of(reader, limit=2)
@@ -87,6 +88,7 @@ def test_frames_are_exact_and_mark_what_is_busted(venue, reader):
         assert order.exec_type == "F" and [*seller.past_orders(cl_ord_id=order.cl_ord_id).reports] == [order]
 
 
+@pytest.mark.ci
 def test_the_commands_print_tables_csv_and_json(venue):
     def lines(command):
         done = run_here(*command.split(), "--addresses", venue.address)
@@ -105,6 +107,7 @@ def test_the_commands_print_tables_csv_and_json(venue):
     assert f"970.00 USD, {RICH} COIN" in lines("audit")[-2]
 
 
+@pytest.mark.ci
 def test_the_archive_has_the_rows_of_the_frames(venue, reader, tmp_path):
     for what in ("", "--account 1") * 2:
         assert run_here("archive", *what.split(), "--dir", tmp_path, "--once", "--addresses", venue.address).code == 0

@@ -96,6 +96,7 @@ def test_toml_in_the_home_directory(saved, tmp_path, monkeypatch):
     ("read", "compress"),
     [(read_text, zipped), (read_toml, gzip.compress), (read_properties, bytes), (read_venue, bytes)],
 )
+@pytest.mark.ci
 def test_a_large_file_of_settings_is_refused_before_it_is_in_memory(saved, read, compress):
     path = saved(compress(b"#" * 3 * user_files.MAX_TEXT_BYTES))
     tracemalloc.start()

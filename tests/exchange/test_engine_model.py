@@ -221,6 +221,7 @@ almost_batches = st.builds(
 @given(st.one_of(st.binary(max_size=300), almost_batches), st.integers(-(2**70), 2**70))
 @example(b"", 0)
 @settings(max_examples=250)
+@pytest.mark.ci
 def test_arbitrary_bytes_are_answered(content, stamp):
     engine, reference = listed(MatchingEngine()), listed(ReferenceEngine())
     try:

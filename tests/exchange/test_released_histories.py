@@ -21,7 +21,13 @@ def test_the_reference_book_tells_what_was_released(history):
     assert digest(ReferenceEngine, *history) == DIGESTS[history]
 
 
+def kernel_histories():
+    """Every fourth is a quick test."""
+    for number, history in enumerate(each for each in HISTORIES if each[1] >= KERNEL_LEVEL):
+        yield pytest.param(history, marks=[pytest.mark.ci] if number % 4 else [])
+
+
 @needs_kernel
-@pytest.mark.parametrize("history", [each for each in HISTORIES if each[1] >= KERNEL_LEVEL], ids=str)
+@pytest.mark.parametrize("history", list(kernel_histories()), ids=str)
 def test_the_kernel_tells_what_was_released(history):
     assert digest(MatchingEngine, *history) == DIGESTS[history]

@@ -43,6 +43,7 @@ def name_of(family):
     return family.name + ("_total" if family.type == "counter" else "")
 
 
+@pytest.mark.ci
 async def test_alerts_dashboard_and_reference_have_the_metrics_that_are_served(exchange):
     async with exchange() as node:
         page = (await MetricsPage(node).make()).decode()

@@ -353,6 +353,7 @@ async def test_a_damaged_checkpoint_is_shown_until_it_is_copied_again(venue):
     assert not gap_lines(await venue.status("a"))
 
 
+@pytest.mark.ci
 async def test_a_journal_that_begins_late_says_so_and_a_new_member_gets_its_checkpoint(venue):
     await venue.start("a", retention=None)
     await venue.trade()

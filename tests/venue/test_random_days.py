@@ -186,6 +186,7 @@ def test_neither_an_outage_nor_an_edit_makes_a_trade(seed, has_calendars):
 
 
 @pytest.mark.parametrize("has_calendars", [True, False], ids=["calendars", "daily times"])
+@pytest.mark.ci
 def test_a_close_that_comes_in_time_still_uncrosses(has_calendars):
     assert any(history(seed, NEWEST_LEVEL, has_calendars).seen["closing fills"] for seed in SEEDS)
 

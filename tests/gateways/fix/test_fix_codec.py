@@ -55,6 +55,7 @@ def test_a_message_with_one_changed_byte_is_never_accepted(position, change):
 @given(NOISE, NOISE)
 @example(b"8=FIX.4.4\x019=999999\x01", b"")
 @example(b"8=FIX.4.4\x019=16384\x01", b"")
+@pytest.mark.ci
 def test_noise_is_survived_and_does_not_fill_the_memory(first, second):
     decoder = Decoder()
     types(decoder, first, second, *[bytes(4096)] * 5)

@@ -162,6 +162,7 @@ def test_a_mistake_is_named_and_leaves_nothing_behind(desk):
     assert (fees["makerCommission"], fees["takerCommission"]) == ("0.00000000", "0.00000000")
 
 
+@pytest.mark.ci
 def test_the_trades_of_an_account_are_found_page_by_page_with_names(desk):
     desk.client.add_instrument("X", "1", "1")
     desk.client.grant("bob", [(2, 2)])
@@ -184,6 +185,7 @@ def test_the_trades_of_an_account_are_found_page_by_page_with_names(desk):
     assert trade.items() >= {"buyer": 1, "buyerName": "Zoë Müller", "seller": 2, "sellerName": "bob"}.items()
 
 
+@pytest.mark.ci
 def test_a_real_name_is_shown_and_stays_text_in_the_ranking(desk):
     made = desk.do("key", account=1, name="李明", requestId="r" * 16)
     assert desk.signed("GET", "/whoami", ApiKey(made["apiKey"], made["secret"]))["name"] == made["name"] == "李明"
@@ -207,6 +209,7 @@ async def test_a_revoked_key_loses_its_connections_and_another_keeps_them(desk):
     assert desk.do("revoke", apiKey=revoked.own_key.key)["text"].startswith("done before")
 
 
+@pytest.mark.ci
 def test_actions_are_found_by_time_and_in_bounded_searches(desk, monkeypatch):
     monkeypatch.setattr(actions, "_STEP_ENTRIES", 2)
     monkeypatch.setattr(actions, "_ENOUGH_BYTES", 1)

@@ -205,6 +205,7 @@ async def test_the_minimum_of_a_market_order_is_at_the_average_price_or_the_midd
 
 
 @pytest.mark.parametrize("start", ["23:59", *nightly(["12:00"])])
+@pytest.mark.ci
 async def test_the_band_is_around_the_average_price_whatever_the_prices_of_the_day_are(start):
     file = f"venue.strict = true\n{MARKET}"
     async with Venue(file, clock_start=f"2030-01-07T{start}:00Z") as venue, venue.async_client("bob") as other:
@@ -239,6 +240,7 @@ COUNTED = {
 
 
 @pytest.mark.parametrize("name", COUNTED)
+@pytest.mark.ci
 async def test_of_requests_that_are_sent_together_only_the_announced_number_passes(name):
     route, terms = COUNTED[name]
     async with market(f"{{ {name.lower()} = 3 }}") as (bot, _):
@@ -261,6 +263,7 @@ async def test_of_requests_that_are_sent_together_only_the_announced_number_pass
         ("MAX_NUM_ALGO_ORDERS", STOP | {"stopPrice": 80}, 1, OTHER_ROUTES),
     ],
 )
+@pytest.mark.ci
 async def test_open_orders_count_on_every_route(name, order, limit, routes):
     async with market(f"{{ {name.lower()} = {limit} }}") as (bot, _):
         for route in routes:
@@ -280,6 +283,7 @@ async def test_requests_that_wait_for_reads_or_for_their_turn_end_at_their_deadl
         assert (await place(bot, BID))["status"] == "NEW"
 
 
+@pytest.mark.ci
 async def test_a_repetition_gets_the_first_answer_whatever_the_count_is_now():
     async with market("{ max_num_orders = 1, orders_per_day = 2 }") as (bot, _):
         first, second = (sign(bot, "POST order", **ACME, **BID, newClientOrderId=name) for name in "ab")
@@ -346,6 +350,7 @@ async def test_an_order_beyond_the_limit_of_open_orders_has_no_event():
 # --- requests that are sent together -------------------------------------------------------
 
 
+@pytest.mark.ci
 async def test_no_request_overtakes_an_earlier_one_of_its_connection():
     async with market() as (bot, _), connect(f"ws://{bot.address}/ws-api/v3") as socket:
         # The first order waits for reads, and later ones do not.
@@ -398,6 +403,7 @@ async def test_followed_filters_change_with_the_rules():
         assert (await place(bot, SALE | {"quantity": 1}))["status"] == "FILLED"
 
 
+@pytest.mark.ci
 async def test_a_bot_is_judged_by_its_own_trade_before_the_feed_has_it(monkeypatch):
     async with followed_market() as (bot, _):
         monkeypatch.setattr(TermsFeed, "note_status", lambda *_: None)
@@ -472,6 +478,7 @@ async def test_the_first_fill_of_an_order_gives_its_place_back():
 
 
 @pytest.mark.usefixtures("seconds")
+@pytest.mark.ci
 async def test_orders_in_flight_that_are_filled_take_no_place():
     async with market("{ orders_per_10s = 2 }") as (bot, _):
         answers = await asyncio.gather(*(place(bot, SALE | {"quantity": 1}) for _ in range(8)))

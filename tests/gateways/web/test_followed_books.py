@@ -71,6 +71,7 @@ async def test_a_bot_sees_its_orders_and_trades_without_a_read(reads):
 
 @pytest.mark.usefixtures("patient")
 @pytest.mark.parametrize("told_by", ["answer", "stream", "openOrders", "allOrders"])
+@pytest.mark.ci
 async def test_a_book_includes_what_a_bot_was_told_although_its_feed_hangs(monkeypatch, reads, told_by):
     monkeypatch.setattr(market_feeds, "_DUE_S", 0)
     async with acme_trader() as trader, trader.events() as events, ExchangeClient(trader.node, account=7) as client:
@@ -89,6 +90,7 @@ async def test_a_book_includes_what_a_bot_was_told_although_its_feed_hangs(monke
 
 @pytest.mark.usefixtures("patient")
 @pytest.mark.parametrize("told_by", ["answer", "stream of trades"])
+@pytest.mark.ci
 async def test_recent_trades_and_their_sums_include_what_a_bot_was_told(monkeypatch, reads, told_by):
     async def seen():
         rows, day = await trader.ask("trades"), await trader.ask("ticker/24hr")

@@ -82,6 +82,7 @@ def by_socket(caller, path, method, params=None):
         return json.loads(socket.recv(60))["error"]
 
 
+@pytest.mark.ci
 def test_routes_parameters_and_values(caller):
     assert [request for request in LACKING if not says_so(by_rest(caller, *request))] == []
     assert says_so(caller.get("/sapi/v1/capital/deposit/hisrec"))

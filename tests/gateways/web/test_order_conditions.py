@@ -49,6 +49,7 @@ async def reduce_to_three(node):
         (AMEND, A | {"newQty": 4}, reduce_to_three, -2038),
     ],
 )
+@pytest.mark.ci
 async def test_what_happens_just_before_a_command_counts(route, values, event, code, monkeypatch):
     """Also for the first command of a gateway."""
     async with acme_trader() as trader:

@@ -4,6 +4,7 @@ import asyncio
 import json
 from contextlib import asynccontextmanager
 
+import pytest
 from running_gateway import LIMIT, acme_trader, list_funded_market, trade
 
 from matchengine.venue.client.exchange import SELL, ExchangeClient
@@ -35,6 +36,7 @@ async def hear(socket, count):
     ]
 
 
+@pytest.mark.ci
 async def test_answers_and_events_follow_the_money():
     async with funded() as (trader, other, _), trader.events() as socket:
         (listed,) = (await trader.ask("exchangeInfo", symbol="COIN"))["symbols"]
@@ -105,6 +107,7 @@ async def test_a_market_order_ends_with_its_amount_or_with_the_funds():
         assert [cut[name] for name in names] == ["EXPIRED", "5.00000000", "2.40000000", "800.00000000", "0.00000000"]
 
 
+@pytest.mark.ci
 async def test_a_take_profit_order_keeps_its_type_and_its_price():
     async with funded() as (trader, _, address):
         await trade(address, 100)

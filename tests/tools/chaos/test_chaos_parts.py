@@ -210,7 +210,7 @@ def test_the_run_inside_gets_all_that_was_asked_for(monkeypatch) -> None:
     monkeypatch.setattr(command, "run_inside", lambda words: commands.append(words) or 0)
     arguments = ["--minutes", "2.5", "--seed", "9", "--nodes", "5", "--clients", "3", "--rate", "40", "--json"]
     main(["chaos", *arguments, "--work-dir", "a", "--history", "b", "--engine", "matchengine,matchengine"])
-    words = commands[0][3:]
+    words = commands[0][commands[0].index("chaos") :]
     seen = []
     monkeypatch.setattr(command, "stop_at_eof", lambda: None)
     monkeypatch.setattr(command, "run_and_print", lambda options, json: seen.append((options, json)) or 0)

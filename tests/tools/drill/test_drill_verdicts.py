@@ -108,6 +108,7 @@ def test_the_verdict(market, monkeypatch, row):
     assert (report.verdict, found) == (verdict, {*kinds.split()}), report.text()
 
 
+@pytest.mark.ci
 def test_a_stop_is_not_called_a_sale(market, monkeypatch):
     report = drill(market, f"bot{len(TABLE)}", bots.DoublesItsStop, parse_kinds(["lost-answer"]), monkeypatch)
     assert report.mistakes[0].text.startswith("stop to sell 1.00 BTCUSDT at 90.00 (stop price 91.00) was placed as")

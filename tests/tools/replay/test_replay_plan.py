@@ -58,6 +58,7 @@ def test_a_stretch_with_a_kill_has_enough_batches_and_starts_at_the_fraction(mes
     books=st.lists(st.integers(1, 400), max_size=5).map(sorted),
 )
 @example(messages=2, fractions=[0.9], books=[])
+@pytest.mark.ci
 def test_a_handover_is_far_from_kills_and_changes_nothing_else(messages, fractions, books):
     load = workload(messages, [min(book, messages) for book in books])
     try:

@@ -123,6 +123,7 @@ async def test_a_fast_clock_leaves_out_nothing(tmp_path):
         assert await market.candles() == market.expected(0)
 
 
+@pytest.mark.ci
 async def test_users_trade_within_the_range_and_do_not_change_the_prices(tmp_path):
     market = Market(tmp_path, [RISING, FALLING])
     async with market.open() as venue:
@@ -138,6 +139,7 @@ async def test_users_trade_within_the_range_and_do_not_change_the_prices(tmp_pat
         assert [row[:4] for row in (await market.candles()).values()] == [row[:4] for row in market.rows]
 
 
+@pytest.mark.ci
 async def test_a_stop_in_a_gap_is_filled_at_the_open(tmp_path):
     market = Market(tmp_path, [RISING, ("90", "91", "89", "90", "4")])
     async with market.open() as venue:
@@ -149,6 +151,7 @@ async def test_a_stop_in_a_gap_is_filled_at_the_open(tmp_path):
 
 @pytest.mark.parametrize("rules", ["", 'band = "2"'])
 @pytest.mark.parametrize("past", ["0s", "3m"])
+@pytest.mark.ci
 async def test_prices_are_exact_where_the_volume_cannot_be(tmp_path, past, rules):
     market = Market(tmp_path, [(*RISING[:4], "0"), ("103",) * 4 + ("0",), (*FALLING[:4], "0.001")])
     async with market.open(f'past = "{past}"', rules=rules) as venue:

@@ -391,6 +391,7 @@ def test_a_control_returns_when_fix_clients_have_been_sent_its_effects(venue):
     alice.disconnect()
 
 
+@pytest.mark.ci
 def test_an_advance_cancels_the_orders_of_a_fix_client_only_after_it_has_gone(venue):
     alice = FixClient(venue.fix_address, "ALICE").log_on((8013, "Y"))
     alice.order("a", 1, 1, 100, symbol="BTCUSDT")

@@ -66,6 +66,7 @@ def test_routes_take_the_parameters_of_the_controls_from_operators_only(venue):
     assert post(venue, "advance", to="2030-01-09") == {"time": "2030-01-09T00:00:00Z"}
 
 
+@pytest.mark.ci
 def test_commands_have_the_exit_codes_of_their_outcomes(venue):
     assert run_here("test", "advance", "--to", "2030-01-08", "--json").out == '{"time":"2030-01-08T00:00:00Z"}\n'
     assert run_here("test", "move-price", "BTCUSDT", "58000", "--gap").code == 0

@@ -61,6 +61,7 @@ def last_price(venue):
     return Decimal(get(f"{venue.url}/api/v3/ticker/price?symbol=ACME")["price"])
 
 
+@pytest.mark.ci
 def test_a_book_replaces_the_venues_orders_and_keeps_those_of_users(venue):
     venue.client("alice").new_order("ACME", BUY, "3", "95", cl_ord_id="bid")
     venue.set_book("ACME", bids=[("99", "2"), (98, Decimal("1E+1"))], asks=[("101", "5")])
@@ -120,6 +121,7 @@ def test_a_move_serves_hidden_quantities_and_orders_that_take_profit(venue):
 
 
 @pytest.mark.parametrize("rules", ['price_steps = "0:0.5"\nband = "1"'])
+@pytest.mark.ci
 def test_a_move_continues_after_stops_that_trade_beside_their_prices(venue):
     venue.move_price("ACME", "100")
     alice = venue.client("alice")
@@ -154,6 +156,7 @@ def test_the_venue_has_funds_for_any_price(venue):
 
 
 @pytest.mark.parametrize("rules", ['flow = { price = "100" }'])
+@pytest.mark.ci
 def test_simulated_traders_continue_from_a_new_price_or_book(venue):
     venue.move_price("ACME", "20000")
     venue.advance(seconds=5)
@@ -213,6 +216,7 @@ def test_a_fill_below_the_minimum_notional_is_exact_and_touches_no_other_order(v
     assert abs(Decimal(venues[0][0]) - 100) == Decimal("0.01")
 
 
+@pytest.mark.ci
 def test_a_fill_reaches_into_an_iceberg_and_refuses_a_stop(venue):
     alice = venue.client("alice")
     (iceberg,) = alice.new_order("ACME", BUY, "10", "90", cl_ord_id="iceberg", display_quantity="2")
@@ -224,6 +228,7 @@ def test_a_fill_reaches_into_an_iceberg_and_refuses_a_stop(venue):
         venue.fill(stop.order_id)
 
 
+@pytest.mark.ci
 def test_fills_and_balances_have_the_fee_and_the_markets_time(venue):
     venue.set_book("ACME", asks=[("100", "10")])
     now = venue.advance(days=1, minutes=1.5)
@@ -235,6 +240,7 @@ def test_fills_and_balances_have_the_fee_and_the_markets_time(venue):
     assert venue.balances(99)["USD"].total == 0
 
 
+@pytest.mark.ci
 def test_a_halt_stops_orders_and_controls_until_trading_resumes(venue):
     venue.halt("ACME")
     assert get(f"{venue.url}/api/v3/exchangeInfo")["symbols"][0]["status"] != "TRADING"

@@ -48,6 +48,7 @@ def test_a_littered_venue_starts_and_is_backed_up_audited_and_restored(tmp_path,
     assert harmed(foreign) == []
 
 
+@pytest.mark.ci
 def test_a_journal_with_only_foreign_files_is_empty(tmp_path):
     with Venue(directory=tmp_path):
         pass

@@ -45,6 +45,7 @@ def unzipped(tmp_path):
     return tmp_path
 
 
+@pytest.mark.ci
 def test_a_venue_makes_its_secrets_private_again(unzipped, caplog):
     assert "others may read the secrets" in run_here("web", "--keys", unzipped / "web-keys.json").err
     with Venue(directory=unzipped) as venue:
@@ -54,6 +55,7 @@ def test_a_venue_makes_its_secrets_private_again(unzipped, caplog):
 
 
 @pytest.mark.parametrize(("has_modes", "warnings"), [(True, 1), (False, 0)])
+@pytest.mark.ci
 def test_a_refused_chmod_is_one_warning_on_a_system_with_modes(unzipped, caplog, monkeypatch, has_modes, warnings):
     def refuse(*_):
         raise OSError(errno.EPERM, "not permitted")

@@ -94,6 +94,7 @@ def test_people_keep_their_accounts_and_keys_whatever_becomes_of_the_roster(tmp_
         handed_out(tmp_path, "name,account\nBob,1\n")
 
 
+@pytest.mark.ci
 def test_an_account_that_somebody_has_used_goes_only_to_the_name_that_asks_for_it(tmp_path):
     with Venue(FILE.replace('roster = "roster.csv", ', ""), directory=tmp_path / "data") as venue:
         for name in ("student01", "student02"):

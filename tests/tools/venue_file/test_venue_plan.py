@@ -72,6 +72,7 @@ def exchange(serving, make_node, tmp_path, monkeypatch):  # noqa: F811
 
 
 @pytest.mark.parametrize("name", EXAMPLES)
+@pytest.mark.ci
 async def test_each_example_gives_funded_accounts_with_keys(exchange, name):
     venue = read_venue(EXAMPLES[name])
     async with exchange() as at:
@@ -116,6 +117,7 @@ async def test_every_rule_and_limit_reaches_the_exchange_in_its_unit_and_can_be_
         assert "reference_price stays 5.00" in (await at.plan(text)).notes[0]
 
 
+@pytest.mark.ci
 async def test_what_the_file_does_not_name_stays(exchange):
     day = '[calendars.DAY]\nphases = ["17:00 day-end"]\n'
     async with exchange() as at:

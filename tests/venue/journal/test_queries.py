@@ -151,6 +151,7 @@ def trades_of(reports, query):
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.ci
 def test_reports_and_orders_are_those_of_a_search(seed):
     case, count = Case(seed), 0
     for _ in range(25):
