@@ -14,3 +14,11 @@ async def cluster(tmp_path):
 async def single(tmp_path):
     async with Cluster(tmp_path, "a") as cluster:
         yield cluster
+
+
+@pytest.fixture
+def settings(engine, request):
+    """The arguments of a node's configuration that select the test's backend."""
+    if engine != "matchengine":
+        request.getfixturevalue("go_programs")
+    return {"engine": engine}

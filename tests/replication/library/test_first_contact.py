@@ -33,13 +33,6 @@ Orders = orders(Status)
 Misreading = orders(Inserted)
 
 
-@pytest.fixture
-def settings(engine, request):
-    if engine != "matchengine":
-        request.getfixturevalue("go_programs")
-    return {"engine": engine}
-
-
 async def stop_of(node):
     """The error that stops the node, which must serve no read before."""
     stopping = asyncio.create_task(node.wait_stopped())

@@ -59,13 +59,6 @@ class BrokenNotes(Notes):
         raise KeyError("a bug")
 
 
-@pytest.fixture
-def options(engine, request):
-    if engine != "matchengine":
-        request.getfixturevalue("go_programs")
-    return {"engine": engine}
-
-
 async def fault_of(node):
     return (await node.status()).snapshot_fault
 
@@ -84,7 +77,7 @@ async def gauge(node):
 
 @on_each_backend
 @pytest.mark.parametrize("level", [None, *ci([Levels(0, 0)])], ids=str)
-async def test_the_node_serves_names_the_field_once_and_tries_again(single, options, level, caplog):
+async def test_the_node_serves_names_the_field_once_and_tries_again(single, settings, level, caplog):
     async def has_snapshot():
         return (await node.status()).snapshot_index > last_without
 
@@ -92,7 +85,7 @@ async def test_the_node_serves_names_the_field_once_and_tries_again(single, opti
         return [each.getMessage() for each in caplog.records if each.name.endswith("snapshot_faults")]
 
     caplog.set_level(logging.WARNING)
-    [node] = await single.start(machine=Notes, bootstrap=True, snapshots=OFTEN, feature_level=level, **options)
+    [node] = await single.start(machine=Notes, bootstrap=True, snapshots=OFTEN, feature_level=level, **settings)
     async with node.client() as client:
         await client.apply("none")
         await apply_until(client, lambda: fault_of(node))
@@ -119,8 +112,8 @@ async def test_the_node_serves_names_the_field_once_and_tries_again(single, opti
 
 
 @on_each_backend
-async def test_an_error_that_comes_with_the_chunks_stops_nothing_either(single, options):
-    [node] = await single.start(machine=LazyNotes, bootstrap=True, snapshots=OFTEN, **options)
+async def test_an_error_that_comes_with_the_chunks_stops_nothing_either(single, settings):
+    [node] = await single.start(machine=LazyNotes, bootstrap=True, snapshots=OFTEN, **settings)
     async with node.client() as client:
         await client.apply("none")
         await apply_until(client, lambda: fault_of(node))
@@ -164,11 +157,11 @@ def test_the_commands_of_an_operator_name_the_field_and_stop_nothing(tmp_path, p
 
 @pytest.mark.ci
 @on_each_backend
-async def test_a_member_joins_by_the_log_and_the_corrected_program_recovers(cluster, options):
+async def test_a_member_joins_by_the_log_and_the_corrected_program_recovers(cluster, settings):
     """As the section "When a snapshot fails" of library-cluster.md says."""
-    options |= {"snapshots": OFTEN, "trailing_entries": 1}
+    settings |= {"snapshots": OFTEN, "trailing_entries": 1}
     founders = {name: cluster.members[name] for name in "ab"}
-    nodes = await cluster.start("a", "b", machine=Notes, members=founders, **options)
+    nodes = await cluster.start("a", "b", machine=Notes, members=founders, **settings)
 
     async def all_have_snapshots():
         return all([(await node.status()).first_index > 2 for node in nodes])
@@ -180,7 +173,7 @@ async def test_a_member_joins_by_the_log_and_the_corrected_program_recovers(clus
         await apply_until(client, all_have_snapshots)
         await client.apply("none")
         await apply_until(client, all_have_faults)
-        nodes += await cluster.start("c", machine=Notes, **options)
+        nodes += await cluster.start("c", machine=Notes, **settings)
         await (await cluster.leader()).add_voter("c", cluster.members["c"])
         await apply_until(client, all_have_faults)
         count = await client.apply("")
@@ -191,7 +184,7 @@ async def test_a_member_joins_by_the_log_and_the_corrected_program_recovers(clus
         return all(each.first_index > faulty_until and not each.snapshot_fault for each in found)
 
     await cluster.stop()
-    nodes = await cluster.start(machine=CorrectedNotes, **options)
+    nodes = await cluster.start(machine=CorrectedNotes, **settings)
     async with nodes[0].client(timeout_s=TIMEOUT_S) as client:
         assert await client.apply("") == count + 1
         await apply_until(client, all_have_compacted)
