@@ -25,6 +25,17 @@ def test_every_route_has_a_weight():
     assert [weight_of("GET /fapi/v1/klines", values) for values in limits] == [5, 1, 2, 10]
 
 
+def test_a_restarted_gateway_ends_a_listen_key_that_it_has_not_seen(tmp_path):
+    keys = KeyFile(tmp_path / "keys")
+    key = issue_key(tmp_path / "keys", 7)
+    clock = MovableClock(lambda: 10**18)
+    name = ListenKeys(keys, clock).open(key)
+    restarted = ListenKeys(keys, clock)
+    restarted.close(key)
+    assert (restarted.find(name), restarted.renew(key)) == (None, "")
+    assert restarted.find(restarted.open(key)) == key
+
+
 def test_a_listen_key_outlives_its_gateway_but_not_its_api_key(tmp_path):
     path = tmp_path / "keys"
     keys = KeyFile(path)

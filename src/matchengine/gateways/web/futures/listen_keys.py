@@ -59,8 +59,8 @@ class ListenKeys:
         return name
 
     def close(self, key: ApiKey) -> None:
-        """End the listen key of an API key, if there is one."""
-        if name := self._latest.get(key.key):
+        """End the listen key of an API key, also one that this gateway has not adopted yet."""
+        if name := self._latest.setdefault(key.key, ""):
             self._leases[name].ends_ms = 0
 
     def find(self, name: str) -> ApiKey | None:
