@@ -9,6 +9,7 @@ import pytest
 from kept_trades import START_MS, KeptTrades
 
 from matchengine.errors import NoLeaderError
+from matchengine.gateways.web.futures.market_feeds import _BookFeed as ContractBookFeed
 from matchengine.gateways.web.market import market_feeds
 from matchengine.gateways.web.market.market_answers import pairs
 from matchengine.gateways.web.market.market_feeds import BookFeed, TradeFeed
@@ -238,3 +239,30 @@ async def test_trades_that_come_together_count_for_their_own_seconds(nodes):
     feed._add([nodes.trade(START_MS + ms) for ms in (0, 999, 1000, 3000, 3001, 3999)])
     await feed._tell_sums(START_MS + 3999)
     assert [event["k"]["n"] for event in events] == [2, 1, 0, 3]
+
+
+async def test_each_subscriber_of_a_contracts_best_levels_gets_an_unbroken_chain():
+    responses = asyncio.Queue()
+
+    async def stream(_open, _after, **_options):
+        while True:
+            yield await responses.get()
+
+    async def change(sequence, *, whole=False):
+        responses.put_nowait(pb.BookResponse(whole=whole, sequence=sequence, bids=[level(sequence)]))
+        await turns()
+
+    book = LiveBook(SimpleNamespace(stream=stream), "ACME-PERP")
+    feed = ContractBookFeed(SimpleNamespace(follow=lambda _symbol: book), "ACME-PERP")
+    following = asyncio.create_task(feed.follow())
+    await change(1, whole=True)
+    await feed.flush()
+    first = followed(feed, "depth5")
+    await change(2)
+    second = followed(feed, "depth5")
+    await change(3)
+    await feed.flush()
+    following.cancel()
+    await asyncio.wait([following])
+    assert [(event["pu"], event["u"]) for event in first] == [(1, 1), (1, 2), (2, 3)]
+    assert [(event["pu"], event["u"]) for event in second] == [(2, 2), (2, 3)]

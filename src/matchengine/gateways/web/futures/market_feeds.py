@@ -71,6 +71,11 @@ class _BookFeed(BookFeed):
         #: The last update that each stream of the best levels has told.
         self._last_told: dict[str, int] = {}
 
+    def subscribe(self, stream: str, subscriber: Subscriber) -> None:
+        # All subscribers get the same ``pu``, so the others must have the update at which the new one begins.
+        self._tell_news()
+        super().subscribe(stream, subscriber)
+
     def welcome(self, stream: str, subscriber: Subscriber) -> None:
         if event := self.best_levels(stream):
             subscriber(StreamEvents([self._converted(stream, event)]))
