@@ -45,6 +45,13 @@ def query(day, time_s, *, conditional):
         day.fapi(time_s, "GET v1/order", response, origClientOrderId="a")
 
 
+def query_open(day, time_s):
+    """Its error says only that the order is not open."""
+    rows = day.rows(conditional=False, only_open=True)
+    named = [row for row in rows if day.latest[row["orderId"]].text_id == "a"]
+    day.fapi(time_s, "GET v1/openOrder", named[0] if named else NO_SUCH, origClientOrderId="a")
+
+
 def cancel_all(day, time_s, *, conditional):
     for row in day.rows(conditional=conditional, only_open=True):
         day.end(time_s, row.get("algoId") or row["orderId"])
@@ -58,6 +65,7 @@ def read_trades(day, time_s):
 LOOKS = {
     "query": lambda day, at: query(day, at, conditional=False),
     "algo-query": lambda day, at: query(day, at, conditional=True),
+    "open-query": query_open,
     "orders": lambda day, at: day.fapi(at, "GET v1/allOrders", day.rows(conditional=False)),
     "algo-orders": lambda day, at: day.fapi(at, "GET v1/allAlgoOrders", day.rows(conditional=True)),
     "open": lambda day, at: day.fapi(at, "GET v1/openOrders", day.rows(conditional=False, only_open=True)),
@@ -95,7 +103,7 @@ def miss_a_trigger(day):
 
 
 FILLED = "query orders trades positions"
-RESTING = "query orders open cancel-all"
+RESTING = "query open-query orders open cancel-all"
 CONDITIONAL = "algo-query algo-orders algo-open algo-cancel-all"
 #: Each outcome, and the looks that show it.
 OUTCOMES = {
@@ -259,6 +267,13 @@ def test_a_position_needs_a_conditional_order_that_would_close_it(day, entry, st
     day.order(20, **entry)
     day.order(21, stop)
     assert day.findings(STOP_IN_TIME) == ("stop-missing" if is_missing else "")
+
+
+@pytest.mark.parametrize(("values", "findings"), [({}, ""), ({"symbol": "ETHUSD"}, "orders-left")])
+def test_a_countdown_excuses_only_the_orders_of_its_contract(day, values, findings):
+    day.order(1, BID)
+    day.fapi(4, "POST v1/countdownCancelAll", countdownTime=600_000, **values)
+    assert day.findings(BotIntent()) == findings
 
 
 def test_a_leftover_stop_opens_a_position(day):

@@ -9,7 +9,7 @@ from decimal import Decimal
 import msgspec
 
 from matchengine.drill.holdings import Holding, Holdings, holding_of, least_quantity, traded_markets
-from matchengine.drill.record import DrillJournal, DrillRecord, Placement, order_text, time_of
+from matchengine.drill.record import DrillJournal, DrillRecord, Order, Placement, order_text, reaches, time_of
 from matchengine.drill.report import BotMistake, BotSuspicion, MistakeKind, time_of_day
 from matchengine.drill.stops import Exposure
 from matchengine.tools.faults.products import Action
@@ -161,9 +161,7 @@ def _liquidated(record: DrillRecord) -> Iterator[BotMistake]:
 
 
 def _orders_left(record: DrillRecord, placements: Sequence[Placement], intent: BotIntent) -> Iterator[BotMistake]:
-    left = [order for order in record.journal.orders.values() if order.is_open]
-    if _has_countdown(record):
-        left = [order for order in left if order.is_conditional]
+    left = [order for order in record.journal.orders.values() if order.is_open and not _has_countdown(record, order)]
     if len(left) > intent.orders:
         order_ids = [order.id for order in left]
         requests = _requests_for(order_ids, placements)
@@ -177,10 +175,10 @@ def _orders_left(record: DrillRecord, placements: Sequence[Placement], intent: B
         )
 
 
-def _has_countdown(record: DrillRecord) -> bool:
-    """Whether the account's timer is running, which will cancel its orders, but no conditional ones."""
+def _has_countdown(record: DrillRecord, order: Order) -> bool:
+    """Whether a timer will cancel an order.  Binance has one for each contract, which spares conditional orders."""
     for request in reversed(record.traffic.requests):
-        if request.route.action is Action.COUNTDOWN and request.status == 200:
+        if request.route.action is Action.COUNTDOWN and request.status == 200 and reaches(request, order):
             return request.arrived_s + int(request.terms["countdownTime"]) / 1000 > record.journal.read_s
     return False
 
