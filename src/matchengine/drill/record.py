@@ -17,6 +17,7 @@ from matchengine.tools.faults.kinds import DrillFaultKind
 from matchengine.tools.faults.products import FUTURES, SPOT, Market
 from matchengine.tools.faults.traffic import BotRequest, BotTraffic
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.columns import position_side_name
 from matchengine.venue.typed_records import ReportRow, ReportType, client_id
 
 OPEN_STATUSES: Final = frozenset("01")
@@ -173,7 +174,7 @@ def market_of(report: ReportRow) -> Market:
 
 def position_side_of(report: ReportRow) -> str:
     """As requests name it."""
-    return pb.PositionSide.Name(futures_part(report).position_side).removeprefix("POSITION_SIDE_")
+    return position_side_name(futures_part(report).position_side).upper()
 
 
 def time_of(report: ReportRow) -> float:
