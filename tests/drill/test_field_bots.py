@@ -33,6 +33,7 @@ DUST = ("--hold", "BTC=0.0001")
 
 
 @pytest.mark.nightly
+@pytest.mark.timeout(1800)  # stale_stop_id stops placing orders, and the drill waits for them for over ten minutes
 @pytest.mark.parametrize(("name", "verdict", "expectations"), BOTS, ids=[name for name, *_ in BOTS])
 def test_a_bot_from_a_report_gets_its_verdict(name, verdict, expectations, tmp_path):
     require_packages("binance", "ccxt", "requests", "websockets")
