@@ -20,7 +20,7 @@ from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.client.landmarks import Landmark
 from matchengine.venue.client.reader import ExchangeReader
 
-#: A portion is handed on when it has so many packed bytes, or is so old.
+#: A portion is handed on when it has this many packed bytes, or is this old.
 _PORTION_BYTES: Final = 8 * 2**20
 _PORTION_S: Final = 0.2
 #: What a batch costs in memory beside its records, roughly.

@@ -40,7 +40,7 @@ from matchengine.exchange.types import Rule, UpdateAction
 
 _Result = TypeVar("_Result")
 
-#: The kernel does so much work in the time that the reference book needs between two places where it can pause.
+#: The kernel does this much work in the time that the reference book needs between two places where it can pause.
 _WORK_PER_YIELD: Final = 24
 #: Records of a snapshot, or positions, between two pauses.
 _PIECE: Final = 1024

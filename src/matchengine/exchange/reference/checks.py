@@ -77,7 +77,7 @@ _CANCEL_FIRST_FLAGS: Final = (
 
 
 class Checks:
-    """Nothing here changes the state, but that a message counts for its account's rate, whatever becomes of it."""
+    """The checks change no state, except that they count a message towards its account's rate, even if it is rejected."""
 
     def __init__(self, state: State) -> None:
         self._state = state
@@ -294,7 +294,8 @@ class Checks:
         if accounts.limit(order.account, Limit.BLOCKED):
             return Reason.ACCOUNT_BLOCKED
         is_new = not order.order_id
-        if is_new and 0 < accounts.limit(order.account, Limit.MAX_ORDERS) <= len(state.orders_of(order.account)):
+        max_orders = accounts.limit(order.account, Limit.MAX_ORDERS)
+        if is_new and 0 < max_orders <= len(state.orders_of(order.account)):
             return Reason.TOO_MANY_ORDERS
         return accounts.count_message(order.account, state.time)
 
@@ -703,7 +704,7 @@ def _is_reached(book: OrderBook, stop: int, side: int) -> bool:
 
 
 def _has_right_stop(command: DecodedCommand, given: Attributes, level: int) -> bool:
-    """Whether an order has a stop price just if it is a stop order, and trail and flags that fit it."""
+    """Whether a stop order has a stop price, with a trail and flags that fit.  Other orders may have none of these."""
     if not command.is_stop:
         return not (given.stop_price or given.trail or given.flags)
     if given.stop_price <= 0:

@@ -97,7 +97,7 @@ class CommandFlow:
             yield
         for account in _due_accounts(state):
             state.accounts.set_timer(account, 0)
-            yield from self._cancel_for_account(DecodedCommand(CommandType.CANCEL_ALL, account=account))
+            yield from self._cancel_for_account(DecodedCommand(type=CommandType.CANCEL_ALL, account=account))
             yield
         # Last of all: an order whose time has passed must not trade in an auction that begins now.
         while rules := state.schedule.first():
@@ -344,7 +344,7 @@ class CommandFlow:
 
     def _amend(self, command: DecodedCommand) -> Generator[None, None, bool]:
         """Execute a CANCEL, REDUCE or REPLACE; returns whether it was accepted."""
-        # Who may not act for an account learns nothing of its orders.
+        # A sender who may not act for an account learns nothing about its orders.
         if command.invalid and self._checks.gateway(command) == Reason.ACCOUNT_NOT_GRANTED:
             self._reports.reject_amendment(command, None, Reason.ACCOUNT_NOT_GRANTED)
             return False

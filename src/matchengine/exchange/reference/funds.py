@@ -43,7 +43,7 @@ class Funds:
     def balance(self, account: int, asset: int) -> BalancePart:
         """What an account has of an asset now."""
         found = self.balances.get((account, asset)) or Holding()
-        return BalancePart(asset, found.free, found.locked)
+        return BalancePart(asset=asset, free=found.free, locked=found.locked)
 
     def spendable(self, assets: InstrumentAssets, order: Order) -> int:
         """What is free of the asset that an order pays with."""
@@ -141,7 +141,7 @@ def own_hold(assets: InstrumentAssets, order: Order) -> int:
 
 
 def fee_of(amount: int, rate: int, prepaid: int = 0) -> int:
-    """So many millionths of an amount, less ``prepaid`` millionths, rounded up; a rebate thereby towards 0."""
+    """The fee at a rate in millionths, less ``prepaid`` millionths.  It is rounded up, so a rebate shrinks."""
     return -((prepaid - amount * rate) // WHOLE_RATE)
 
 

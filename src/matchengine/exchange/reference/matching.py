@@ -388,7 +388,7 @@ class Matching:
         last_key = reach.last_key
         if taker.price:
             last_key = min(last_key, price_key(side, taker.price))
-        # At an order of its owner the taker loses quantity.  What it can have before is only sure in the book.
+        # The taker loses quantity at an order of its owner.  If that order is hidden, no earlier fill is certain.
         ends_at_own = taker.self_trade != SelfTrade.CANCEL_OLDEST
         hidden = 0
         for price, orders in pegs:

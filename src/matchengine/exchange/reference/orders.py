@@ -93,7 +93,8 @@ class Order(msgspec.Struct, gc=False):
     peg: int = 0
     peg_offset: int = 0
 
-    # Only full reports have the rest.  No rule depends on it, except that a REPLACE may keep the choices in ``flags``.
+    # The rest is for full reports.  Only two rules read it: a REPLACE may keep the choices in ``flags``, and the
+    # limits on open stops and OCO pairs count orders by ``ord_type`` and ``attributes``.
     quantity: int = 0
     entry_time: int = 0
     update_time: int = 0

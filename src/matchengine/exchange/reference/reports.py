@@ -134,6 +134,7 @@ class Reports:
         # An order that is cancelled or expires keeps its last quantity.
         if order.leaves or status == OrdStatus.FILLED:
             order.quantity = order.leaves + order.cum
+        # With more keywords, CPython would build a dictionary for each call.
         report = ReportRecord(
             exec_type,
             status,

@@ -31,7 +31,7 @@ class Texts:
         for name, text in found:
             texts[name] = text
             texts.move_to_end(name)
-        # Twice as many as have come, so that this ends soon and gets on even if most are open.
+        # Visit at most two old texts for each new one: that bounds the work, and makes progress even if some are open.
         for _ in range(min(len(texts) - REMEMBERED, 2 * len(found))):
             name, text = texts.popitem(last=False)
             if find(*name):

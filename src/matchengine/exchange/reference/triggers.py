@@ -39,7 +39,7 @@ class Triggers:
             yield
 
     def _is_overdue(self, book: OrderBook) -> bool:
-        """Whether a phase or the day's end comes first: nothing trades after a close, or begins an auction instead."""
+        """Whether a phase or the day's end is due.  That comes first, so no order trades or begins an auction."""
         return self._state.level >= levels.TRADING_DAYS and 0 < book.rules.due <= self._state.time
 
     def _take_hidden(self, book: OrderBook, taker: Order, limit: int) -> Iterator[None]:

@@ -23,7 +23,8 @@ from matchengine.tools.replay.workload import ACCOUNT, INSTRUMENT_NUMBER, MAX_UI
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_commands import pack_commands
 
-COLUMNS: Final = ("action", "cl_ord_id", "side", "price", "quantity", "time_in_force")
+_REQUIRED: Final = ("action", "cl_ord_id", "side", "price", "quantity")
+COLUMNS: Final = (*_REQUIRED, "time_in_force")
 #: Columns that a file may have as well.
 DESTINATION: Final = ("symbol", "account")
 #: And these, which are fields of ``NewOrder`` in the protocol.
@@ -52,7 +53,7 @@ def read_orders(path: Path, ignore: Collection[str] = (), content: bytes | None 
 
     The ids are numbers if all of them can be, and otherwise texts.
     """
-    table = TableReader(path, COLUMNS[:5], content)
+    table = TableReader(path, _REQUIRED, content)
     parsers = {
         "action": one_of(*_ACTIONS),
         "cl_ord_id": _client_id,
@@ -139,13 +140,18 @@ def _is_stop(row: Mapping[str, Any]) -> bool:
 def command_of(row: Mapping[str, Any], symbol: str, account: int) -> pb.Command:
     """The command of a row without a contradiction; an order without a price is a market order."""
     command = pb.Command(account=account, symbol=symbol)
-    action, cl_ord_id = row["action"], row["cl_ord_id"]
-    price, quantity, stop_price = (_text(row.get(name)) for name in ("price", "quantity", "stop_price"))
+    action = row["action"]
+    cl_ord_id = row["cl_ord_id"]
+    price = _text(row.get("price"))
+    quantity = _text(row.get("quantity"))
     target: Any = getattr(command, "new_order" if action == "new" else action)
     field = "text_id" if isinstance(cl_ord_id, str) else "cl_ord_id"
     setattr(target, field if action == "new" else f"orig_{field}", cl_ord_id)
     if action == "new":
-        target.symbol, target.side, target.price, target.quantity = symbol, _SIDES[row["side"]].value, price, quantity
+        target.symbol = symbol
+        target.side = _SIDES[row["side"]].value
+        target.price = price
+        target.quantity = quantity
         if is_stop := _is_stop(row):
             target.ord_type = pb.ORD_TYPE_STOP_LIMIT if price else pb.ORD_TYPE_STOP
         else:
@@ -154,8 +160,11 @@ def command_of(row: Mapping[str, Any], symbol: str, account: int) -> pb.Command:
         for name in _attributes(row):
             setattr(target, name, row[name] if name == "take_profit" else _text(row[name]))
     elif action == "replace":
-        target.price, target.quantity, target.stop_price = price, quantity, stop_price
-        target.quantity_is_leaves = target.lose_place = True
+        target.price = price
+        target.quantity = quantity
+        target.stop_price = _text(row.get("stop_price"))
+        target.quantity_is_leaves = True
+        target.lose_place = True
     elif action == "reduce":
         target.quantity = quantity
     return command
@@ -163,7 +172,9 @@ def command_of(row: Mapping[str, Any], symbol: str, account: int) -> pb.Command:
 
 def _text(number: object) -> str:
     """A cell of a file or of a table as a decimal string, or ""."""
-    return number if isinstance(number, str) else "" if number is None else format(number, "f")
+    if number is None:
+        return ""
+    return number if isinstance(number, str) else format(number, "f")
 
 
 def load_orders(path: Path, ignore: Collection[str] = ()) -> tuple[ReplayWorkload, list[int | str]]:

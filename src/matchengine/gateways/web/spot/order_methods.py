@@ -272,7 +272,14 @@ def _replacement(spot: Spot, call: Call) -> _Replacement:
     )
     command = call.command(new_order=request, conditions=conditions)
     refusals.limit_open_orders(spot, command)
-    return _Replacement(command, request, target, cancel_command(call, target, status), cancel_name, response_type)
+    return _Replacement(
+        command=command,
+        request=request,
+        target=target,
+        cancel=cancel_command(call, target, status),
+        cancel_name=cancel_name,
+        response_type=response_type,
+    )
 
 
 async def _admit_replacement(spot: Spot, call: Call, wanted: _Replacement) -> ApiError | None:
