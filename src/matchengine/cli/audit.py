@@ -59,7 +59,7 @@ def audit(
 
     Example: `matchengine audit --until 14:03 --backup 1403.backup --addresses 127.0.0.1:50051`
 
-    The commands are executed on this machine, not on the nodes.
+    The commands are executed on this computer, not on the nodes.
 
     The exit code is 0 if all retained entries are confirmed. It is 1 if a result differs, the money does not add up, or
     the state at `--until` cannot be reproduced. It is 4 if no error was found but some entries within the retention

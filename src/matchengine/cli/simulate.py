@@ -49,7 +49,7 @@ def simulate(
     Parameters
     ----------
     seed
-        Seed of the run. The same seed gives the same run on every machine.
+        Seed of the run. The same seed gives the same run on every computer.
     steps
         Number of events to simulate with faults. After that, the faults stop and the cluster must recover.
     nodes

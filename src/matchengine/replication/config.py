@@ -197,7 +197,7 @@ class NodeConfig(msgspec.Struct, frozen=True):
 
     @property
     def local_address(self) -> str:
-        """The address at which this machine reaches the node: the bound address, or loopback if that is a wildcard."""
+        """The address at which this computer reaches the node: the bound address, or loopback if that is a wildcard."""
         host, _, port = self.listen_address.rpartition(":")
         return {"0.0.0.0": f"127.0.0.1:{port}", "[::]": f"[::1]:{port}"}.get(host, self.listen_address)  # noqa: S104
 

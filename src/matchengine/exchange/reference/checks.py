@@ -77,7 +77,7 @@ _CANCEL_FIRST_FLAGS: Final = (
 
 
 class Checks:
-    """The checks change no state, except that they count a message towards its account's rate, even if it is rejected."""
+    """The checks change no state, but they count a message towards its account's rate, even if they reject it."""
 
     def __init__(self, state: State) -> None:
         self._state = state

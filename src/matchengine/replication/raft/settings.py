@@ -50,7 +50,7 @@ class Ticks(msgspec.Struct, frozen=True):
         )
 
 
-#: For clusters on one machine or one local network.
+#: For clusters on one computer or one local network.
 FAST = Timing("fast", 10, 40, 200, 200, 200, 10)
 #: HashiCorp Raft's defaults, for slow disks or networks, and for clusters with Go programs that use them.
 HASHICORP = Timing("hashicorp", 10, 100, 1000, 1000, 500, 50)
