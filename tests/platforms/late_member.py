@@ -5,10 +5,11 @@ Windows refuses both for a file that is open.  The program ends when both member
 
 import asyncio
 import sys
+from contextlib import suppress
 from pathlib import Path
 from random import Random
 
-from matchengine import HASHICORP, Machine, Node, NodeConfig, SnapshotPolicy
+from matchengine import HASHICORP, BusyError, Machine, Node, NodeConfig, SnapshotPolicy
 
 #: Together they fill more than a segment of the log, which cannot compress random text.
 COMMANDS = 400
@@ -38,9 +39,10 @@ def new_node(name, address, *, bootstrap=False):
 
 async def catch_up(node):
     while True:
-        _, total = await node.examine(lambda: node.machine.total)
-        if total == COMMANDS * COMMAND_BYTES:
-            return
+        with suppress(BusyError):  # while the node restores a snapshot
+            _, total = await node.examine(lambda: node.machine.total)
+            if total == COMMANDS * COMMAND_BYTES:
+                return
         await asyncio.sleep(0.1)
 
 
