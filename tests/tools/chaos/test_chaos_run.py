@@ -32,8 +32,9 @@ pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
 
 def run(command):
     done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=800, check=False)
-    report = json.loads(done.stdout.splitlines()[-1]) if done.stdout.strip() else None
-    return done.returncode, report, f"\n{done.stderr[-6000:]}\n{done.stdout[-6000:]}"
+    story = f"\n{done.stderr[-6000:]}\n{done.stdout[-6000:]}"
+    assert done.stdout.strip(), f"the run has ended without a report:{story}"
+    return done.returncode, json.loads(done.stdout.splitlines()[-1]), story
 
 
 def short_run(directory, seed, rule="", engine="matchengine", *more):

@@ -1,6 +1,11 @@
-"""A subscriber notices a position that does not follow from the trades."""
+"""A subscriber notices a position that does not follow from the trades, and a feed that fails."""
 
-from matchengine.tools.chaos.subscribers import _Reports
+from types import SimpleNamespace
+
+import pytest
+
+from matchengine.errors import NodeTooOldError, RefusedError
+from matchengine.tools.chaos.subscribers import ChaosSubscribers, _Reports
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -16,3 +21,14 @@ def test_positions_follow_from_the_trades():
     assert reports.problems == []
     reports.add(fill(pb.SIDE_SELL, "1", "-2"))
     assert reports.problems == ["account 0 has -2 of I1 after it had -2 and traded -1"]
+
+
+@pytest.mark.parametrize("kind", [RefusedError, NodeTooOldError])
+async def test_a_feed_that_fails_is_a_problem_of_the_report(kind, monkeypatch):
+    async def fail(_subscribers, _account):
+        raise kind("the node has lost its state")
+
+    monkeypatch.setattr(ChaosSubscribers, "_follow_reports", fail)
+    subscribers = ChaosSubscribers(["127.0.0.1:1"], [1], SimpleNamespace(symbols=[]), run_s=1)
+    await subscribers.run()
+    assert [*subscribers.problems()] == ["a subscriber was refused: the node has lost its state"]

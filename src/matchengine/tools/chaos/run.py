@@ -275,8 +275,8 @@ class _Run:
         following = asyncio.create_task(self._subscribers.run())
         try:
             end = await self._until_the_end()
-        except (MatchEngineError, grpc.aio.AioRpcError) as error:
-            self._faults.problems.append(f"the final state could not be read: {error}")
+        except* (MatchEngineError, grpc.aio.AioRpcError) as failed:
+            self._faults.problems += [f"the final state could not be read: {error}" for error in failed.exceptions]
         finally:
             if self._options.history is not None:  # failed runs need the history most
                 self._history.write(self._options.history)

@@ -10,7 +10,9 @@ from functools import partial
 from itertools import chain, cycle
 from typing import Final
 
-from matchengine.errors import GapError, RefusedError
+import grpc
+
+from matchengine.errors import GapError, MatchEngineError
 from matchengine.exchange.types import ExecType
 from matchengine.tools.chaos.call_history import PriceQueue, SeenReport, price_of, quantity_of, row_of
 from matchengine.tools.chaos.executions import FillsByAccount, SeenFill
@@ -98,7 +100,7 @@ class ChaosSubscribers:
         """Follow, until cancelled or refused."""
         try:
             await self._follow()
-        except* RefusedError as refused:
+        except* (MatchEngineError, grpc.aio.AioRpcError) as refused:
             # Such as by a node that has lost an instrument.  The run is judged all the same.
             self._refusals = [f"a subscriber was refused: {error}" for error in refused.exceptions]
 
