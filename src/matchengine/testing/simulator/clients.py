@@ -372,6 +372,8 @@ class SimulatedSession:
     def session_over(self, error: MatchEngineError, tickets: list[Ticket]) -> None:
         """See :class:`matchengine.replication.client.contracts.SessionOwner`."""
         del tickets
+        # Giving it up later would end the session again, and its client would abandon the next one.
+        self._lone = None
         self.client.over(error)
 
     def call(self, address: str, ask: Callable[[SimulatedServices, Reply], None], done: Reply) -> None:
