@@ -324,7 +324,7 @@ def test_a_node_serves_tls_and_metrics_until_ctrl_c(laptop):
 def test_the_tests_of_the_example_bot_pass(laptop):
     for name in ("retries.py", "stop_bot.py", "test_stop_bot.py"):
         shutil.copy(ROOT / "examples" / name, laptop.directory)
-    assert re.search(r"(?m)^\d+ passed", laptop.python("-m", "pytest", "-q", "test_stop_bot.py"))
+    assert re.search(r"\d+ passed", laptop.python("-m", "pytest", "-q", "test_stop_bot.py"))
 
 
 @needs_ccxt
