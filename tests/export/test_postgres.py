@@ -78,8 +78,18 @@ def export(exchange, url, options=""):
     return exchange.call(f"export postgres {url} --once --json {options}")
 
 
+def export_with_release(program, exchange, url):
+    command = [*COMMAND, "export", "postgres", url, "--once", "--addresses", exchange.address]
+    environment = os.environ | {"PYTHONPATH": str(program)}
+    return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+
+
 def trades(url):
     return query(url, "SELECT generation, trade_id, price FROM matchengine.trades ORDER BY 1, 2")
+
+
+def wallets(url):
+    return dict(query(url, "SELECT account, sum(amount) - coalesce(sum(fee), 0) FROM matchengine.futures GROUP BY 1"))
 
 
 def contents(url):
@@ -139,14 +149,20 @@ def test_the_tables_have_exact_values(market, url):
     )
 
 
-def test_the_manual_shows_a_report_and_names_the_columns(market, server, url):
+def test_the_manual_shows_a_report(market, server, url):
     (block,) = run_by(__file__, "docs/guides/exporters.md")
     command, report = block.changed({"postgresql://exporter@localhost/venue": shlex.quote(url)}).text.split("\n", 1)
     must(market.call(command.removeprefix("matchengine ")))
     shown = subprocess.run(["bash", "-c", f"{server.programs}/{report}"], capture_output=True, text=True, check=True)
     assert "402.00" in shown.stdout
+
+
+def test_the_manual_names_the_columns(exchange, url):
+    tell_futures_story(exchange.address)
+    must(export(exchange, url))
     page = (ROOT / "docs/specifications/exports.md").read_text().partition("## PostgreSQL")[2].partition("## Kafka")[0]
     names = query(url, "SELECT column_name FROM information_schema.columns WHERE table_schema = 'matchengine'")
+    assert ("cross_wallet",) in names
     assert {name for (name,) in names if f"`{name}`" not in page} == {"entry_time_ns", "expire_time_ns"}
 
 
@@ -176,7 +192,7 @@ def test_rows_that_the_database_refuses_leave_neither_rows_nor_a_position(market
     assert_equal_to_journal(market, url)
     query(url, "UPDATE matchengine.export_position SET schema_version = 5")
     done = export(market, url)
-    assert done.code == 3 and "has schema version 5, but this matchengine writes version 4" in done.err
+    assert done.code == 3 and "has schema version 5, but this matchengine knows versions up to 4" in done.err
 
 
 @pytest.mark.parametrize(
@@ -405,7 +421,7 @@ def test_tables_of_version_1_go_on_with_movements_and_busts(exchange, url):
     trade(exchange, 5)
     must(export(exchange, url))
     for back in (
-        "DROP TABLE matchengine.movements, matchengine.futures",
+        "DROP TABLE matchengine.movements",
         "ALTER TABLE matchengine.executions DROP fee_asset, DROP busted",
         "ALTER TABLE matchengine.trades DROP busted",
         "ALTER TABLE matchengine.orders DROP take_profit, DROP activation_price, DROP by_amount",
@@ -431,22 +447,62 @@ def test_tables_of_version_1_go_on_with_movements_and_busts(exchange, url):
     ]
 
 
+@pytest.mark.parametrize(
+    "change",
+    [
+        "CREATE TABLE matchengine.futures (note text)",
+        "REVOKE CREATE ON SCHEMA matchengine FROM CURRENT_USER",
+    ],
+)
+def test_an_export_without_futures_needs_no_more_than_in_the_last_release(exchange, url, tmp_path_factory, change):
+    ((name,),) = query(url, "SELECT current_database()")
+    query(url, f"CREATE ROLE {name} LOGIN; ALTER DATABASE {name} OWNER TO {name}")
+    url += f"&user={name}"
+    released = program_at(RELEASES["0.5.0"], tmp_path_factory)
+    trade(exchange, 5)
+    assert export_with_release(released, exchange, url).returncode == 0
+    query(url, change)
+
+    trade(exchange, 6)
+    must(export(exchange, url))
+    trade(exchange, 7)
+    assert export_with_release(released, exchange, url).returncode == 0
+    assert_equal_to_journal(exchange, url)
+
+
+def test_a_foreign_table_of_futures_is_kept_and_stops_the_export_only_at_a_report_about_futures(exchange, url):
+    query(url, "CREATE SCHEMA matchengine; CREATE TABLE matchengine.futures AS SELECT 'mine' AS note")
+    trade(exchange, 5)
+    must(export(exchange, url))
+    tell_futures_story(exchange.address)
+    done = export(exchange, url)
+    assert done.code == 3 and "matchengine.futures" in done.err and "rename" in done.err
+
+    query(url, "ALTER TABLE matchengine.futures RENAME TO notes")
+    must(export(exchange, url))
+    assert query(url, "TABLE matchengine.notes") == [("mine",)]
+    assert wallets(url) == WALLETS
+
+    query(url, "DROP TABLE matchengine.futures")
+    assert "writing them again" in must(export(exchange, url)).err
+    assert wallets(url) == WALLETS
+
+
 def test_the_tables_of_the_last_release_go_on_with_futures(exchange, url, tmp_path_factory):
     trade(exchange, 5)
     lose_journal(exchange)
     trade(exchange, 6)
-    released = os.environ | {"PYTHONPATH": str(program_at(RELEASES["0.5.0"], tmp_path_factory))}
-    command = [*COMMAND, "export", "postgres", url, "--once", "--addresses", exchange.address]
-    subprocess.run(command, env=released, capture_output=True, check=True)
-    assert query(url, "SELECT schema_version FROM matchengine.export_position") == [(3,)]
+    released = program_at(RELEASES["0.5.0"], tmp_path_factory)
+    assert export_with_release(released, exchange, url).returncode == 0
     before = contents(url)
     must(export(exchange, url))
     assert contents(url) == before
 
     tell_futures_story(exchange.address)
     must(export(exchange, url))
-    sums = "SELECT account, sum(amount) - coalesce(sum(fee), 0) FROM matchengine.futures GROUP BY 1"
-    assert dict(query(url, sums)) == WALLETS
+    assert wallets(url) == WALLETS
+    # It would move the position past reports about futures without writing them.
+    assert "has schema version 4" in export_with_release(released, exchange, url).stderr
     joined = "matchengine.futures f JOIN matchengine.executions e USING (account, sequence)"
     columns = "e.text_id, f.amount, f.position, f.position_side, f.leverage, f.reduce_only, f.liquidation"
     assert query(url, f"SELECT {columns} FROM {joined} WHERE account = {TRADER} ORDER BY sequence") == [

@@ -27,7 +27,6 @@ from matchengine.venue.client.drop_copy import LogEntries
 from matchengine.venue.client.order_tracker import changes_order
 
 # ruff: noqa: S608 - statements are made of our own names of tables and columns
-SCHEMA_VERSION: Final = 4
 #: Any number that other programs are unlikely to use.
 _CREATION_LOCK: Final = int.from_bytes(b"matcheng")
 
@@ -60,7 +59,11 @@ _INDEXES: Final = {
     "futures": ("(account, time)", "(order_id)", "USING brin (time)"),
 }
 _BUSTABLE: Final = ("executions", "trades")
-_POSITION: Final = f"""
+_SPOT_TABLES: Final = ("orders", "executions", "trades", "movements")
+#: An export stays at version 3 until its first report about futures.  So a venue without contracts needs neither the
+#: right to create a table nor the name ``futures``, and an exporter of an earlier release can still take over.
+_TABLES_BY_VERSION: Final = {3: _SPOT_TABLES, 4: (*_SPOT_TABLES, "futures")}
+_POSITION: Final = """
 CREATE TABLE export_position (
     schema_version integer PRIMARY KEY, generation integer NOT NULL, cluster text NOT NULL,
     log_index bigint NOT NULL, time_ns bigint NOT NULL, written_at timestamptz NOT NULL DEFAULT now()
@@ -70,7 +73,7 @@ CREATE TABLE export_breaks (
     next_cluster text NOT NULL, next_after_index bigint NOT NULL, complete_since_ns bigint,
     written_at timestamptz NOT NULL DEFAULT now(), written_by text NOT NULL DEFAULT current_user
 );
-INSERT INTO export_position VALUES ({SCHEMA_VERSION}, 1, '', 0, 0);
+INSERT INTO export_position VALUES (3, 1, '', 0, 0);
 """
 #: No row is rewritten, and there was no money before.
 _FROM_VERSION_1: Final = """
@@ -112,6 +115,8 @@ class PostgresTables(ExportWriter):
         self._schema = schema
         #: The row of ``export_position``, as it was last read or written.
         self._stored: dict[str, Any] = {}
+        #: The tables that the export's schema version has.
+        self._tables: Collection[str] = ()
         #: By table, the key, generation and log index of its newest row.
         self._last_rows: dict[str, dict[str, str]] = {}
         #: They are created with the next change, so that an operator can still restore them after a refusal.
@@ -124,7 +129,8 @@ class PostgresTables(ExportWriter):
             await self._execute("SELECT pg_advisory_xact_lock(%s)", [_CREATION_LOCK])
             await self._create_or_upgrade()
             stored = await self._lock_position()
-            self._dropped = await self._absent(_KEYS)
+            self._tables = _TABLES_BY_VERSION[stored["schema_version"]]
+            self._dropped = await self._absent(self._tables)
             if "last_rows" not in stored:
                 stored = await self._add_last_rows()
             self._stored, self._last_rows, self.generation = stored, dict(stored["last_rows"]), stored["generation"]
@@ -169,17 +175,26 @@ class PostgresTables(ExportWriter):
         if await self._value("SELECT current_schema()") is None:
             await self._execute(sql.SQL("CREATE SCHEMA {}").format(sql.Identifier(self._schema)))
         if await self._absent(["export_position"]):
-            if present := sorted(_KEYS.keys() - await self._absent(_KEYS)):
+            if present := sorted({*_SPOT_TABLES} - {*await self._absent(_SPOT_TABLES)}):
                 raise DataDirError(
                     f"{self._schema}.{present[0]} exists, but {self._schema}.export_position does not, so rows could "
                     "be duplicated; restore export_position, drop the export's other tables, or use another --schema"
                 )
-            await self._execute("".join(map(_definition, _KEYS)) + _POSITION)
-        upgrades = _definition("movements") + _FROM_VERSION_1, _FROM_VERSION_2, _definition("futures") + _FROM_VERSION_3
+            await self._execute("".join(map(_definition, _SPOT_TABLES)) + _POSITION)
+        upgrades = _definition("movements") + _FROM_VERSION_1, _FROM_VERSION_2
         for version, upgrade in enumerate(upgrades, 1):
             older = "SELECT FROM export_position WHERE schema_version = %s FOR UPDATE"
             if (await self._execute(older, [version])).rowcount:
                 await self._execute(upgrade)
+
+    async def _add_futures_table(self) -> None:
+        if not await self._absent(["futures"]):
+            raise DataDirError(
+                f"the export needs the table {self._schema}.futures for its first report about futures, but the name "
+                "is taken; rename that table, and start the exporter again"
+            )
+        await self._execute(_definition("futures") + _FROM_VERSION_3)
+        self._tables = _TABLES_BY_VERSION[4]
 
     async def _absent(self, tables: Collection[str]) -> list[str]:
         statement = "SELECT name FROM unnest(%s::text[]) name WHERE to_regclass(name) IS NULL"
@@ -190,7 +205,8 @@ class PostgresTables(ExportWriter):
     async def _add_last_rows(self) -> dict[str, Any]:
         """Begin with the greatest key of each table, which is found without reading a large one."""
         await self._execute(_ADD_LAST_ROWS)
-        rows = {table: await self._last_row(table, _KEYS[table]) for table in _KEYS if table not in self._dropped}
+        present = [table for table in self._tables if table not in self._dropped]
+        rows = {table: await self._last_row(table, _KEYS[table]) for table in present}
         found = Jsonb({table: row for table, row in rows.items() if row})
         await self._execute("UPDATE export_position SET last_rows = %s", [found])
         return await self._lock_position()
@@ -241,7 +257,7 @@ class PostgresTables(ExportWriter):
             if self._dropped:
                 await self._execute("".join(map(_definition, self._dropped)))
                 self._dropped = []
-            if lost := await self._absent(_KEYS) or await self._without_last_row():
+            if lost := await self._absent(self._tables) or await self._without_last_row():
                 raise TargetAwayError(f"PostgreSQL: {self._schema}.{lost[0]} has lost rows")
             yield
             self._stored = await self._value(
@@ -262,10 +278,10 @@ class PostgresTables(ExportWriter):
             raise DataDirError(
                 f"{table} is empty, so the export's position is unknown; restore that table, or use another --schema"
             )
-        if version != SCHEMA_VERSION:
+        if version not in _TABLES_BY_VERSION:
             raise DataDirError(
-                f"{table} has schema version {version}, but this matchengine writes version {SCHEMA_VERSION}; "
-                "use the version of matchengine that wrote it, or another --schema"
+                f"{table} has schema version {version}, but this matchengine knows versions up to "
+                f"{max(_TABLES_BY_VERSION)}; use the version of matchengine that wrote it, or another --schema"
             )
         return row
 
@@ -311,6 +327,8 @@ class PostgresTables(ExportWriter):
         return written, last_time
 
     async def _put(self, table: str, rows: Sequence[Any]) -> None:
+        if table not in self._tables:
+            await self._add_futures_table()
         await (self._merge if table == "orders" or table in self.refills else self._copy)(table, rows)
         newest = dict(zip(_written(table), *self._cells(table, [max(rows, key=attrgetter("index"))]), strict=True))
         self._last_rows[table] = {name: str(newest[name]) for name in _identifying(table)}
