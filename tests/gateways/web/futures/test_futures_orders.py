@@ -69,6 +69,18 @@ def test_what_fails_at_binance_fails_and_leaves_no_order(refused_bot, route, val
     assert refused_bot("GET allOrders") == refused_bot("GET allAlgoOrders") == []
 
 
+def test_only_an_order_below_the_minimum_is_told_of_the_minimum(venue, bot):
+    order_id = bot.limit("BUY", "49000")["orderId"]
+    venue.client(bot.name).set_limits(bot.key.account, "BTCUSDT-PERP", max_order_amount="6000")
+    too_large = {"quantity": "0.2"}
+    assert bot.code("POST order", **BID | too_large) == -4005
+    assert bot.code("POST order", **SALE | too_large) == -4005
+    assert bot.code("PUT order", **BID | too_large, orderId=order_id) == -4005
+    assert bot.code("POST order", **BID | {"quantity": "0.001"}) == -4164
+    venue.set_mark("BTCUSDT", "49900")
+    assert bot.code("POST order", **SALE | {"quantity": "0.001"}) == -4164
+
+
 def test_conditional_orders_are_apart_from_those_in_the_book(bot):
     order = bot.limit("BUY", "49000", newClientOrderId="x-a/b:c.d")
     stop = bot.stop("SELL", "48000", clientAlgoId="stop")

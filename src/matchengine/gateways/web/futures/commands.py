@@ -15,6 +15,8 @@ from matchengine.gateways.web.server.api_errors import ApiError, refused_before
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.numbers import short
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.futures_pb2 import Contract
+from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, known_text
 from matchengine.venue.typed_records import REJECTIONS, ReportRow
 
@@ -41,14 +43,19 @@ async def execute(
         raise refusal or refused_before()
     if reports[0].exec_type in REJECTIONS:
         rejected = reports[0]
-        raise await error_of(futures, command, rejected.reason, known_text(rejected), own_errors)
+        raise await error_of(futures, call, command, rejected.reason, known_text(rejected), own_errors)
     for report in reports:
         futures.market_data.note_change(report)
     return reports
 
 
 async def error_of(
-    futures: Futures, command: pb.Command, reason: str, detail: str = "", own_errors: errors.Errors | None = None
+    futures: Futures,
+    call: Call,
+    command: pb.Command,
+    reason: str,
+    detail: str = "",
+    own_errors: errors.Errors | None = None,
 ) -> ApiError:
     """The error for a command that is rejected for a reason.  A few of Binance's errors need a read of the rules."""
     detail = detail or explain_rejection(command, reason, RejectionFacts())
@@ -61,7 +68,19 @@ async def error_of(
             return ApiError(*errors.BELOW_MIN_PRICE, detail=detail)
     if reason == "AMOUNT_OUT_OF_LIMITS":
         (contract,) = await futures.contracts(futures_name(symbol))
+        if await _is_above_limit_of_account(futures.server.reader_of(call), command, contract):
+            return ApiError(*errors.ABOVE_MAX_QUANTITY, detail=detail)
         return ApiError(error.code, error.text % short(contract.terms.min_notional), detail=detail)
     if reason == "INVALID_LEVERAGE":
         return ApiError(error.code, error.text % command.set_leverage.leverage, detail=detail)
     return error
+
+
+async def _is_above_limit_of_account(reader: ExchangeReader, command: pb.Command, contract: Contract) -> bool:
+    """The exchange gives one reason for the contract's minimum and for the account's ``max_order_amount``."""
+    order = command.new_order if command.HasField("new_order") else command.replace
+    price = Decimal(order.price or contract.mark_price or 0)
+    if Decimal(order.quantity or 0) * price < Decimal(contract.terms.min_notional):
+        return False
+    positions = (await reader.account_status()).positions
+    return any(each.limits.max_order_amount for each in positions if each.symbol == contract.instrument.symbol)

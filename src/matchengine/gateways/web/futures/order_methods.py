@@ -74,7 +74,7 @@ async def try_out(futures: Futures, call: Call) -> dict[str, Any]:
     symbol = await futures.market_data.listed(call.parameters.text("symbol"))
     await futures.server.require_grant(call)
     if reason := broken_rule(command.new_order, await futures.server.reader.instrument_status(symbol)):
-        raise await error_of(futures, command, reason)
+        raise await error_of(futures, call, command, reason)
     if refusal := await refusals.of_order(futures, call, command.new_order):
         raise refusal
     return {}
