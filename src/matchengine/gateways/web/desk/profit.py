@@ -186,7 +186,8 @@ class Contest:
         for start in range(0, len(self._accounts), _AT_ONCE):
             readers = map(self._reader.for_account, self._accounts[start : start + _AT_ONCE])
             profits += await asyncio.gather(*map(marking.profits_of, readers))
-        reasons = [f"{symbol}: {why}" for symbol, why in sorted(marking.left_out.items())]
+        contracts = {each.symbol: "it is a futures contract" for each in listed.instruments if not is_spot(each)}
+        reasons = [f"{symbol}: {why}" for symbol, why in sorted((marking.left_out | contracts).items())]
         traders: Sequence[pb.TraderGrants] = ()
         try:
             traders = (await self._reader.grants()).traders
