@@ -191,6 +191,14 @@ def test_a_blind_retry_is_named(day, terms):
     assert f"1 {CONTRACT} at" in mistake.text and "with another client id" in mistake.text
 
 
+@pytest.mark.parametrize(("look", "findings"), [("open", "sent-twice?"), ("query", ""), ("open-query", "")])
+def test_a_bot_that_has_asked_for_an_order_by_id_repeats_it_on_purpose(day, look, findings):
+    day.order(10, BID, fate="lost", client_id="a")
+    LOOKS[look](day, 11)
+    day.order(12, BID, client_id="b")
+    assert day.findings(ANYTHING) == findings
+
+
 @pytest.mark.parametrize(
     "second",
     [

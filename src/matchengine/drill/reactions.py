@@ -23,7 +23,7 @@ _MAX_RETRIES: Final = 5
 _ORDERLY_EXITS: Final = (0, system.INTERRUPTED_EXIT_CODE, 128 + signal.SIGINT)
 #: The requests that can replace a stream, by a part of its name.  Any other stream has prices.
 _POLLS: Final = {
-    USER_DATA: (Action.QUERY, Action.OPEN_ORDERS, Action.PAST_ORDERS, Action.OWN_TRADES),
+    USER_DATA: (Action.QUERY, Action.QUERY_IF_OPEN, Action.OPEN_ORDERS, Action.PAST_ORDERS, Action.OWN_TRADES),
     "@depth": (Action.DEPTH,),
     "@kline": (Action.CANDLES,),
     "@continuousKline": (Action.CANDLES,),

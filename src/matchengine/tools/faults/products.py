@@ -25,6 +25,8 @@ class Action(Enum):
     CANCEL_ALL = auto()
     COUNTDOWN = auto()
     QUERY = auto()
+    #: A query whose error says only that the order is not open.
+    QUERY_IF_OPEN = auto()
     OPEN_ORDERS = auto()
     PAST_ORDERS = auto()
     OWN_TRADES = auto()
@@ -123,6 +125,7 @@ _FUTURES_ROUTES: Final = {
     Route(Action.CANCEL_ALL): ("DELETE /fapi/v1/allOpenOrders",),
     Route(Action.COUNTDOWN): ("POST /fapi/v1/countdownCancelAll",),
     Route(Action.QUERY): ("GET /fapi/v1/order",),
+    Route(Action.QUERY_IF_OPEN): ("GET /fapi/v1/openOrder",),
     Route(Action.OPEN_ORDERS): ("GET /fapi/v1/openOrders",),
     Route(Action.PAST_ORDERS): ("GET /fapi/v1/allOrders",),
     Route(Action.OWN_TRADES): ("GET /fapi/v1/userTrades",),
