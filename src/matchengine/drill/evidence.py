@@ -203,8 +203,9 @@ class Evidence:
         """When the bot has first asked by id about a request or its ``orders``, which no routine does by chance."""
 
         def is_about_it(request: BotRequest, news: AccountNews) -> bool:
-            is_query = request.route.action in (Action.QUERY, Action.QUERY_IF_OPEN)
-            if not is_query or (must_find and not news.sightings):
+            if request.route.action not in (Action.QUERY, Action.QUERY_IF_OPEN):
+                return False
+            if must_find and not news.sightings:
                 return False
             return _names_request(request, lost) or any(self.names(request, each) for each in orders)
 

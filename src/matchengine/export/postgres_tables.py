@@ -175,7 +175,8 @@ class PostgresTables(ExportWriter):
         if await self._value("SELECT current_schema()") is None:
             await self._execute(sql.SQL("CREATE SCHEMA {}").format(sql.Identifier(self._schema)))
         if await self._absent(["export_position"]):
-            if present := sorted({*_SPOT_TABLES} - {*await self._absent(_SPOT_TABLES)}):
+            absent = await self._absent(_SPOT_TABLES)
+            if present := sorted(table for table in _SPOT_TABLES if table not in absent):
                 raise DataDirError(
                     f"{self._schema}.{present[0]} exists, but {self._schema}.export_position does not, so rows could "
                     "be duplicated; restore export_position, drop the export's other tables, or use another --schema"

@@ -68,7 +68,7 @@ async def error_of(
             return ApiError(*errors.BELOW_MIN_PRICE, detail=detail)
     if reason == "AMOUNT_OUT_OF_LIMITS":
         (contract,) = await futures.contracts(futures_name(symbol))
-        if await _is_above_limit_of_account(futures.server.reader_of(call), command, contract):
+        if await _is_due_to_account_limit(futures.server.reader_of(call), command, contract):
             return ApiError(*errors.ABOVE_MAX_QUANTITY, detail=detail)
         return ApiError(error.code, error.text % short(contract.terms.min_notional), detail=detail)
     if reason == "INVALID_LEVERAGE":
@@ -76,11 +76,12 @@ async def error_of(
     return error
 
 
-async def _is_above_limit_of_account(reader: ExchangeReader, command: pb.Command, contract: Contract) -> bool:
-    """The exchange gives one reason for the contract's minimum and for the account's ``max_order_amount``."""
+async def _is_due_to_account_limit(reader: ExchangeReader, command: pb.Command, contract: Contract) -> bool:
+    """Whether AMOUNT_OUT_OF_LIMITS stands for the account's ``max_order_amount``, and not the contract's minimum."""
     order = command.new_order if command.HasField("new_order") else command.replace
     price = Decimal(order.price or contract.mark_price or 0)
-    if Decimal(order.quantity or 0) * price < Decimal(contract.terms.min_notional):
+    notional = Decimal(order.quantity or 0) * price
+    if notional < Decimal(contract.terms.min_notional):
         return False
     positions = (await reader.account_status()).positions
     return any(each.limits.max_order_amount for each in positions if each.symbol == contract.instrument.symbol)
