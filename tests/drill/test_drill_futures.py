@@ -161,6 +161,18 @@ def test_the_stream_of_spot_does_not_replace_the_one_of_futures(day):
     assert day.findings() == ""
 
 
+@pytest.mark.parametrize("look", ["query", "open-query", "orders", "open", "trades"])
+def test_polling_for_an_order_replaces_the_user_data_stream(day, look):
+    day.order(1, BID, client_id="a")
+    day.listen(2, broken_s=20, product=FUTURES)
+    day.faults = [FaultOutcome(DrillFault(DrillFaultKind.DROPPED_STREAMS, 1), 20, "", ended_s=20, watched_s=40)]
+    LOOKS["wallet"](day, 35)
+    (mistake,) = day.report(ANYTHING).mistakes
+    assert mistake.text.endswith("later: futures user data")
+    LOOKS[look](day, 36)
+    assert day.findings() == ""
+
+
 @pytest.mark.parametrize(
     ("reason", "follows_an_order", "fill"),
     [("ORDER", True, IMMEDIATE_FILL), ("ORDER", False, LATER_FILL), ("FUNDING_FEE", False, "")],
