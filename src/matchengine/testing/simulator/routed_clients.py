@@ -132,6 +132,7 @@ class RoutedSubscriber(RoutedClient):
 
     def _give_up(self) -> None:
         if self.context.is_closing:
+            self._end_wait()  # a probe has no deadline of its own
             return
         self.record.require_in_time()
         if self.is_before(self.route.deadline_s):
