@@ -44,7 +44,8 @@ EXAMPLE_GO := Mmatchengine/wire/example.proto=matchengine/engines/hashicorp/exam
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest
 # Tests often wait for an election, a disk or a process, so each processor gets two workers.
 IN_PARALLEL = -n $$((2 * $(WORKERS))) --dist=worksteal
-CHAOS_RUNS := tests/tools/chaos/test_chaos_run.py
+# These tests need the machine to themselves.
+ALONE := tests/tools/chaos/test_chaos_run.py tests/integration/test_power_cuts.py
 
 .PHONY: help venv kernel up demo demo-web demo-notebook docs test test-ci test-nightly nightly sim chaos fuzz hostile \
 	check check-proto check-reference format proto reference proto-go engine notebook screenshot bench wheel lowest \
@@ -112,12 +113,11 @@ docs: $(COMPILED) ## Build the documentation site in build/docs
 test: $(COMPILED) ## Run the quick tests; TESTS="tests/replication/raft -k vote" runs some of them
 	$(PYTEST) $(IN_PARALLEL) $(TESTS)
 
-# A chaos run needs the machine to itself.
 test-ci: SELECTION := ci and not nightly
 test-nightly: SELECTION := nightly
 test-ci test-nightly: $(COMPILED)
-	$(PYTEST) -m "$(SELECTION)" $(IN_PARALLEL) --durations=20 --ignore=$(CHAOS_RUNS) $(TESTS) || failed=1; \
-	$(PYTEST) -m "$(SELECTION)" --durations=5 $(CHAOS_RUNS) $(TESTS); \
+	$(PYTEST) -m "$(SELECTION)" $(IN_PARALLEL) --durations=20 $(ALONE:%=--ignore=%) $(TESTS) || failed=1; \
+	$(PYTEST) -m "$(SELECTION)" --durations=5 $(ALONE) $(TESTS); \
 	exit $${failed:-0}
 
 nightly: $(COMPILED) ## Run fresh seeds, long chaos, more old versions, trading programs and other platforms; needs root
