@@ -193,13 +193,21 @@ def test_a_flow_leaves_the_pin_of_an_operators_client_until_it_is_released(tmp_p
         assert (contract(venue).is_pinned, mark(venue)) == (True, 60_200)
 
 
-@pytest.mark.parametrize("stopped", ["0.5", "0.3"])
+def brackets(maintenance_rate):
+    bracket = f'cap = "500000000", max_leverage = 125, maintenance_rate = {maintenance_rate}'
+    return f"contracts.BTCUSDT.brackets = [{{ {bracket} }}]"
+
+
+@pytest.mark.parametrize(
+    ("maintenance_rate", "stop_ticks", "stopped"), [(4000, 150, "0.5"), (4000, 150, "0.3"), (2000, 60, "0.5")]
+)
 @pytest.mark.parametrize(("side", "exit_side", "direction"), [(BUY, SELL, -1), (SELL, BUY, 1)])
 def test_a_sweep_costs_an_account_near_its_liquidation_neither_its_exit_nor_its_wallet(
-    stopped, side, exit_side, direction
+    maintenance_rate, stop_ticks, stopped, side, exit_side, direction
 ):
     thin = 'accounts.thin = { number = 5, futures = "300" }'
-    with Venue(MARKET, thin, 'contracts.BTCUSDT.flow = { price = "60000", volatility = 0 }') as venue:
+    flow = 'contracts.BTCUSDT.flow = { price = "60000", volatility = 0 }'
+    with Venue(MARKET, thin, flow, brackets(maintenance_rate)) as venue:
         venue.advance(seconds=5)
         victim, opponent = venue.client("thin"), venue.client("one")
         victim.set_leverage(BTC, 125)
@@ -209,10 +217,24 @@ def test_a_sweep_costs_an_account_near_its_liquidation_neither_its_exit_nor_its_
         venue.move_price(BTC, price)
         venue.advance(seconds=5)
         assert mark(venue) == price
-        stop_price = str(price + 150 * direction)
+        stop_price = str(price + stop_ticks * direction)
         victim.market_order(BTC, exit_side, stopped, stop_price=stop_price, reduce_only=True, cl_ord_id=2)
 
         opponent.market_order(BTC, exit_side, "50", cl_ord_id=1)
 
         assert (mark(venue), venue.conditional_orders("thin"), venue.liquidations("thin")) == (price, [], [])
         assert sum(abs(each.quantity) for each in venue.positions("thin")) == Decimal("0.5") - Decimal(stopped)
+
+
+@pytest.mark.parametrize("source", ["traders", "candles"])
+@pytest.mark.parametrize(("maintenance_rate", "ticks"), [(4000, 180), (2000, 81), (0, 6)])
+def test_the_backstop_of_a_live_flow_follows_the_contracts_terms(
+    source, maintenance_rate, ticks, tmp_path, monkeypatch
+):
+    monkeypatch.setattr("matchengine.flows.flows.InstrumentFlow._is_live", True)
+    monkeypatch.setattr("matchengine.flows.candle_flow.FollowedCandles.write_ahead", lambda _: False)
+    with Venue(MARKET, *flow_of(source, [60_000] * 3, tmp_path), brackets(maintenance_rate)) as venue:
+        venue.advance(seconds=5)
+        for side, direction in (BUY, 1), (SELL, -1):
+            venue.client("one").market_order(BTC, side, "50", cl_ord_id=side)
+            assert Decimal(contract(venue).last_price) == 60_000 + direction * ticks

@@ -2,6 +2,7 @@
 
 Rules of this file.  The backstop is replaced in the log entry that first shows a new value, before the flow's other
 orders.  So a triggered stop always finds it, and whoever trades with it pays its distance from the value.
+It is near enough for every account to afford its exit there, so a sweep up to it costs nobody an exit.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import math
 from typing import Final
 
 from matchengine.exchange.codec import CommandRecord
-from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
+from matchengine.exchange.types import WHOLE_RATE, CommandType, OrdType, Side, TimeInForce
 from matchengine.flows.order_rules import OrderRules
 from matchengine.traders.agents import TREND_FOLLOWER
 from matchengine.venue_file.model import first_account
@@ -18,19 +19,26 @@ from matchengine.venue_file.model import first_account
 #: On each side, in the quote asset.  Binance's brackets let 110,000 USDT open a position of 5.5 million.
 _NOTIONAL: Final = 100_000_000
 _MAX_ORDERS_PER_SIDE: Final = 20
-#: Every account can afford to close here, since Binance's lowest maintenance rate is 40 bp and its taker fee 5 bp.
-_DISTANCE_BP: Final = 30
+#: In millionths of the value.
+_MAX_DISTANCE_RATE: Final = 3000
+#: The distance is at most this part of what an account can pay for its exit.  The rest covers rounding.
+_EXIT_PERCENT: Final = 90
 #: With large ticks, the other quotes are up to five ticks away.
 _MIN_DISTANCE: Final = 6
 #: Above the ids of the account's other orders.
 _FIRST_ID: Final = 100
 
 
-def backstop(rules: OrderRules, instrument: int, previous: int, value: int) -> list[CommandRecord]:
-    """The commands that move the backstop from around ``previous`` to around ``value``, both in ticks."""
+def backstop(rules: OrderRules, exit_rate: int, previous: int, value: int) -> list[CommandRecord]:
+    """The commands that move the backstop from around ``previous`` to around ``value``, both in ticks.
+
+    ``exit_rate`` is the contract's :meth:`market_access.MarketAccess.exit_rate`.
+    """
+    instrument = rules.instrument.number
     account = first_account(instrument) + TREND_FOLLOWER  # which has no other resting orders
     commands = [CommandRecord(CommandType.CANCEL_ALL, instrument=instrument, account=account)]
-    distance = max(_MIN_DISTANCE, value * _DISTANCE_BP // 10_000)
+    distance_rate = min(_MAX_DISTANCE_RATE, exit_rate * _EXIT_PERCENT // 100)
+    distance = max(_MIN_DISTANCE, value * distance_rate // WHOLE_RATE)
     # The side that retreats comes first, because the other one may trade and trigger a stop.
     for direction in (1, -1) if value > previous else (-1, 1):
         price = rules.rounded(max(1, value + direction * distance), direction)

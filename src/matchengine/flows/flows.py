@@ -234,6 +234,8 @@ class SimulatedTraders(InstrumentFlow):
         self._flow, self._bookmark = flow, bookmark
         self._jump = 1.0
         self._must_renew = False
+        #: Read at each turn, because an operator can change a contract's terms.
+        self._exit_rate = 0
 
     def plan_past(self, end_ns: int) -> int:
         """See :class:`InstrumentFlow`."""
@@ -275,6 +277,8 @@ class SimulatedTraders(InstrumentFlow):
         agents = self._agents
         for account, stakes in short_stakes(self._instrument, agents).items():
             await self._fill_up(account, stakes)
+        if self._index:
+            self._exit_rate = await self._access.exit_rate(instrument_of(self._instrument))
         agents.short.clear()
         agents.rejected.clear()
         if self._flow.unpredictable and self._is_live:
@@ -295,7 +299,7 @@ class SimulatedTraders(InstrumentFlow):
     def _backstop(self, value: int) -> list[CommandRecord]:
         if not self._index or self._is_in_past:
             return []
-        return backstop(OrderRules(self._status), self._instrument.instrument, self._index.price, value)
+        return backstop(OrderRules(self._status), self._exit_rate, self._index.price, value)
 
     async def _move_past_risks(self, value: int, *, is_gap: bool) -> bool:
         """Move a contract's price to ``value`` if a trigger or a liquidation is on the way; returns whether it was.

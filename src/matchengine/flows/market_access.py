@@ -13,7 +13,7 @@ from matchengine.errors import MatchEngineError
 from matchengine.exchange.codec import CommandRecord, pack_batch
 from matchengine.exchange.decimals import format_mark, mark_decimals
 from matchengine.exchange.full_reports import ReportType
-from matchengine.exchange.futures.contracts import FUNDING_DECIMALS
+from matchengine.exchange.futures.contracts import FUNDING_DECIMALS, ContractTerms
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import MAX_COMMANDS
 from matchengine.exchange.types import MAX_INT64, Side
@@ -139,6 +139,10 @@ class MarketAccess(Protocol):
         """A contract's mark, counted in its last decimal; 0 while it follows the last price."""
         ...
 
+    async def exit_rate(self, contract: Instrument) -> int:
+        """How far beyond the mark every account can afford to close, in millionths of the mark."""
+        ...
+
     async def set_marks(self, contract: Instrument, moves: Sequence[MarkMove]) -> None:
         """Make each of these moves in turn."""
         ...
@@ -166,6 +170,11 @@ class MarketAccess(Protocol):
     async def close(self) -> None:
         """End the session.  The next call opens another one."""
         ...
+
+
+def exit_rate_of(terms: ContractTerms | futures_pb2.ContractTerms) -> int:
+    """Every account has at least the first bracket's maintenance margin, and pays the taker fee from it."""
+    return terms.brackets[0].maintenance_rate - terms.taker_fee
 
 
 def batches_of(commands: Sequence[CommandRecord]) -> Iterator[bytes]:
@@ -219,6 +228,12 @@ class ClusterAccess:
         _, reader = await self._connect()
         (found,) = (await reader.contracts(contract.symbol)).contracts
         return int(Decimal(found.mark_price).scaleb(mark_decimals(contract))) if found.is_pinned else 0
+
+    async def exit_rate(self, contract: Instrument) -> int:
+        """See :class:`MarketAccess`."""
+        _, reader = await self._connect()
+        (found,) = (await reader.contracts(contract.symbol)).contracts
+        return exit_rate_of(found.terms)
 
     async def set_marks(self, contract: Instrument, moves: Sequence[MarkMove]) -> None:
         """See :class:`MarketAccess`."""

@@ -20,7 +20,7 @@ from matchengine.exchange.layout import BOOK_UPDATE, KIND_RULES
 from matchengine.exchange.money_codec import pack_funding, unpack_outcomes
 from matchengine.exchange.queries import OpenOrder
 from matchengine.exchange.types import ExecType, FuturesCommand
-from matchengine.flows.market_access import ContractRisks, MarketView, MarkMove, UserOrder
+from matchengine.flows.market_access import ContractRisks, MarketView, MarkMove, UserOrder, exit_rate_of
 from matchengine.flows.order_rules import OrderRules
 from matchengine.replication.backends.native.native_backend import NativeBackend
 from matchengine.replication.contracts.backend import Outcome
@@ -96,6 +96,11 @@ class NodeAccess:
         """See :class:`market_access.MarketAccess`."""
         await self._readable()
         return self.pinned_mark_now(contract)
+
+    async def exit_rate(self, contract: Instrument) -> int:
+        """See :class:`market_access.MarketAccess`."""
+        await self._readable()
+        return exit_rate_of(self._engine.futures.markets[contract.number].contract.terms)
 
     async def set_marks(self, contract: Instrument, moves: Sequence[MarkMove]) -> None:
         """See :class:`market_access.MarketAccess`."""

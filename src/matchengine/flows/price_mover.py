@@ -239,7 +239,9 @@ class PriceMover:
 
     async def _new_batch(self) -> MoverBatch:
         view = await self.view()
-        return LiveContractBatch(view) if self._index and self._is_live else MoverBatch(view)
+        if self._index and self._is_live:
+            return LiveContractBatch(view, await self._access.exit_rate(view.rules.instrument))
+        return MoverBatch(view)
 
     async def _send(self, batch: MoverBatch) -> int:
         """Returns the price of the batch's last trade, or 0."""
@@ -584,10 +586,11 @@ class SpikeBatch(MoverBatch):
 class LiveContractBatch(MoverBatch):
     """Commands for a contract in real time.  They do not depend on conditional orders, which cost users no margin."""
 
-    def __init__(self, view: MarketView) -> None:
+    def __init__(self, view: MarketView, exit_rate: int) -> None:
         resting = [order for order in view.orders if not (order.stop_price or order.is_trailing)]
         super().__init__(view._replace(orders=resting))
         self.pauses = set()
+        self._exit_rate = exit_rate
         self._has_backstop = False
 
     def trade_at(self, price: int, lots: int = 0) -> None:
@@ -607,5 +610,5 @@ class LiveContractBatch(MoverBatch):
         super().quote()
 
     def _move_backstop(self, price: int) -> None:
-        self.commands += backstop(self.rules, self._instrument, self.price, price)
+        self.commands += backstop(self.rules, self._exit_rate, self.price, price)
         self._has_backstop = True
