@@ -248,6 +248,7 @@ def wait_for_the_end_of(processes):
 
 
 def wait_for_all_nodes(laptop, addresses, explain):
+    """On a busy computer a node can start more slowly than a client gives up, and Ctrl-C would interrupt its start."""
     nodes = ",".join(addresses)
     until(lambda: laptop.start_command("cluster status --addresses", nodes).process.wait() == 0, explain)
 
@@ -357,9 +358,8 @@ def test_the_store_runs_as_its_page_shows(laptop):
     for name in ("node.py", "keys.py"):
         laptop.write(name, moved(block("docs/guides/store.md", "python", f"# {name}"), addresses))
     nodes = [laptop.start(sys.executable, "node.py", name) for name in "abc"]
-    assert laptop.python("keys.py") == block("docs/guides/store.md", "text", "theme/colour")
-    # Two nodes are enough for that, and Ctrl-C raises KeyboardInterrupt in a third that is still starting.
     wait_for_all_nodes(laptop, addresses.values(), lambda: [node.report() for node in nodes])
+    assert laptop.python("keys.py") == block("docs/guides/store.md", "text", "theme/colour")
     for node in nodes:
         node.stop()
 
@@ -449,6 +449,7 @@ def test_a_backup_passes_the_audit_and_is_restored(market):
     laptop.command("audit venue.backup")
     laptop.command(f"restore venue.backup --id copy --address {address} --data-dir copy")
     node = laptop.start_command(f"node --id copy --address {address} --data-dir copy")
+    wait_for_all_nodes(laptop, [address], node.report)
     assert "4321" in laptop.command(f"balances --account 8 --addresses {address}").replace(",", "")
     node.stop()
 
