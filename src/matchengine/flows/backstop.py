@@ -2,7 +2,7 @@
 
 Rules of this file.  The backstop is replaced in the log entry that first shows a new value, before the flow's other
 orders.  So a triggered stop always finds it, and whoever trades with it pays its distance from the value.
-It is near enough for every account to afford its exit there, so a sweep up to it costs nobody an exit.
+Unless its minimum distance prevents that, it is near enough for every account to afford an exit there.
 """
 
 from __future__ import annotations

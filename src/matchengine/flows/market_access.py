@@ -198,6 +198,11 @@ class ClusterAccess:
             self._connection = client, reader
         return self._connection
 
+    async def _listed(self, contract: Instrument) -> futures_pb2.Contract:
+        _, reader = await self._connect()
+        (found,) = (await reader.contracts(contract.symbol)).contracts
+        return found
+
     async def status(self, symbol: str) -> pb.InstrumentStatusResponse:
         """See :class:`MarketAccess`."""
         _, reader = await self._connect()
@@ -225,14 +230,12 @@ class ClusterAccess:
 
     async def pinned_mark(self, contract: Instrument) -> int:
         """See :class:`MarketAccess`."""
-        _, reader = await self._connect()
-        (found,) = (await reader.contracts(contract.symbol)).contracts
+        found = await self._listed(contract)
         return int(Decimal(found.mark_price).scaleb(mark_decimals(contract))) if found.is_pinned else 0
 
     async def exit_rate(self, contract: Instrument) -> int:
         """See :class:`MarketAccess`."""
-        _, reader = await self._connect()
-        (found,) = (await reader.contracts(contract.symbol)).contracts
+        found = await self._listed(contract)
         return exit_rate_of(found.terms)
 
     async def set_marks(self, contract: Instrument, moves: Sequence[MarkMove]) -> None:
