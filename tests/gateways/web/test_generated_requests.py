@@ -216,6 +216,7 @@ class Client:
         self._address = address
         self._key = key
         self._socket = websocket
+        self._responses = asyncio.Queue()
         self._reader = self._writer = None
         self._order_ids = {}
         self._is_prepared = False
@@ -224,6 +225,15 @@ class Client:
         if self._writer is not None:
             self._writer.close()
         self._writer = None
+
+    async def read_socket(self):
+        """Runs between requests too: aiohttp answers pings only while it reads, and the gateway requires pongs."""
+        try:
+            async for message in self._socket:
+                if "event" not in (response := message.json()):
+                    self._responses.put_nowait(response)
+        finally:
+            self._responses.put_nowait(None)
 
     async def ask(self, kind, values, *, by_rest=False):
         """The status and the body.  A method or a field that only one of the two protocols has goes by that one."""
@@ -247,8 +257,8 @@ class Client:
         if is_signed:
             values = signed_params(self._key, **{field: as_bytes(value) for field, value in values.items()}) | values
         await self._socket.send_json({"id": 1, "method": method, "params": values} | envelope)
-        while "event" in (response := await self._socket.receive_json()):
-            pass
+        response = await self._responses.get()
+        assert response is not None, f"the WebSocket has ended with the code {self._socket.close_code}"
         return response["status"], response.get("result") or response.get("error")
 
     async def _by_rest(self, operation, values):
@@ -314,8 +324,10 @@ async def gateway_clients(venue, accounts, *, is_strict):
         session = await stack.enter_async_context(aiohttp.ClientSession(f"http://{host}:{port}"))
         clients = []
         for key in keys:
-            clients.append(Client(address, key, await stack.enter_async_context(session.ws_connect("/ws-api/v3"))))
-            stack.callback(clients[-1].close)
+            client = Client(address, key, await stack.enter_async_context(session.ws_connect("/ws-api/v3")))
+            stack.callback(client.close)
+            stack.callback(asyncio.create_task(client.read_socket()).cancel)
+            clients.append(client)
         yield clients
 
 
