@@ -1,5 +1,6 @@
 """No trader sets the price by which others are judged: accounts collude, and the mark follows only the index."""
 
+import math
 import random
 import secrets
 from decimal import Decimal
@@ -226,8 +227,29 @@ def test_a_sweep_costs_an_account_near_its_liquidation_neither_its_exit_nor_its_
         assert sum(abs(each.quantity) for each in venue.positions("thin")) == Decimal("0.5") - Decimal(stopped)
 
 
+@pytest.mark.parametrize("tick", [50, 100])
+@pytest.mark.parametrize(("side", "exit_side"), [(BUY, SELL), (SELL, BUY)])
+def test_an_account_near_its_liquidation_can_close_after_a_sweep_of_large_ticks(tick, side, exit_side):
+    market = MARKET.replace('tick = "1"', f'tick = "{tick}"')
+    thin = 'accounts.thin = { number = 5, futures = "1000" }'
+    flow = 'contracts.BTCUSDT.flow = { price = "60000", volatility = 0 }'
+    with Venue(market, thin, flow, brackets(4000)) as venue:
+        venue.advance(seconds=5)
+        victim = venue.client("thin")
+        victim.set_leverage(BTC, 125)
+        victim.market_order(BTC, side, "0.5", cl_ord_id=1)
+        towards_safety = math.ceil if side == BUY else math.floor
+        venue.move_price(BTC, towards_safety(venue.positions("thin")[0].liquidation_price / tick) * tick)
+        venue.advance(seconds=5)
+
+        venue.client("one").market_order(BTC, exit_side, "50", cl_ord_id=1)
+        victim.market_order(BTC, exit_side, "0.5", reduce_only=True, cl_ord_id=2)
+
+        assert (venue.positions("thin"), venue.liquidations("thin")) == ([], [])
+
+
 @pytest.mark.parametrize("source", ["traders", "candles"])
-@pytest.mark.parametrize(("maintenance_rate", "ticks"), [(4000, 180), (2000, 81), (0, 6)])
+@pytest.mark.parametrize(("maintenance_rate", "ticks"), [(4000, 180), (2000, 81), (560, 3), (0, 1)])
 def test_the_backstop_of_a_live_flow_follows_the_contracts_terms(
     source, maintenance_rate, ticks, tmp_path, monkeypatch
 ):
@@ -238,3 +260,26 @@ def test_the_backstop_of_a_live_flow_follows_the_contracts_terms(
         for side, direction in (BUY, 1), (SELL, -1):
             venue.client("one").market_order(BTC, side, "50", cl_ord_id=side)
             assert Decimal(contract(venue).last_price) == 60_000 + direction * ticks
+
+
+def test_the_backstop_stays_within_the_price_limits():
+    market = MARKET.replace('tick = "1"', 'tick = "1", low_price = "59850", high_price = "60150"')
+    with Venue(market, 'contracts.BTCUSDT.flow = { price = "60000", volatility = 0 }') as venue:
+        venue.advance(seconds=5)
+        for side, limit in (BUY, "60150"), (SELL, "59850"):
+            venue.client("one").market_order(BTC, side, "50", cl_ord_id=side)
+            assert contract(venue).last_price == limit
+
+
+def test_a_backstop_among_the_quotes_follows_a_moving_value():
+    market = MARKET.replace('tick = "1"', 'tick = "100"')
+    flow = 'contracts.BTCUSDT.flow = { price = "50000", volatility = 2 }'
+    marks = set()
+    with Venue(market, flow, brackets(4000)) as venue:
+        opponent = venue.client("one")
+        for cl_ord_id, (side, direction) in enumerate([(BUY, 1), (SELL, -1)] * 5, 1):
+            venue.advance(seconds=2)
+            opponent.market_order(BTC, side, "50", cl_ord_id=cl_ord_id)
+            assert Decimal(contract(venue).last_price) == mark(venue) + direction * 100
+            marks.add(mark(venue))
+    assert len(marks) > 3

@@ -2,7 +2,7 @@
 
 Rules of this file.  The backstop is replaced in the log entry that first shows a new value, before the flow's other
 orders.  So a triggered stop always finds it, and whoever trades with it pays its distance from the value.
-Unless its minimum distance prevents that, it is near enough for every account to afford an exit there.
+It is near enough for every account to afford an exit there, or else one tick from the value.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from matchengine.venue_file.model import first_account
 _NOTIONAL: Final = 100_000_000
 _MAX_ORDERS_PER_SIDE: Final = 20
 #: In millionths of the value.
-_MAX_DISTANCE_RATE: Final = 3000
+_USUAL_DISTANCE_RATE: Final = 3000
+#: With large ticks, the other quotes are up to five ticks away.
+_TICKS_BEHIND_QUOTES: Final = 6
 #: The distance is at most this part of what an account can pay for its exit.  The rest covers rounding.
 _EXIT_PERCENT: Final = 90
-#: With large ticks, the other quotes are up to five ticks away.
-_MIN_DISTANCE: Final = 6
 #: Above the ids of the account's other orders.
 _FIRST_ID: Final = 100
 
@@ -37,12 +37,12 @@ def backstop(rules: OrderRules, exit_rate: int, previous: int, value: int) -> li
     instrument = rules.instrument.number
     account = first_account(instrument) + TREND_FOLLOWER  # which has no other resting orders
     commands = [CommandRecord(CommandType.CANCEL_ALL, instrument=instrument, account=account)]
-    distance_rate = min(_MAX_DISTANCE_RATE, exit_rate * _EXIT_PERCENT // 100)
-    distance = max(_MIN_DISTANCE, value * distance_rate // WHOLE_RATE)
+    distance = _distance(value, exit_rate)
     # The side that retreats comes first, because the other one may trade and trigger a stop.
     for direction in (1, -1) if value > previous else (-1, 1):
-        price = rules.rounded(max(1, value + direction * distance), direction)
-        if not rules.allows(price):
+        price = rules.clamped(value + direction * distance)
+        is_beyond_value = direction * (price - value) > 0
+        if not is_beyond_value:
             continue
         total = max(math.ceil(_NOTIONAL / (value * rules.unit)), rules.min_lots(price))
         lots = min(total, rules.max_lots(max(price, previous)))
@@ -60,3 +60,10 @@ def backstop(rules: OrderRules, exit_rate: int, previous: int, value: int) -> li
             )
             commands.append(order)
     return commands
+
+
+def _distance(value: int, exit_rate: int) -> int:
+    """In ticks.  An affordable exit matters more than staying behind the other quotes."""
+    usual = max(_TICKS_BEHIND_QUOTES, value * _USUAL_DISTANCE_RATE // WHOLE_RATE)
+    affordable = value * exit_rate * _EXIT_PERCENT // (100 * WHOLE_RATE)
+    return max(1, min(usual, affordable))

@@ -277,7 +277,7 @@ class SimulatedTraders(InstrumentFlow):
         agents = self._agents
         for account, stakes in short_stakes(self._instrument, agents).items():
             await self._fill_up(account, stakes)
-        if self._index:
+        if self._index and not self._is_in_past:
             self._exit_rate = await self._access.exit_rate(instrument_of(self._instrument))
         agents.short.clear()
         agents.rejected.clear()

@@ -103,6 +103,10 @@ class OrderRules:
         """Whether a price is within the limits."""
         return price in self._prices
 
+    def clamped(self, price: int) -> int:
+        """The nearest price within the limits."""
+        return min(max(price, self._prices[0]), self._prices[-1])
+
     def is_in_static_band(self, price: int) -> bool:
         """Whether a trade at this price keeps to the static band, if there is one."""
         has_static_band = self.static_band and self.reference_price
