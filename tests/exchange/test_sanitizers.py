@@ -32,7 +32,7 @@ def _libraries():
 
 
 @pytest.mark.nightly
-@pytest.mark.timeout(3600)  # 600 seeds take 25 minutes on a busy machine
+@pytest.mark.timeout(7200)  # 600 seeds take nearly an hour on a slow machine, beside other tests
 @needs_kernel
 def test_the_compiled_kernel_keeps_to_its_memory(tmp_path):
     libraries = _libraries()
