@@ -122,7 +122,7 @@ test-ci test-nightly: $(COMPILED)
 
 nightly: $(COMPILED) ## Run fresh seeds, long chaos, more old versions, trading programs and other platforms; needs root
 	tests/install.sh system
-	tests/install.sh clients go java nginx nautilus hummingbot node-binance xchange
+	tests/install.sh clients go java nginx kubernetes freqtrade nautilus hummingbot node-binance xchange
 	tests/install.sh wine qemu valgrind
 	tests/install.sh guest
 	$(MAKE) -j1 --keep-going sim test-nightly lowest hostile fuzz chaos
