@@ -109,6 +109,7 @@ def test_the_ledger_agrees_with_the_journal(seed):
         pytest.param(range(28, 528), marks=pytest.mark.nightly, id="500"),
     ],
 )
+@pytest.mark.timeout(1800)  # 500 seeds take over ten minutes on a slow machine, beside other tests
 def test_the_ledger_agrees_with_the_journal_of_many_seeds(seeds):
     counts = sum(map(compare, seeds), Counter())
     print(dict(sorted(counts.items())))
