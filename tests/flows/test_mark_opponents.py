@@ -239,7 +239,9 @@ def test_an_account_near_its_liquidation_can_close_after_a_sweep_of_large_ticks(
         victim.set_leverage(BTC, 125)
         victim.market_order(BTC, side, "0.5", cl_ord_id=1)
         towards_safety = math.ceil if side == BUY else math.floor
-        venue.move_price(BTC, towards_safety(venue.positions("thin")[0].liquidation_price / tick) * tick)
+        liquidation_price = venue.positions("thin")[0].liquidation_price
+        last_safe_price = towards_safety(liquidation_price / tick) * tick
+        venue.move_price(BTC, last_safe_price)
         venue.advance(seconds=5)
 
         venue.client("one").market_order(BTC, exit_side, "50", cl_ord_id=1)

@@ -277,7 +277,7 @@ class SimulatedTraders(InstrumentFlow):
         agents = self._agents
         for account, stakes in short_stakes(self._instrument, agents).items():
             await self._fill_up(account, stakes)
-        if self._index and not self._is_in_past:
+        if self._has_backstop:
             self._exit_rate = await self._access.exit_rate(instrument_of(self._instrument))
         agents.short.clear()
         agents.rejected.clear()
@@ -296,9 +296,14 @@ class SimulatedTraders(InstrumentFlow):
             await self._move_index(value)
         return agents.rejected
 
+    @property
+    def _has_backstop(self) -> bool:
+        return self._index is not None and not self._is_in_past
+
     def _backstop(self, value: int) -> list[CommandRecord]:
-        if not self._index or self._is_in_past:
+        if not self._has_backstop:
             return []
+        assert self._index is not None
         return backstop(OrderRules(self._status), self._exit_rate, self._index.price, value)
 
     async def _move_past_risks(self, value: int, *, is_gap: bool) -> bool:
