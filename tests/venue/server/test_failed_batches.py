@@ -8,13 +8,14 @@ import pytest
 from async_waiting import until
 from gateway_orders import new_key, session_of
 from matchengine import NoLeaderError, RefusedError, SessionExpiredError, StoppedError
-from matchengine.replication.client.session import WINDOW
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
+from matchengine.replication.transport.bundles import MAX_MESSAGES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import older_levels, request_batches
 from matchengine.venue.client.exchange import BUY, ExchangeClient
 from matchengine.venue.client.gateway_client import GatewayClient, OutcomeLostError
+from matchengine.venue.client.order_wire import OrderWire
 from matchengine.venue.server import exchange_services, order_entry
 
 
@@ -97,6 +98,35 @@ async def test_an_order_that_the_leader_refuses_fails_alone(venue, levels, keys)
         assert node.machine.inner.engine.totals()[1] == 2
 
 
+@pytest.mark.parametrize("levels", [None, Levels(5, 8)], ids=str)
+async def test_no_write_can_cross_a_refusal(venue, monkeypatch, levels):
+    """gRPC would replace the refusal with an error of its own, and the outcome of every batch would be unknown."""
+    open_call = OrderWire.open
+    unanswered_at_writes = []
+
+    def open_watched_call(wire, channel):
+        call = open_call(wire, channel)
+        write = call.write
+
+        async def watched_write(message):
+            batches = len(message.bundle) or 1
+            unanswered_at_writes.append(session_of(gateway).in_flight - batches)
+            await write(message)
+
+        call.write = watched_write
+        return call
+
+    async with venue(levels) as (_, node):
+        monkeypatch.setattr(OrderWire, "open", open_watched_call)
+        async with GatewayClient(node.served_at) as gateway:
+            # Requests with and without a key do not share a batch.
+            keys = [new_key(number) if number % 2 else None for number in range(40)]
+            sending = [gateway.execute(bid(f"order-{number}"), key=key) for number, key in enumerate(keys)]
+            assert await fates(sending) == [*range(1, 41)]
+    assert set(unanswered_at_writes) == {0}
+    assert len(unanswered_at_writes) < 10
+
+
 async def test_a_refusal_is_not_final_for_a_batch_that_an_earlier_leader_had(venue, monkeypatch):
     errors = [InvalidArgumentError("packed: not at this leader"), StoppedError("the node stops")]
 
@@ -126,9 +156,9 @@ async def test_an_order_that_has_failed_behind_many_batches_is_never_sent(venue,
     monkeypatch.setattr(older_levels, "has_tables", lambda *_, **__: False)
     async with venue() as (gateway, node):
         node.engine.hold = True
-        sending = [gateway.execute([], key=new_key(number)) for number in range(WINDOW)]
+        sending = [gateway.execute([], key=new_key(number)) for number in range(MAX_MESSAGES)]
         last = gateway.execute(bid("last"))
-        await until(lambda: session_of(gateway).in_flight == WINDOW)
+        await until(lambda: session_of(gateway).in_flight == MAX_MESSAGES)
         gateway._gathering._callers()[-1].fail(TimeoutError())
         with pytest.raises(NoLeaderError):
             await last

@@ -69,6 +69,7 @@ class SessionDriver(Generic[C, T]):
         self._owner = owner
         self._search = LeaderSearch(addresses, cluster, members=members)
         self._stream: CommandStream | None = None
+        self._progress_before_stream = 0
         #: The number of the current attempt; callbacks of earlier ones are ignored.
         self._attempt = 0
         #: Increases when the session begins or stops, which ends the earlier keep-alives.
@@ -81,6 +82,11 @@ class SessionDriver(Generic[C, T]):
     def is_conversing(self) -> bool:
         """Whether there is a stream to a leader."""
         return self._stream is not None
+
+    @property
+    def has_stream_answered(self) -> bool:
+        """Whether there is a stream, and an answer has come on it."""
+        return self.is_conversing and self.commands.progress > self._progress_before_stream
 
     @property
     def known_addresses(self) -> tuple[str, ...]:
@@ -201,6 +207,7 @@ class SessionDriver(Generic[C, T]):
     def _converse(self) -> None:
         attempt = self._turn()
         self.streams += 1
+        self._progress_before_stream = self.commands.progress
         self._stream = self._owner.open_stream(self.leader)
         self._stream.write()
         self._start_watchdog(attempt, ProgressTimeout(ATTEMPT_S, self.commands.progress))

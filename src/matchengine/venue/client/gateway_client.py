@@ -28,9 +28,10 @@ from matchengine.errors import (
     UnknownOutcomeError,
 )
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
-from matchengine.replication.client.session import TIMEOUT_S, WINDOW, SessionClient
+from matchengine.replication.client.session import TIMEOUT_S, SessionClient
 from matchengine.replication.sessions.keyed import second_name
 from matchengine.replication.sessions.request_table import KEY_BYTES
+from matchengine.replication.transport.bundles import MAX_MESSAGES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import older_levels
 from matchengine.venue.client.batch_checks import check_commands
@@ -206,9 +207,11 @@ class GatewayClient:
                 request.fail(error)
 
     async def _send_together(self, client: _Session, requests: list[Request]) -> list[Request]:
-        # A further batch would wait in the session, and be sent even if its requests had failed meanwhile.
-        parts = [*islice(self._batches_of(self._still_wanted(requests)), WINDOW)]
         session = client.session
+        # gRPC loses the leader's refusal if a write crosses it, and the outcome of every batch is then unknown.  So the
+        # batches have to share one message, and the leader offers bundles only with its first answer on a stream.
+        max_batches = MAX_MESSAGES if session.driver.has_stream_answered else 1
+        parts = [*islice(self._batches_of(self._still_wanted(requests)), max_batches)]
         streams = session.streams
         responses: list[asyncio.Future[pb.SubmitResponse]] = []
         try:
