@@ -273,6 +273,32 @@ def test_the_backstop_stays_within_the_price_limits():
             assert contract(venue).last_price == limit
 
 
+@pytest.mark.parametrize("source", ["traders", "candles"])
+@pytest.mark.parametrize(
+    ("terms", "maintenance_rate", "remedies"),
+    [
+        ('tick = "200"', 4000, []),
+        ('tick = "300"', 4000, ["list a smaller tick"]),
+        ('tick = "1"', 510, ["raise the first bracket's maintenance_rate"]),
+        ('tick = "1", low_price = "59999", high_price = "60001"', 4000, []),
+        ('tick = "1", low_price = "60000"', 4000, ["lower low_price"]),
+        ('tick = "1", high_price = "60000"', 4000, ["raise high_price"]),
+    ],
+)
+def test_a_flow_warns_once_if_its_backstop_is_no_exit_for_everybody(
+    source, terms, maintenance_rate, remedies, tmp_path, monkeypatch, caplog
+):
+    monkeypatch.setattr("matchengine.flows.flows.InstrumentFlow._is_live", True)
+    monkeypatch.setattr("matchengine.flows.candle_flow.FollowedCandles.write_ahead", lambda _: False)
+    market = MARKET.replace('tick = "1"', terms)
+    with Venue(market, *flow_of(source, [60_000] * 3, tmp_path), brackets(maintenance_rate)) as venue:
+        venue.advance(seconds=5)
+    warnings = [text for text in caplog.messages if "a large order can" in text]
+    for warning, remedy in zip(warnings, remedies, strict=True):
+        assert warning.startswith(BTC)
+        assert remedy in warning
+
+
 def test_a_backstop_among_the_quotes_follows_a_moving_value():
     market = MARKET.replace('tick = "1"', 'tick = "100"')
     flow = 'contracts.BTCUSDT.flow = { price = "50000", volatility = 2 }'

@@ -8,6 +8,7 @@ It is near enough for every account to afford an exit there, or else one tick fr
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
 from typing import Final
 
 from matchengine.exchange.codec import CommandRecord
@@ -60,6 +61,20 @@ def backstop(rules: OrderRules, exit_rate: int, previous: int, value: int) -> li
             )
             commands.append(order)
     return commands
+
+
+def backstop_warnings(rules: OrderRules, exit_rate: int, value: int) -> Iterator[str]:
+    """The reasons why no backstop around ``value`` gives every account an exit, each with its remedy."""
+    can_afford_one_tick = value * exit_rate >= WHOLE_RATE
+    if not can_afford_one_tick:
+        yield (
+            "one tick costs more than the maintenance rate minus the taker fee, so a large order can leave an account "
+            "near liquidation without an exit; raise the first bracket's maintenance_rate, or list a smaller tick"
+        )
+    if not rules.allows(value - 1):
+        yield "the index is at its lowest price, so a large order can take all bids; lower low_price, if there is one"
+    if not rules.allows(value + 1):
+        yield "the index is at its highest price, so a large order can take all asks; raise high_price"
 
 
 def _distance(value: int, exit_rate: int) -> int:

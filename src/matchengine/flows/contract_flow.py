@@ -79,6 +79,8 @@ class FollowedContract(FollowedCandles):
         """See :class:`flows.InstrumentFlow`."""
         if self._marks or self._history.path.exists():
             self._index.on_marks = self._record
+        if self._is_live:  # otherwise it has no backstop
+            self._warn_of_backstop(await self._access.exit_rate(self._rules.instrument))
         with self._on_mark_path() as path:
             rejections = await super().turn(seconds)
             if path:

@@ -23,7 +23,7 @@ from msgspec.structs import replace
 from matchengine.errors import MatchEngineError, RefusedError
 from matchengine.exchange.codec import CommandRecord
 from matchengine.exchange.types import Reason
-from matchengine.flows.backstop import backstop
+from matchengine.flows.backstop import backstop, backstop_warnings
 from matchengine.flows.bookmarks import read_bookmark, write_bookmark
 from matchengine.flows.clock import VenueClock
 from matchengine.flows.contract_index import ContractIndex
@@ -213,6 +213,11 @@ class InstrumentFlow(ABC):
         for reason in set(reasons) - _USUAL:
             self._say_once(f"orders of the flow are rejected: {reason}")
 
+    def _warn_of_backstop(self, exit_rate: int) -> None:
+        if self._index and self._index.price:
+            for text in backstop_warnings(OrderRules(self._status), exit_rate, self._index.price):
+                self._say_once(text)
+
     def _say_once(self, text: str, kind: str = "") -> None:
         """Tell the user, unless this text or one of this ``kind`` has been told."""
         if (kind or text) not in self._said:
@@ -279,6 +284,7 @@ class SimulatedTraders(InstrumentFlow):
             await self._fill_up(account, stakes)
         if self._has_backstop:
             self._exit_rate = await self._access.exit_rate(instrument_of(self._instrument))
+            self._warn_of_backstop(self._exit_rate)
         agents.short.clear()
         agents.rejected.clear()
         if self._flow.unpredictable and self._is_live:
