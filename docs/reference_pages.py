@@ -48,6 +48,8 @@ def command_line() -> str:
     text = app.generate_docs().replace("# matchengine\n", "# Command line\n", 1)
     # Unlike --help, cyclopts does not pass the program's rule for defaults on to the commands within a group.
     text = re.sub(r' \*\[default: (""|\(\))\]\*', "", text)
+    # It also takes such a command's name from how Python was started, and replaces only the first word of that.
+    text = re.sub(r"^(matchengine [a-z -]+) -m [\w.]+", r"\1", text, flags=re.MULTILINE)
     # The groups of commands that follow link to each of them.
     return re.sub(r"^## Table of Contents\n.*?(?=^\*\*)", "", text, flags=re.DOTALL | re.MULTILINE)
 

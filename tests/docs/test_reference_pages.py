@@ -38,6 +38,14 @@ def test_every_command_is_described():
     assert [title for title in COMMANDS if f"\n**{title}**:\n" not in text] == []
 
 
+def test_each_usage_line_begins_with_its_command_and_has_only_its_options():
+    page = (ROOT / "docs/generated/commands.md").read_text(encoding="utf-8")
+    usages = re.findall(r"^#+ (matchengine .+)\n+```console\n(.+)$", page, re.MULTILINE)
+    assert len(usages) > 100
+    for command, usage in usages:
+        assert re.fullmatch(rf"{command}( --[a-z-]+| [^-a-z ]\S*)*", usage)
+
+
 @pytest.mark.ci
 def test_variables_have_the_names_that_the_program_reads(monkeypatch):
     named = re.findall(r"--listen STR`.*\[env: (\w+)\]", pages.command_line())
