@@ -18,6 +18,7 @@ import pyarrow.parquet as pq
 
 from matchengine.errors import CorruptionError, DataDirError
 from matchengine.replication.storage.files import FileSystem, publish, read_file, reading, replace_file
+from matchengine.util.decoded_types import prepared
 from matchengine.util.durable_files import FileInUseError
 from matchengine.venue.client.landmarks import Landmark
 
@@ -175,13 +176,13 @@ def _encoded(fields: msgspec.Struct) -> bytes:
 
 def _decoded(path: Path, text: bytes, kind: type[T], remedy: str) -> T:
     try:
-        version = msgspec.json.decode(text, type=_Format).format
+        version = msgspec.json.decode(text, type=prepared(_Format)).format
         if version > FORMAT_VERSION:
             raise DataDirError(
                 f"{path}: format version {version}, but this matchengine reads only up to version {FORMAT_VERSION}; "
                 "use a newer matchengine, or another directory"
             )
-        return msgspec.json.decode(text, type=kind)
+        return msgspec.json.decode(text, type=prepared(kind))
     except msgspec.DecodeError as error:
         raise CorruptionError(
             f"{path}: this file is damaged, or was not written by matchengine archive ({error}); {remedy}"

@@ -22,6 +22,7 @@ from matchengine.gateways.web.server.api_errors import missing, wrong
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.operations import ApiOperation
 from matchengine.gateways.web.server.parameters import Parameters
+from matchengine.util.decoded_types import prepared
 
 
 def control_operations(controls: Controls, views: Views, advances: Advances) -> list[ApiOperation[Desk]]:
@@ -72,6 +73,6 @@ def _argument(parameters: Parameters, name: str, kind: object) -> object:
         return text  # the control reads all the spellings that a venue file can have
     try:
         value = json.loads(text, parse_int=str, parse_float=str) if text.startswith("[") else text
-        return msgspec.convert(value, kind, strict=False)
+        return msgspec.convert(value, prepared(kind), strict=False)
     except (ValueError, RecursionError) as error:
         raise missing(name, wrong(name, text, f"cannot be read: {error}")) from None

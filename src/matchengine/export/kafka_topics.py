@@ -23,6 +23,7 @@ from matchengine.export.following import ExportPosition
 from matchengine.export.kafka_connection import KafkaConnection
 from matchengine.export.kafka_records import KEYS, KafkaRecords
 from matchengine.export.target import NO_ROWS, BreakKind, ExportWriter, PositionMovedError, RowsEnd, TargetAwayError
+from matchengine.util.decoded_types import prepared
 from matchengine.venue.client.drop_copy import LogEntries
 
 SCHEMA_VERSION: Final = 1
@@ -276,7 +277,7 @@ class KafkaTopics(ExportWriter):
 
     def _decode(self, value: bytes) -> _StoredPosition:
         with suppress(msgspec.DecodeError):
-            stored = msgspec.json.decode(value, type=_StoredPosition)
+            stored = msgspec.json.decode(value, type=prepared(_StoredPosition))
             if stored.schema_version == SCHEMA_VERSION and stored.log_index.isdecimal() and stored.time_ns.isdecimal():
                 return stored
         raise DataDirError(

@@ -17,6 +17,7 @@ from matchengine.replication.storage.data_dir import backend_of, is_used
 from matchengine.replication.storage.files import OsFileSystem
 from matchengine.up.ports import gateway_address, node_addresses, require_usable
 from matchengine.util import system
+from matchengine.util.decoded_types import prepared
 from matchengine.util.durable_files import make_directory, replace_file
 from matchengine.venue_file.model import UpSettings, VenueFile
 
@@ -56,7 +57,7 @@ def running_addresses(directory: Path) -> VenueAddresses | None:
     """Those of the venue that runs in a directory.  When none does, another venue may have its ports."""
     with suppress(FileNotFoundError), (directory / _CHILDREN_LOCK).open("rb") as children:
         if not system.try_lock(children.fileno()):
-            return msgspec.json.decode((directory / _ADDRESSES).read_bytes(), type=VenueAddresses)
+            return msgspec.json.decode((directory / _ADDRESSES).read_bytes(), type=prepared(VenueAddresses))
     return None
 
 
@@ -69,7 +70,7 @@ def settle_addresses(file: VenueFile, on_event: OnEvent) -> VenueAddresses:
     path = settings.directory / _ADDRESSES
     before = VenueAddresses([], "", "")
     if (settings.directory / "node1").exists() and path.exists():
-        before = msgspec.json.decode(path.read_bytes(), type=VenueAddresses)
+        before = msgspec.json.decode(path.read_bytes(), type=prepared(VenueAddresses))
     _check_engine(settings)
     warnings: list[str] = []
     nodes = node_addresses(file, before.nodes, warnings.append)

@@ -31,6 +31,7 @@ from matchengine.replication.storage.files import (
     replace_file,
 )
 from matchengine.replication.storage.scratch_files import file_system_for
+from matchengine.util.decoded_types import prepared
 from matchengine.venue.journal.journal import Journal, journal_names
 from matchengine.venue.journal.ranges import Range
 from matchengine.venue.journal.records import Gap
@@ -284,7 +285,7 @@ def _claim(fs: FileSystem, directory: Path, node: Owner) -> Owner:
         node.save(fs, directory)
         return node
     try:
-        found = msgspec.json.decode(read_file(fs, file, _OWNER_BYTES), type=Owner)
+        found = msgspec.json.decode(read_file(fs, file, _OWNER_BYTES), type=prepared(Owner))
     except (FileNotFoundError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         own = msgspec.json.encode({"node_id": node.node_id}).decode()
         raise DataDirError(

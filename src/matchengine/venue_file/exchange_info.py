@@ -21,6 +21,7 @@ from matchengine.gateways.web.market.market_tickers import AVERAGE_MINUTES
 from matchengine.gateways.web.market.markets import MAX_WITHOUT_RULE
 from matchengine.gateways.web.server.numbers import EXACT, ZERO, plain
 from matchengine.gateways.web.server.strict import MAX_ICEBERG_PARTS
+from matchengine.util.decoded_types import prepared
 from matchengine.util.user_files import read_text
 
 #: The response for all pairs lists hundreds of permissions for each, and may be saved indented and in UTF-16.
@@ -98,7 +99,7 @@ class SavedExchangeInfo:
     def __init__(self, path: Path) -> None:
         self._path = path
         try:
-            response = msgspec.json.decode(read_text(path, _MAX_BYTES), type=_Response)
+            response = msgspec.json.decode(read_text(path, _MAX_BYTES), type=prepared(_Response))
         except (msgspec.DecodeError, RecursionError) as error:
             raise ValueError(f"{path} is not an exchangeInfo: {error}; {_SAVE}") from None
         response = response.result or response

@@ -10,6 +10,7 @@ from typing import Annotated, Any, Final
 import msgspec
 
 from matchengine.exchange.types import WHOLE_RATE
+from matchengine.util.decoded_types import prepared
 from matchengine.util.user_files import read_text
 
 _MAX_BYTES: Final = 64 * 1024 * 1024
@@ -30,8 +31,9 @@ class _Contract(msgspec.Struct):
 def saved_brackets(path: Path, symbol: str) -> list[dict[str, Any]]:
     """The brackets of a contract, from the response for that contract or for all; raises ValueError."""
     try:
+        text = read_text(path, _MAX_BYTES)
         # Not strict, because ccxt returns the numbers as texts.
-        response = msgspec.json.decode(read_text(path, _MAX_BYTES), type=list[_Contract] | _Contract, strict=False)
+        response = msgspec.json.decode(text, type=prepared(list[_Contract] | _Contract), strict=False)
     except (msgspec.DecodeError, RecursionError) as error:
         raise ValueError(f"{path} is not a leverageBracket: {error}; {_SAVE}") from None
     for contract in response if isinstance(response, list) else [response]:

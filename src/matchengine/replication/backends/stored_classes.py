@@ -40,6 +40,7 @@ from matchengine.replication.raft.types import Entry, EntryType
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.sessions.grouped import commands_in
 from matchengine.replication.storage.files import OsFileSystem, read_file, replace_file
+from matchengine.util.decoded_types import prepared
 
 logger = logging.getLogger(__name__)
 
@@ -298,9 +299,9 @@ class _StoredData:
 def decode_record(data: bytes) -> _Record:
     """The contents of the file; raises ValueError with the fault and the remedy."""
     try:
-        found = msgspec.json.decode(data, type=_Format).format
+        found = msgspec.json.decode(data, type=prepared(_Format)).format
         if found == _FORMAT:
-            return msgspec.json.decode(data, type=_Record)
+            return msgspec.json.decode(data, type=prepared(_Record))
     except (ValueError, RecursionError, msgspec.MsgspecError) as error:
         raise ValueError(f"{error}; delete the file, and start the program that ran last") from error
     raise ValueError(f"format version {found}, this version reads {_FORMAT}; use the newer version")

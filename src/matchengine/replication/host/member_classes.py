@@ -16,6 +16,7 @@ from matchengine.replication.machines.defaults import changed_defaults
 from matchengine.replication.machines.differences import Difference, misfits, state_misfits
 from matchengine.replication.machines.shapes import Description
 from matchengine.replication.machines.start_classes import changed_start_classes
+from matchengine.util.decoded_types import prepared
 
 
 class _Classes(msgspec.Struct):
@@ -57,7 +58,7 @@ def _classes_of(machine: StateMachine) -> _Classes | None:
 
 def _decoded(announced: bytes) -> _Classes | None:
     try:
-        return msgspec.json.decode(announced, type=_Classes)
+        return msgspec.json.decode(announced, type=prepared(_Classes))
     except (ValueError, RecursionError, msgspec.MsgspecError):
         return None
 

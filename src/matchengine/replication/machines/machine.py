@@ -38,6 +38,7 @@ from matchengine.replication.machines.snapshots import encode_state, read_state,
 from matchengine.replication.machines.start_classes import with_start_classes
 from matchengine.replication.raft.types import Entry
 from matchengine.util.answers import Answer
+from matchengine.util.decoded_types import prepared
 
 C = TypeVar("C")
 R = TypeVar("R")
@@ -203,7 +204,7 @@ class _Result(Generic[R]):
 
     def __init__(self, name: str, kind: Any) -> None:
         self._name = name
-        self._decoder: msgspec.json.Decoder[R] = msgspec.json.Decoder(kind)
+        self._decoder: msgspec.json.Decoder[R] = msgspec.json.Decoder(prepared(kind))
 
     def decode(self, data: bytes) -> R:
         try:
@@ -229,7 +230,7 @@ class _Query:
         arguments = msgspec.defstruct(name, fields, array_like=True, forbid_unknown_fields=True)
         self.method = method
         self._keywords = [each.name for each in parameters if each.kind is each.KEYWORD_ONLY]
-        self.arguments = msgspec.json.Decoder(arguments)
+        self.arguments = msgspec.json.Decoder(prepared(arguments))
         result = hints.get("return", Any)
         self.result: _Result[Any] = _Result(f"{owner.__name__}.{name}", owner if result is Self else result)
 

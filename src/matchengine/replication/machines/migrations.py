@@ -12,6 +12,7 @@ import msgspec
 from matchengine.replication.machines.differences import differences
 from matchengine.replication.machines.round_trip import ENCODE_ERRORS
 from matchengine.replication.machines.shapes import Description, UnknownField, describe, has_post_init, unknown_fields
+from matchengine.util.decoded_types import prepared
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -32,7 +33,7 @@ class Form:
     """A type in which commands or states are stored; ``convert`` makes the present type of it."""
 
     def __init__(self, kind: Any, convert: Callable[[Any], Any] = lambda value: value) -> None:
-        self.decoder: msgspec.json.Decoder[Any] = msgspec.json.Decoder(kind)
+        self.decoder: msgspec.json.Decoder[Any] = msgspec.json.Decoder(prepared(kind))
         self.description = describe(kind)
         #: Whether code of the user may refuse a value that the description allows.
         self.has_own_checks = has_post_init(kind)

@@ -30,6 +30,7 @@ from matchengine.replication.machines.repairs import (
 )
 from matchengine.replication.machines.round_trip import ENCODE_ERRORS, Change, changes_by_value, changes_of
 from matchengine.replication.machines.whole_numbers import are_marks_certain, mark_whole_numbers, restore_whole_numbers
+from matchengine.util.decoded_types import prepared
 
 #: A repair can uncover further changes inside its value, which the next round repairs.
 _Rounds: TypeAlias = list[list[Repair]]
@@ -39,7 +40,7 @@ ALL_READ_REPAIRS: ContextVar[bool] = ContextVar("matchengine-all-read-repairs", 
 
 #: The last field of the JSON.  msgspec writes a line break only as a part of a ``msgspec.Raw``.
 _REPAIRS_FIELD: Final = b'\n"$repairs":'
-_decode_rounds: Final = msgspec.json.Decoder(_Rounds).decode
+_decode_rounds: Final = msgspec.json.Decoder(prepared(_Rounds)).decode
 #: The search for an unencodable value ends at this depth, because a state may contain itself.
 _MAX_DEPTH: Final = 8
 

@@ -25,6 +25,7 @@ import msgspec
 from matchengine.replication.sessions.envelopes import SessionCommand, SessionStatus
 from matchengine.replication.sessions.table import LAST_STAMP
 from matchengine.util.answers import Answer, behind, chunks_of, from_chunks, head
+from matchengine.util.decoded_types import prepared
 
 #: No command that can be executed acknowledges so many answers.
 TABLED: Final = 1 << 61
@@ -75,7 +76,7 @@ def parts_of(sizes: list[int]) -> list[range]:
 
 # --- commands ------------------------------------------------------------------------------
 
-_decode_table: Final = msgspec.msgpack.Decoder(RequestTable).decode
+_decode_table: Final = msgspec.msgpack.Decoder(prepared(RequestTable)).decode
 
 
 def pack_table(table: RequestTable) -> bytes:

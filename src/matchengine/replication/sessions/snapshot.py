@@ -17,6 +17,7 @@ from matchengine.replication.sessions.keyed import FirstAnswer, FirstAnswers, Ke
 from matchengine.replication.sessions.table import LAST_STAMP, Session, SessionTable
 from matchengine.util.answers import CHUNK_BYTES, Answer, chunks_of, pieces
 from matchengine.util.chunk_reader import ChunkReader
+from matchengine.util.decoded_types import prepared
 
 R = TypeVar("R")
 
@@ -254,7 +255,7 @@ def _is_id(session_id: int) -> bool:
 
 def _decoded(body: bytes, kind: type[R]) -> R:
     try:
-        return msgspec.msgpack.decode(body, type=kind)
+        return msgspec.msgpack.decode(body, type=prepared(kind))
     except (msgspec.DecodeError, RecursionError) as error:
         raise ValueError(f"snapshot: a session record cannot be read: {error}") from error
 

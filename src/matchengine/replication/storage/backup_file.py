@@ -35,6 +35,7 @@ from matchengine.replication.storage.files import (
 )
 from matchengine.replication.storage.scratch_files import file_system_for
 from matchengine.util import system
+from matchengine.util.decoded_types import prepared
 
 FORMAT: Final = "matchengine backup 1"
 FORMAT_WITH_FILES: Final = "matchengine backup 2"
@@ -256,7 +257,7 @@ def unpack_files(path: Path, directory: Path, on_progress: Callable[[int, int], 
 
 def _header_in(name: str, line: bytes) -> BackupHeader:
     try:
-        header = msgspec.json.decode(line, type=BackupHeader)
+        header = msgspec.json.decode(line, type=prepared(BackupHeader))
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise ValueError(f"{name}: not a backup: {error}") from error
     expected = FORMAT if header.state_bytes is msgspec.UNSET else FORMAT_WITH_FILES

@@ -25,6 +25,7 @@ from matchengine.replication.storage.files import (
     temporary_path,
 )
 from matchengine.replication.storage.scratch_files import file_system_for
+from matchengine.util.decoded_types import prepared
 
 FORMAT_VERSION = 2
 _FIRST_VERSION = 1  # without ``complete``
@@ -203,7 +204,7 @@ def _encode(owner: _NodeFile) -> bytes:
 
 def _load(fs: FileSystem, file: Path) -> _NodeFile:
     try:
-        return msgspec.json.decode(read_file(fs, file, _NODE_FILE_LIMIT), type=_NodeFile)
+        return msgspec.json.decode(read_file(fs, file, _NODE_FILE_LIMIT), type=prepared(_NodeFile))
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise DataDirError(f"{file}: {error}; restore the file from a copy, or choose an empty directory") from error
 

@@ -16,6 +16,7 @@ from matchengine.errors import RecoveryError
 from matchengine.replication.raft.membership_rules import check_configuration
 from matchengine.replication.raft.types import Configuration, Server, Suffrage
 from matchengine.replication.storage.files import FileSystem, Fuse, publish, read_file
+from matchengine.util.decoded_types import prepared
 from matchengine.util.user_files import decode_text
 
 _LIMIT: Final = 1024 * 1024
@@ -75,7 +76,7 @@ def parse_peers(data: bytes) -> Configuration:
     make the server a voter.
     """
     try:
-        peers = msgspec.convert(json.loads(decode_text(data), object_pairs_hook=_object), list[_Peer | str])
+        peers = msgspec.convert(json.loads(decode_text(data), object_pairs_hook=_object), prepared(list[_Peer | str]))
     except RecursionError:
         raise ValueError("nested too deeply") from None
     forms = {type(peer) for peer in peers}

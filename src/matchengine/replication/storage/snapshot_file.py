@@ -16,6 +16,7 @@ from google_crc32c import extend
 from matchengine.errors import CorruptionError
 from matchengine.replication.raft.types import SnapshotMeta
 from matchengine.replication.storage.files import FileSystem, write_all
+from matchengine.util.decoded_types import prepared
 
 FORMAT_VERSION = 1
 CHUNK_BYTES = 256 * 1024
@@ -93,7 +94,7 @@ class SnapshotReader:
         if extend(0, encoded) != checksum:
             raise self._corruption("the meta data is damaged")
         try:
-            meta = msgspec.msgpack.decode(encoded, type=SnapshotMeta)
+            meta = msgspec.msgpack.decode(encoded, type=prepared(SnapshotMeta))
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise self._corruption(f"the meta data is malformed: {error}") from error
         if min(meta.index, meta.term, meta.configuration_index) < 0 or meta.size:

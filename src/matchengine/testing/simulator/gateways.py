@@ -26,6 +26,7 @@ from matchengine.testing.simulator.simulated_orders import random_order
 from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.testing.simulator.workloads import BookView, traded_instruments
 from matchengine.util.answers import whole
+from matchengine.util.decoded_types import prepared
 from matchengine.venue.client.gathering import MAX_IN_FLIGHT
 
 #: The numbers of the gateways as clients; those of administrators are odd.
@@ -151,7 +152,7 @@ class SimulatedGateway(SimulatedClient):
         requests = self._sent.pop(ticket.number)
         statuses = bytes([answer.status])
         payload = answer.payload
-        if msgspec.msgpack.decode(ticket.command, type=GatewayMessage).table is not None:
+        if msgspec.msgpack.decode(ticket.command, type=prepared(GatewayMessage)).table is not None:
             parts = split_statuses(answer.payload, len(requests))
             assert parts is not None
             statuses, payload = parts

@@ -44,6 +44,7 @@ from matchengine.testing.simulator.order_entry import SimulatedOrderEntry
 from matchengine.testing.simulator.simulated_process import ProcessNetwork, SimulatedProcess
 from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.util.answers import whole
+from matchengine.util.decoded_types import prepared
 
 T = TypeVar("T")
 
@@ -225,7 +226,7 @@ class _SimulatedCommands:
             return await self._requests.propose(request, request.command)
         if self._sessions.levels.library < REQUEST_TABLES:
             await self._node.read_index()  # a new leader may not have applied the level that the gateway knows of
-        sent = msgspec.msgpack.decode(request.command, type=GatewayMessage)
+        sent = msgspec.msgpack.decode(request.command, type=prepared(GatewayMessage))
         return await self._requests.propose(request, sent.batch, sent.key, sent.deadline_ns, table=sent.table)
 
     async def slices(self, request: SimulatedRequest, outcome: Outcome) -> AsyncIterator[SimulatedResponse]:

@@ -24,6 +24,7 @@ from matchengine.testing.simulator.coroutines import SimulatedSignal
 from matchengine.testing.simulator.services import SimulatedServices
 from matchengine.testing.simulator.simulated_network import SimulatedNetwork
 from matchengine.testing.simulator.timeline import SECOND
+from matchengine.util.decoded_types import prepared
 from matchengine.v1.exchange_pb2 import AccountRequest
 from matchengine.venue.server.market_data import MarketDataService
 
@@ -155,7 +156,7 @@ class _ServerEnd:
         return ReadResult(read.id, self._process.replica.applied, error=error)
 
     async def _serve(self, read: QueuedRead, done: Callable[[ReadResult, int], None]) -> None:
-        query, account, trader = msgspec.msgpack.decode(read.request, type=Question)
+        query, account, trader = msgspec.msgpack.decode(read.request, type=prepared(Question))
         try:
             if account:
                 handler = inspect.unwrap(MarketDataService.Account)  # without the part that needs gRPC

@@ -28,6 +28,7 @@ from matchengine.tools.chaos.beliefs import (
 from matchengine.tools.chaos.bot import RETRY_S, Bot, after_window, now_ms
 from matchengine.tools.chaos.bot_market import SYMBOL
 from matchengine.tools.chaos.pace import pace
+from matchengine.util.decoded_types import prepared
 
 #: Longer than a gateway waits for the cluster.
 _ANSWER_S: Final = 15.0
@@ -199,7 +200,7 @@ class WebBot(Bot):
         answer = await self._call(gateway, "GET", f"depth?symbol={SYMBOL}&limit=1000")
         if answer.status != HTTPStatus.OK:
             return False
-        keeper.take_snapshot(msgspec.json.decode(answer.body, type=DepthSnapshot))
+        keeper.take_snapshot(msgspec.json.decode(answer.body, type=prepared(DepthSnapshot)))
         return True
 
     # --- streams ---------------------------------------------------------------------------
@@ -225,7 +226,7 @@ class WebBot(Bot):
         try:
             with self._stream(StreamKind.DEPTH) as stream:
                 while text := await _next_text(socket):
-                    event = msgspec.json.decode(text, type=DepthEvent)
+                    event = msgspec.json.decode(text, type=prepared(DepthEvent))
                     stream.heard_ms.append(now_ms())
                     stream.update_ids.append(event.last_id)
                     keeper.take_event(event)

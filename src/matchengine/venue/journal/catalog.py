@@ -15,6 +15,7 @@ from typing import Final
 
 import msgspec
 
+from matchengine.util.decoded_types import prepared
 from matchengine.venue.journal.block_files import JournalDirectory
 from matchengine.venue.journal.records import FINGERPRINT_BYTES, PARTITIONS, Summary
 from matchengine.venue.journal.segment import JournalSegment
@@ -37,7 +38,7 @@ class Catalog:
     def open(cls, directory: JournalDirectory, name: str) -> Catalog:
         """The catalog in a file, of which only the summaries are read."""
         with directory.open(name) as file:
-            members = msgspec.msgpack.decode(file.block(0), type=list[tuple[Summary, int]])
+            members = msgspec.msgpack.decode(file.block(0), type=prepared(list[tuple[Summary, int]]))
             if not members:
                 raise ValueError("it has no member")
             return cls(directory, name, [JournalSegment(directory, *member) for member in members], file.size)

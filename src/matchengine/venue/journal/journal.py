@@ -19,6 +19,7 @@ from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 import msgspec
 
 from matchengine.replication.storage.files import FileSystem, open_directory
+from matchengine.util.decoded_types import prepared
 from matchengine.venue.journal import catalog, retention, segment
 from matchengine.venue.journal.block_files import DamageError, JournalDirectory
 from matchengine.venue.journal.catalog import Catalog
@@ -497,7 +498,7 @@ def _open_checkpoint(directory: JournalDirectory, name: str) -> Checkpoint:
 
 def _open_excused(directory: JournalDirectory, name: str) -> tuple[Ranges, Ranges]:
     with directory.open(name) as file:
-        return msgspec.msgpack.decode(file.block(1), type=tuple[Ranges, Ranges])
+        return msgspec.msgpack.decode(file.block(1), type=prepared(tuple[Ranges, Ranges]))
 
 
 def _open_dropped(directory: JournalDirectory, name: str) -> tuple[int, int]:

@@ -12,6 +12,7 @@ import lz4.block
 import msgspec
 
 from matchengine.exchange.codec import COMMAND_BYTES
+from matchengine.util.decoded_types import prepared
 from matchengine.venue.journal.block_files import BlockFile, JournalDirectory
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.records import (
@@ -59,7 +60,7 @@ class JournalSegment:
     def open(cls, directory: JournalDirectory, name: str) -> JournalSegment:
         """The segment in a file, of which only the summary is read."""
         with directory.open(name) as file:
-            summary = msgspec.msgpack.decode(file.block(_SUMMARY), type=Summary)
+            summary = msgspec.msgpack.decode(file.block(_SUMMARY), type=prepared(Summary))
             if _name(summary) != name or not 0 <= summary.after < summary.until:
                 raise ValueError("it has other entries than its name says")
             return cls(directory, summary, file.size)
@@ -182,7 +183,7 @@ def _content(file: BlockFile) -> tuple[list[_Head], bytes, bytes, bytes]:
     count = len(_bounds(file)[REPORTS]) // BOUNDS.size
     blocks = file.blocks(_COLUMNS, file.count - _COLUMNS)
     return (
-        msgspec.msgpack.decode(decompress(heads), type=list[_Head]),
+        msgspec.msgpack.decode(decompress(heads), type=prepared(list[_Head])),
         loops.unpack_words(commands, COMMAND_BYTES // 8),
         loops.interleave(blocks[:count], report_order, REPORTS),
         loops.interleave(blocks[count:], book_order, BOOKS),

@@ -19,6 +19,7 @@ from matchengine.replication.sessions.request_table import (
     pack_table,
     split_statuses,
 )
+from matchengine.util.decoded_types import prepared
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.batches import check_gateway_orders, check_size
 from matchengine.venue.server.translation import used_sequence
@@ -37,7 +38,7 @@ def checked_table(request: pb.SubmitRequest) -> RequestTable:
     columns: tuple[Sequence[object], ...] = (given.sizes, given.deadlines, given.keys, given.made_times, given.owners)
     require_at_most("requests", max(map(len, columns)), MAX_REQUESTS, "requests", "; split the batch")
     try:
-        table = msgspec.convert([column[:] for column in columns], RequestTable)
+        table = msgspec.convert([column[:] for column in columns], prepared(RequestTable))
     except msgspec.ValidationError as error:
         raise InvalidArgumentError(f"requests: {error}; the fields count from 0") from None
     count = check_gateway_orders(request.packed)

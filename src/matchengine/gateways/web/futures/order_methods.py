@@ -21,6 +21,7 @@ from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.order_terms import Target, side_of
 from matchengine.gateways.web.server.outcome import api_error_of
 from matchengine.gateways.web.server.parameters import Parameters, texts_of, without_empty
+from matchengine.util.decoded_types import prepared
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_checks import broken_rule
 from matchengine.venue.typed_records import ReportRow, client_id
@@ -187,7 +188,7 @@ def _list_in(parameters: Parameters, name: str, kind: type[list[T]]) -> list[T]:
     text = parameters.text(name)
     try:
         # A number with decimals stays as it was written.
-        return msgspec.json.Decoder(kind, float_hook=str).decode(text)
+        return msgspec.json.Decoder(prepared(kind), float_hook=str).decode(text)
     except (msgspec.DecodeError, RecursionError) as error:
         raise invalid(name, wrong(name, text, f"is not a list in JSON that fits: {error}")) from None
 

@@ -24,6 +24,7 @@ from matchengine.errors import RefusedError
 from matchengine.gateways.web.server.signatures import ApiKey
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.util import system
+from matchengine.util.decoded_types import prepared
 from matchengine.util.durable_files import make_directory, replace_file
 from matchengine.util.user_files import decode_text
 
@@ -163,12 +164,13 @@ def read_keys(path: Path) -> list[ApiKey]:
                     "or if that changes nothing, move the file to a file system that keeps modes"
                 )
             text = decode_text(file.read())
-        version = max((each.version for each in msgspec.json.decode(text, type=list[_Head])), default=1)
+        heads = msgspec.json.decode(text, type=prepared(list[_Head]))
+        version = max((head.version for head in heads), default=1)
         if version > _VERSION:
             raise RefusedError(
                 f"{path}: format version {version} is newer than {_VERSION}; use the program that wrote it"
             )
-        return [each.api_key() for each in msgspec.json.decode(text, type=list[_Record])]
+        return [each.api_key() for each in msgspec.json.decode(text, type=prepared(list[_Record]))]
     except FileNotFoundError:
         return []
     except (ValueError, msgspec.DecodeError) as error:

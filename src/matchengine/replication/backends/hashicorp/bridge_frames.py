@@ -14,6 +14,7 @@ import msgspec
 
 from matchengine.errors import EngineError
 from matchengine.replication.raft.types import Entry, EntryType, Server
+from matchengine.util.decoded_types import prepared
 
 T = TypeVar("T")
 
@@ -235,6 +236,6 @@ def decode_number(body: bytes) -> int:
 def decode_json(body: bytes, kind: type[T]) -> T:
     """A JSON body; raises EngineError if it is not valid."""
     try:
-        return msgspec.json.decode(body, type=kind)
+        return msgspec.json.decode(body, type=prepared(kind))
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise EngineError(f"bridge: {error}") from error

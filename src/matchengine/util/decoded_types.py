@@ -1,0 +1,25 @@
+"""Lets several threads decode into the same class.
+
+At the first use of a class, msgspec analyses its fields, and stores the result on the class before it is complete.  A
+thread that decodes into that class meanwhile crashes the process.  So every type with a class in it has to pass through
+:func:`prepared` on its way to msgspec.
+"""
+
+from __future__ import annotations
+
+import threading
+from typing import Final, TypeVar
+
+import msgspec
+
+K = TypeVar("K")
+
+#: Reentrant, because the analysis evaluates users' annotations.
+_ANALYSIS: Final = threading.RLock()
+
+
+def prepared(kind: K) -> K:
+    """The same type, once msgspec has analysed all classes in it; raises TypeError if msgspec cannot decode it."""
+    with _ANALYSIS:
+        msgspec.json.Decoder(kind)
+    return kind
