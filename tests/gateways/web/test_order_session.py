@@ -36,7 +36,7 @@ class Cluster:
         self.endings = []
         self.skipped_s = 0
         self.session = self
-        self.driver = SimpleNamespace(is_over=False, end=self.endings.append)
+        self.driver = SimpleNamespace(is_over=False, has_stream_answered=True, end=self.endings.append)
         self.channels = SimpleNamespace(get=lambda _address: None, expired=str)
         self.orders = OrderSession([self.leader], "", ClusterIdentity(), MACHINE_CLOCK)
 
