@@ -74,7 +74,7 @@ _PROGRESS_EVERY_S: Final = 10.0
 _PROBE: Final = "PROBE"
 _POLL_S: Final = 0.5
 #: If what a run must contain does not happen, it ends after this time.
-_LONGEST_S: Final = 300.0
+_LONGEST_S: Final = 480.0
 
 
 class _EndState(msgspec.Struct, frozen=True):
