@@ -76,7 +76,8 @@ def parse_peers(data: bytes) -> Configuration:
     make the server a voter.
     """
     try:
-        peers = msgspec.convert(json.loads(decode_text(data), object_pairs_hook=_object), prepared(list[_Peer | str]))
+        document = json.loads(decode_text(data), object_pairs_hook=_object)
+        peers = msgspec.convert(document, prepared(list[_Peer | str]))
     except RecursionError:
         raise ValueError("nested too deeply") from None
     forms = {type(peer) for peer in peers}
