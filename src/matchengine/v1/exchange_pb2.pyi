@@ -631,12 +631,14 @@ class RequestTable(_message.Message):
     def __init__(self, sizes: _Optional[_Iterable[int]] = ..., deadlines: _Optional[_Iterable[int]] = ..., keys: _Optional[_Iterable[bytes]] = ..., made_times: _Optional[_Iterable[int]] = ..., owners: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class KnownListing(_message.Message):
-    __slots__ = ("level", "instruments")
+    __slots__ = ("level", "instruments", "guarded_level")
     LEVEL_FIELD_NUMBER: _ClassVar[int]
     INSTRUMENTS_FIELD_NUMBER: _ClassVar[int]
+    GUARDED_LEVEL_FIELD_NUMBER: _ClassVar[int]
     level: int
     instruments: int
-    def __init__(self, level: _Optional[int] = ..., instruments: _Optional[int] = ...) -> None: ...
+    guarded_level: int
+    def __init__(self, level: _Optional[int] = ..., instruments: _Optional[int] = ..., guarded_level: _Optional[int] = ...) -> None: ...
 
 class Listing(_message.Message):
     __slots__ = ("level", "instruments")
@@ -655,7 +657,7 @@ class IdempotencyKey(_message.Message):
     def __init__(self, name: _Optional[bytes] = ..., made_time: _Optional[int] = ...) -> None: ...
 
 class SubmitResponse(_message.Message):
-    __slots__ = ("sequence", "status", "index", "place", "packed", "reports", "exchange_time", "position", "more", "takes_bundles", "bundle", "listing", "outdated", "sent_time", "leader_time", "statuses", "full_reports")
+    __slots__ = ("sequence", "status", "index", "place", "packed", "reports", "exchange_time", "position", "more", "takes_bundles", "bundle", "listing", "outdated", "sent_time", "leader_time", "statuses", "full_reports", "finds_second_keys")
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
     INDEX_FIELD_NUMBER: _ClassVar[int]
@@ -673,6 +675,7 @@ class SubmitResponse(_message.Message):
     LEADER_TIME_FIELD_NUMBER: _ClassVar[int]
     STATUSES_FIELD_NUMBER: _ClassVar[int]
     FULL_REPORTS_FIELD_NUMBER: _ClassVar[int]
+    FINDS_SECOND_KEYS_FIELD_NUMBER: _ClassVar[int]
     sequence: int
     status: _machine_pb2.SessionStatus
     index: int
@@ -690,7 +693,8 @@ class SubmitResponse(_message.Message):
     leader_time: int
     statuses: bytes
     full_reports: PackedReports
-    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., packed: _Optional[bytes] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., exchange_time: _Optional[int] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., listing: _Optional[_Union[Listing, _Mapping]] = ..., outdated: _Optional[bool] = ..., sent_time: _Optional[int] = ..., leader_time: _Optional[int] = ..., statuses: _Optional[bytes] = ..., full_reports: _Optional[_Union[PackedReports, _Mapping]] = ...) -> None: ...
+    finds_second_keys: bool
+    def __init__(self, sequence: _Optional[int] = ..., status: _Optional[_Union[_machine_pb2.SessionStatus, str]] = ..., index: _Optional[int] = ..., place: _Optional[int] = ..., packed: _Optional[bytes] = ..., reports: _Optional[_Iterable[_Union[Report, _Mapping]]] = ..., exchange_time: _Optional[int] = ..., position: _Optional[int] = ..., more: _Optional[bool] = ..., takes_bundles: _Optional[bool] = ..., bundle: _Optional[_Iterable[bytes]] = ..., listing: _Optional[_Union[Listing, _Mapping]] = ..., outdated: _Optional[bool] = ..., sent_time: _Optional[int] = ..., leader_time: _Optional[int] = ..., statuses: _Optional[bytes] = ..., full_reports: _Optional[_Union[PackedReports, _Mapping]] = ..., finds_second_keys: _Optional[bool] = ...) -> None: ...
 
 class Report(_message.Message):
     __slots__ = ("exec_type", "ord_status", "side", "reason", "command", "symbol", "account", "order_id", "cl_ord_id", "orig_cl_ord_id", "trade_id", "price", "last_px", "last_qty", "leaves_qty", "cum_qty", "index", "exchange_time", "canceled_orders", "text_id", "orig_text_id", "sequence", "position", "order_qty", "entry_time", "cum_notional", "avg_px", "fee", "liquidity", "ord_type", "time_in_force", "stop_price", "display_quantity", "min_quantity", "expire_time", "post_only", "self_trade", "trail", "peg", "peg_offset", "floating", "partner", "waiting", "take_profit", "activation_price", "fee_asset", "text", "balances", "change", "by_amount", "busted", "futures")
@@ -1289,18 +1293,20 @@ class DepthResponse(_message.Message):
     def __init__(self, bids: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., asks: _Optional[_Iterable[_Union[Level, _Mapping]]] = ..., index: _Optional[int] = ..., exchange_time: _Optional[int] = ..., sequence: _Optional[int] = ..., last_price: _Optional[str] = ...) -> None: ...
 
 class OrderRequest(_message.Message):
-    __slots__ = ("order_id", "account", "cl_ord_id", "text_id", "trader")
+    __slots__ = ("order_id", "account", "cl_ord_id", "text_id", "trader", "symbol")
     ORDER_ID_FIELD_NUMBER: _ClassVar[int]
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
     CL_ORD_ID_FIELD_NUMBER: _ClassVar[int]
     TEXT_ID_FIELD_NUMBER: _ClassVar[int]
     TRADER_FIELD_NUMBER: _ClassVar[int]
+    SYMBOL_FIELD_NUMBER: _ClassVar[int]
     order_id: int
     account: int
     cl_ord_id: int
     text_id: str
     trader: str
-    def __init__(self, order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., text_id: _Optional[str] = ..., trader: _Optional[str] = ...) -> None: ...
+    symbol: str
+    def __init__(self, order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., text_id: _Optional[str] = ..., trader: _Optional[str] = ..., symbol: _Optional[str] = ...) -> None: ...
 
 class OrderResponse(_message.Message):
     __slots__ = ("found", "order_id", "account", "cl_ord_id", "symbol", "side", "price", "leaves_qty", "cum_qty", "index", "stop_price", "ord_status", "reason", "known_since", "text_id", "peg", "peg_offset", "time_in_force", "expire_time", "display_quantity", "trail", "self_trade", "partner_order_id", "last_report", "take_profit", "activation_price")

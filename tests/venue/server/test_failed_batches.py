@@ -14,7 +14,8 @@ from matchengine.replication.transport.bundles import MAX_MESSAGES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import older_levels, request_batches
 from matchengine.venue.client.exchange import BUY, ExchangeClient
-from matchengine.venue.client.gateway_client import GatewayClient, OutcomeLostError
+from matchengine.venue.client.gateway_client import GatewayClient
+from matchengine.venue.client.lost_outcomes import OutcomeLostError
 from matchengine.venue.client.order_wire import OrderWire
 from matchengine.venue.server import exchange_services, order_entry
 

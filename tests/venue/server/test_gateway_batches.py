@@ -12,7 +12,7 @@ from gateway_orders import new_key, next_numbers
 from matchengine.exchange.codec import pack_batch
 from matchengine.exchange.grants import pack_grants, pack_traders
 from matchengine.exchange.layout import KIND_RULES
-from matchengine.replication.contracts.levels import Levels
+from matchengine.replication.contracts.levels import OWNED_KEYS, Levels
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.exchange_pb2_grpc import OrderEntryStub
 from matchengine.venue.client.complete_reports import add_log_position
@@ -50,11 +50,11 @@ def venue(serving, exchange_node):
     """``async with venue() as (operator, gateway, stub)``; ACME has a tick of 0.05, and the gateway knows it."""
 
     @asynccontextmanager
-    async def start(levels=None):
+    async def start(levels=None, name=""):
         exchange_node.machine.levels = levels or exchange_node.machine.newest_levels
         async with serving(exchange_node, exchange_services) as channel:
             here = [exchange_node.served_at]
-            async with ExchangeClient(here, full=True) as operator, GatewayClient(here) as gateway:
+            async with ExchangeClient(here, full=True) as operator, GatewayClient(here, name=name) as gateway:
                 await operator.add_instrument("ACME", "0.05", "1")
                 await gateway.execute([order("first", "0")])
                 yield operator, gateway, OrderEntryStub(channel)
@@ -127,23 +127,28 @@ async def test_an_outdated_batch_leaves_its_key_free(venue):
             assert (again[0].index, told(again)) == (first[0].index, told(first))
 
 
-@pytest.mark.parametrize(("levels", "accounts"), [(Levels(4, 7), [1, 1, 1]), (Levels(5, 8), [1, 0, 2])])
-async def test_a_key_belongs_to_the_account_of_the_first_command(venue, levels, accounts):
+@pytest.mark.parametrize("levels", [Levels(4, 7), Levels(5, 8)], ids=str)
+async def test_a_key_belongs_to_the_account_of_the_first_command(venue, levels):
+    accounts = [1, 0, 2]
     key, commands = new_key(), [order("a") for _ in accounts]
-    for command, account in zip(commands, (1, 0, 2), strict=True):
+    for command, account in zip(commands, accounts, strict=True):
         command.account, command.new_order.display_quantity = account, "1"  # its attributes precede it in the batch
     async with venue(levels) as (operator, gateway, _):
         firsts = [await gateway.execute([command], key=key) for command in commands]
         assert [reports[0].account for reports in firsts] == accounts
-        for command, first in zip(commands, firsts, strict=True):
+        # Below library level 5, only the gateway tells the accounts apart.
+        known = len(firsts) if levels.library >= OWNED_KEYS else 1
+        for command, first in zip(commands[:known], firsts[:known], strict=True):
             again = await operator.apply(TimedBatch(typed_request([command], key=key), [None]))
             add_log_position(again)
             await operator._complete(again.reports, [command])
             assert again.reports == [row.message() for row in first]
 
 
-async def test_a_retry_gets_its_first_answer_although_the_listing_has_changed(venue, exchange_node):
-    async with venue() as (operator, gateway, stub):
+@pytest.mark.parametrize("name", ["admin fix", "trader web"])
+async def test_a_retry_gets_its_first_answer_although_the_listing_has_changed(venue, exchange_node, name):
+    async with venue(name=name) as (operator, gateway, stub):
+        await operator.grant("web", [(1, 1)])
         engine, level = exchange_node.machine.inner.engine, exchange_node.machine.levels.machine
         request = pb.SubmitRequest(**next_numbers(gateway))
         request.packed = pack_commands([order("a")], engine.find_instrument, level)
@@ -155,7 +160,6 @@ async def test_a_retry_gets_its_first_answer_although_the_listing_has_changed(ve
         request.sequence += 1
         outdated = await stub.Submit(request)
         assert (outdated.outdated, told(outdated.reports), len(outdated.listing.instruments)) == (True, [], 1)
-        request.listing.instruments = 2
         assert (await stub.Submit(request)).outdated
 
 

@@ -19,7 +19,8 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import SESSION_STATUS_LATE
 from matchengine.venue.client import order_wire, windows
 from matchengine.venue.client.exchange import BUY, ExchangeClient, ExchangeReader
-from matchengine.venue.client.gateway_client import GatewayClient, OutcomeLostError
+from matchengine.venue.client.gateway_client import GatewayClient
+from matchengine.venue.client.lost_outcomes import OutcomeLostError
 from matchengine.venue.client.windows import LeaderClock, Window
 from matchengine.venue.server import exchange_services, order_entry
 

@@ -137,9 +137,14 @@ class FirstAnswers:
     def are_new(self, names: Sequence[bytes], made_times: Sequence[int]) -> bool:
         """Whether no command has been executed with any of these keys, of which there is at least one.
 
-        Second names do not matter: equal names have equal times, so a key is forgotten when its first owner's is.
+        Second names are left to the leader, which logs the :meth:`names_in_use`.
         """
         return min(made_times) > self.forgotten_ns and self.are_unknown(names)
+
+    def names_in_use(self, table: RequestTable) -> list[bytes]:
+        """The keys of a table, each replaced by its second name if an answer is kept under that name."""
+        seconds = map(second_name, table.keys, table.owners)
+        return [second if second in self._by_name else name for name, second in zip(table.keys, seconds, strict=True)]
 
     def key_of(self, key: IdempotencyKey, owner: int | None) -> IdempotencyKey:
         """The key under which the answer to a command of this owner is kept, or will be."""

@@ -191,6 +191,13 @@ class SessionMachine:
             return command
         return msgspec.structs.replace(command, payload=REFUSAL)
 
+    def with_keys_in_use(self, table: RequestTable) -> RequestTable:
+        """What the leader logs for ``table``, so that a request with an answer under its second key gets KEY_USED.
+
+        Gateways up to 0.7.0 could execute a request under its second key, and leave its first key unused.
+        """
+        return msgspec.structs.replace(table, keys=self._first_answers.names_in_use(table))
+
     def room(self, client_name: str) -> SessionStatus:
         """OK if one more session of this name can be opened, otherwise the status of the refusal."""
         return self._table.room(client_name)

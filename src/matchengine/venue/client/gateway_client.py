@@ -3,7 +3,8 @@
 Rules of this file.  The requests that wait go together, as rows of as few batches as possible, and the next ones wait
 for all responses.  So a request that has to be sent again keeps its place.  No request shares the fate of another: if
 a batch cannot be made, is refused, or loses its session, each of its requests is tried alone.  An error says that a
-request was not executed only if that is certain.
+request was not executed only if that is certain.  A response without reports of the request's own account is an
+unknown outcome, unless it is the cluster's record of an earlier request with the same key.
 """
 
 from __future__ import annotations
@@ -29,8 +30,9 @@ from matchengine.errors import (
 )
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.replication.client.session import TIMEOUT_S, SessionClient
+from matchengine.replication.contracts.levels import OWNED_KEYS
 from matchengine.replication.sessions.keyed import second_name
-from matchengine.replication.sessions.request_table import KEY_BYTES
+from matchengine.replication.sessions.request_table import KEY_BYTES, NO_OWNER
 from matchengine.replication.transport.bundles import MAX_MESSAGES
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import older_levels
@@ -39,9 +41,12 @@ from matchengine.venue.client.complete_reports import complete, is_short
 from matchengine.venue.client.exchange_reads import ExchangeReads
 from matchengine.venue.client.gathering import MAX_GATHERED, Gathering
 from matchengine.venue.client.journal_queries import JournalQueries
+from matchengine.venue.client.lost_outcomes import OutcomeLostError, unreadable
 from matchengine.venue.client.order_wire import Batch, OrderWire
 from matchengine.venue.client.request_batches import (
+    NOBODY,
     KeyForgottenError,
+    KeyOwner,
     Listing,
     Outcomes,
     Request,
@@ -58,10 +63,6 @@ logger = logging.getLogger(__name__)
 _LATE_S: Final = 1.0
 
 _Session: TypeAlias = SessionClient[Batch, pb.SubmitResponse]
-
-
-class OutcomeLostError(UnknownOutcomeError):
-    """An attempt of a request has ended without a response.  Unlike after a timeout, later requests may pass."""
 
 
 class GatewayClient:
@@ -89,6 +90,11 @@ class GatewayClient:
         self._cluster = cluster or ClusterIdentity()
         self._wire = OrderWire(brief=brief, full=True)
         self._listing = Listing(with_contracts=with_contracts)
+        self._is_brief = brief
+        #: Whether the cluster tells the equal keys of two accounts apart.
+        self._has_owned_keys = False
+        #: Whether the leader that has answered last finds second keys in a table.  Without a table, every leader does.
+        self._finds_second_keys = True
         self._client: _Session | None = None
         # A gateway works for its clients meanwhile.  More batches would be smaller, and the nodes pay for each one.
         self._gathering = Gathering(self._send, max_in_flight=1, max_room=inf)
@@ -128,34 +134,70 @@ class GatewayClient:
         window: Window | None = None,
         key: pb.IdempotencyKey | None = None,
         timeout_s: float | None = None,
+        owner: KeyOwner = NOBODY,
     ) -> Coroutine[Any, Any, list[ReportRow]]:
         """Queue a request at once, and return a coroutine for its reports; with a ``key``, for its first response.
+
+        Unless the client is brief, the result is empty only if the first request with the key had no commands.  Such
+        a request keeps all later ones from being executed.
 
         UnknownOutcomeError if it may still take effect, once.  After any other error it was not executed, and never
         will be: DeadlineError if it has missed its window, and NoLeaderError if no leader has got it in time.
         """
         check_commands(commands)
-        request = Request(commands, window, self._timeout_s if timeout_s is None else timeout_s, key)
+        request = Request(commands, window, self._timeout_s if timeout_s is None else timeout_s, key, owner)
         self._gathering.add(request)
-        return self._reports_of(request)
+        return self._reports_of(request, is_key_shared=owner.is_shared)
 
     async def probe(self, made_ns: int = 1) -> None:
         """Send a request without commands, whose key was made at ``made_ns``; it raises what an order would."""
         with suppress(KeyForgottenError):
             await self.execute([], key=pb.IdempotencyKey(name=token_bytes(KEY_BYTES), made_time=made_ns))
 
-    async def _reports_of(self, request: Request) -> list[ReportRow]:
+    async def _reports_of(self, request: Request, *, is_key_shared: bool) -> list[ReportRow]:
+        reports = await self._response_to(request)
+        is_usual = bool(reports) and reports[0].account == request.account
+        if not is_usual:
+            if self._needs_second_key(request, reports, is_key_shared=is_key_shared):
+                request = _under_second_key(request)
+                self._gathering.add(request)
+                reports = await self._response_to(request)
+            self._require_outcome(request, reports)
+        return await self._completed(reports, request) if any(map(is_short, reports)) else reports
+
+    def _needs_second_key(self, request: Request, reports: list[ReportRow], *, is_key_shared: bool) -> bool:
+        """Whether the response to the request's key may not be the one that counts for its account."""
+        if request.key is None or _are_own(request, reports):
+            return False
+        if not request.commands:
+            # This only asks, and executes nothing.  The leader knows its account only if it is in a table.
+            is_unchecked = request.was_alone and self._has_tables()
+            return bool(reports) or is_key_shared or is_unchecked
+        if not request.was_alone:
+            return False
+        # Another account may have used the key first.  An empty response does not say whose it is.
+        return not self._has_owned_keys if reports else is_key_shared
+
+    def _require_outcome(self, request: Request, reports: list[ReportRow]) -> None:
+        """Raise OutcomeLostError unless the reports tell what has become of the request."""
+        if reports and not _are_own(request, reports):
+            raise unreadable(f"it has no report of account {request.account}, but of another account")
+        may_be_first_response = request.was_alone and request.key is not None
+        may_be_empty = self._is_brief or not request.commands or may_be_first_response
+        if not (reports or may_be_empty):
+            raise unreadable(f"it has no report of account {request.account}")
+
+    async def _response_to(self, request: Request) -> list[ReportRow]:
         try:
-            reports = await request.future
+            return await request.future
         except UnknownOutcomeError:
             raise
         except TimeoutError:
             raise self._timed_out(request) from None
-        except MatchEngineError as error:
+        except Exception as error:
             if request.may_be_executed:
                 raise OutcomeLostError(f"an earlier attempt may have taken effect: {error}") from error
             raise
-        return await self._completed(reports, request) if any(map(is_short, reports)) else reports
 
     def _timed_out(self, request: Request) -> MatchEngineError:
         client = self._client
@@ -217,7 +259,7 @@ class GatewayClient:
         try:
             for batch, outcomes in parts:
                 responses.append(await session.submit(batch, partial(self._take, outcomes), keeps=False))
-                Request.note_sent(outcomes.requests)
+                Request.note_sent(outcomes.requests, is_alone=outcomes.is_alone)
             for response in responses:
                 await response
         except SessionRefusedError:
@@ -237,6 +279,7 @@ class GatewayClient:
         # First, because a caller may have sent its request to learn the level.
         if response.HasField("listing"):
             self._listing.learn(response.listing)
+        self._finds_second_keys = response.finds_second_keys
         outcomes.take(response)
 
     def _still_wanted(self, requests: list[Request]) -> list[Request]:
@@ -249,19 +292,23 @@ class GatewayClient:
                 request.fail(too_late())
         return [request for request in requests if not request.future.done()]
 
+    def _has_tables(self) -> bool:
+        return older_levels.has_tables(self.level, has_deadlines=self._wire.leader_clock.is_known)
+
     def _batches_of(self, requests: list[Request]) -> Iterator[tuple[Batch, Outcomes]]:
         """Batches that keep the order of the requests."""
-        has_tables = older_levels.has_tables(self.level, has_deadlines=self._wire.leader_clock.is_known)
+        has_tables = self._has_tables()
         rows: list[Request] = []
         room = MAX_GATHERED
         for request in requests:
-            goes_alone = request.is_repetition or not has_tables
+            could_be_doubled = not self._finds_second_keys and request.key is not None
+            goes_alone = request.is_repetition or could_be_doubled or not has_tables
             if rows and (goes_alone or request.room > room or (request.key is None) != (rows[0].key is None)):
                 yield in_table(rows, self._listing), Outcomes(rows)
                 rows = []
                 room = MAX_GATHERED
             if goes_alone:
-                yield alone(request, self._listing), Outcomes([request])
+                yield alone(request, self._listing), Outcomes([request], is_alone=True)
             else:
                 rows.append(request)
                 room -= request.room
@@ -293,6 +340,7 @@ class GatewayClient:
             await self._close_session()
             raise
         self._listing.learn(pb.Listing(level=status.active_levels.machine))
+        self._has_owned_keys = status.active_levels.library >= OWNED_KEYS
         return client
 
     async def _close_session(self) -> None:
@@ -301,6 +349,15 @@ class GatewayClient:
             await client.close()
 
 
-def second_key(key: pb.IdempotencyKey, account: int) -> pb.IdempotencyKey:
-    """The key under which the cluster keeps an account's response if another account has used ``key`` first."""
-    return pb.IdempotencyKey(name=second_name(key.name, account), made_time=key.made_time)
+def _are_own(request: Request, reports: Sequence[ReportRow]) -> bool:
+    """Whether any of the reports is about an account of the request.  A request without an account accepts all."""
+    accounts = {request.account, *(command.account for command in request.commands)}
+    return request.account == NO_OWNER or any(report.account in accounts for report in reports)
+
+
+def _under_second_key(request: Request) -> Request:
+    """The request under the key that the cluster gives an account if another account has used its key first."""
+    assert request.key is not None
+    key = pb.IdempotencyKey(name=second_name(request.key.name, request.account), made_time=request.key.made_time)
+    left_s = request.deadline_s - asyncio.get_running_loop().time()
+    return Request(request.commands, request.window, left_s, key, KeyOwner(request.account))

@@ -6,7 +6,8 @@ between a read and its command.
 
 Rules of this file.  A request may be repeated at another level, or at a gateway from before conditions.  So each step
 has the same idempotency key at all levels, and a cancellation with a new order takes both of its keys.  What is read
-may be the effect of the first execution, so a rejected step still asks for the first response to its key.
+may be the effect of the first execution, so a rejected step still asks for the first response to its key.  A
+rejection after a read leaves no report, so its repetition learns only that it was refused.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from decimal import Decimal
 from functools import partial
 from itertools import pairwise
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from matchengine.exchange.full_reports import ReportType
 from matchengine.exchange.levels import CONDITIONS, LOSS_ACTIVATIONS, OPEN_ORDER_LIMITS, TWO_STOP_LEGS
@@ -30,6 +31,9 @@ from matchengine.venue.typed_records import ReportRow
 
 #: Sends commands under the idempotency key of one step, and returns the reports of the first response to that key.
 Step: TypeAlias = Callable[[Sequence[pb.Command]], Awaitable[list[ReportRow]]]
+
+#: In the place of the exchange's reason: a gateway has refused the request when it first came.
+REFUSED_BEFORE: Final = "REFUSED_BEFORE"
 
 
 def has_tables(level: int, *, has_deadlines: bool) -> bool:
@@ -56,13 +60,13 @@ async def execute(commands: Sequence[pb.Command], level: int, reader: ExchangeRe
     """The reports of a command with conditions, and of those that are linked to it, at this machine level."""
     first = commands[0]
     if not first.HasField("conditions"):
-        return await step(commands) or [rejection_of(first)]
+        return await step(commands) or [rejection_of(first, REFUSED_BEFORE)]
     reason = await exceeded_limit(reader, first)
     commands = [_without_limits(command) for command in commands]
     if level < CONDITIONS and not reason:
         make_plain = _plain_orders if first.HasField("new_order") else _plain_change
         commands, reason = await make_plain(commands, reader)
-    return await step([] if reason else commands) or [rejection_of(first, reason)]
+    return await step([] if reason else commands) or [rejection_of(first, reason or _earlier_reason(first, level))]
 
 
 async def cancel_and_place(
@@ -102,18 +106,29 @@ def in_both_steps(command: pb.Command, cancel_step: Step, order_step: Step) -> A
 
     async def reports() -> list[ReportRow]:
         placed, canceled = await both
-        canceled = canceled or [rejection_of(pb.Command(cancel=command.conditions.cancel_first))]
-        return canceled + placed
+        if canceled:
+            return canceled + placed
+        if not placed:
+            return [rejection_of(command, REFUSED_BEFORE)]
+        # The first execution had two steps, so it was below the level of conditions.
+        cancel = pb.Command(cancel=command.conditions.cancel_first, conditions=command.conditions)
+        return [rejection_of(cancel, _earlier_reason(cancel, CONDITIONS - 1)), *placed]
 
     return reports()
 
 
-def rejection_of(command: pb.Command, reason: str = "") -> ReportRow:
-    """Without a ``reason``, the first execution of the request was rejected after a read, and has left no report."""
-    if not command.HasField("new_order"):
-        return ReportRow(exec_type=ReportType.CANCEL_REJECTED, reason=reason or "UNKNOWN_ORDER")
-    usual = "INVALID_LEG_PRICES" if command.conditions.other_leg_price else "STOP_PRICE_REACHED"
-    return ReportRow(exec_type=ReportType.REJECTED, reason=reason or usual)
+def rejection_of(command: pb.Command, reason: str) -> ReportRow:
+    """The report for a command that a gateway has kept from the exchange."""
+    exec_type = ReportType.REJECTED if command.HasField("new_order") else ReportType.CANCEL_REJECTED
+    return ReportRow(exec_type=exec_type, reason=reason)
+
+
+def _earlier_reason(command: pb.Command, level: int) -> str:
+    """Why a read has rejected the first execution of a command that passes now, if only one reason is possible."""
+    wanted = command.conditions
+    has_both_ids = bool(wanted.order_id and command.cancel.orig_text_id)
+    is_plain_cancel = command.HasField("cancel") and not (wanted.required_status or has_both_ids)
+    return "UNKNOWN_ORDER" if level < CONDITIONS and is_plain_cancel else REFUSED_BEFORE
 
 
 def _without_limits(command: pb.Command) -> pb.Command:

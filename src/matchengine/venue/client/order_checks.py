@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
-from matchengine.errors import BusyError, ForbiddenError, RefusedError
+from matchengine.errors import ForbiddenError
 from matchengine.exchange.bounds import RULE_UNITS
 from matchengine.exchange.client_ids import number_of
 from matchengine.exchange.decimals import PARSERS
@@ -19,6 +19,7 @@ from matchengine.exchange.reference.commands import decode
 from matchengine.exchange.reference.rules import Rules
 from matchengine.exchange.reference.state import State
 from matchengine.exchange.types import Rule
+from matchengine.replication.client.refusals import UnknownNameError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.packed_pages import open_rows
@@ -35,35 +36,33 @@ T = TypeVar("T")
 async def find_order(reader: ExchangeReader, symbol: str, order_id: int, client_id: str) -> pb.OrderResponse:
     """An order of the reader's account, open or not, in ``symbol`` or with ``""`` in any; else it has no ``order_id``.
 
-    It may have another client id by now.
+    It may have another client id by now.  A read that fails raises its error, because it says nothing about the order.
     """
-    try:
-        found = await reader.order(order_id=order_id, cl_ord_id=0 if order_id else client_id)
-    except BusyError:
-        raise
-    except ForbiddenError:
-        await reader.last_report()  # raises the same, unless only the order is that of another account
+    if not (order_id or number_of(client_id)):
         return pb.OrderResponse()
-    except RefusedError:  # the text cannot be a client id
+    try:
+        found = await reader.order(order_id=order_id, cl_ord_id=0 if order_id else client_id, symbol=symbol)
+    except ForbiddenError:
+        if not order_id:
+            raise
+        await reader.last_report()  # raises the same, unless only the order is that of another account
         return pb.OrderResponse()
     if not (found.found or found.ord_status):
         return pb.OrderResponse(known_since=found.known_since)
     return found if found.account == reader.account and symbol in ("", found.symbol) else pb.OrderResponse()
 
 
-async def unless_refused(reading: Awaitable[T], nothing: T) -> T:
-    """The result of a read, or ``nothing`` if the node refuses it for another reason than a quota or a grant."""
+async def if_listed(reading: Awaitable[T], nothing: T) -> T:
+    """The result of a read about a symbol, or ``nothing`` if the node says that the symbol is not listed."""
     try:
         return await reading
-    except (BusyError, ForbiddenError):
-        raise
-    except RefusedError:
+    except UnknownNameError:
         return nothing
 
 
 async def read_status(reader: ExchangeReader, symbol: str) -> pb.InstrumentStatusResponse | None:
     """The rules and the last price of an instrument; None if it is not listed."""
-    return await unless_refused(reader.instrument_status(symbol), None)
+    return await if_listed(reader.instrument_status(symbol), None)
 
 
 async def exceeded_limit(reader: ExchangeReader, command: pb.Command) -> str:

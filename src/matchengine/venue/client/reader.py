@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import copy
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from types import TracebackType
 from typing import ParamSpec, Self, Unpack
 
 from matchengine import compat
+from matchengine.exchange.client_ids import number_of
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_finder import parse_addresses
+from matchengine.replication.client.refusals import UnknownNameError
 from matchengine.replication.client.session import TIMEOUT_S
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import futures_pb2, journal_pb2, trading_time_pb2
@@ -135,21 +137,41 @@ class ExchangeReader:
         request = pb.DepthRequest(symbol=symbol, levels=levels)
         return await self._reads.read(lambda stub: stub.Depth(request, timeout=self._timeout_s))
 
-    async def order(self, *, order_id: int = 0, cl_ord_id: int | str = 0) -> pb.OrderResponse:
+    async def order(self, *, order_id: int = 0, cl_ord_id: int | str = 0, symbol: str = "") -> pb.OrderResponse:
         """Return an open or finished order, by the exchange's ``order_id`` or the account's ``cl_ord_id``.
 
         A replaced id finds the order in its current state, with its new ``cl_ord_id``.  ``last_report`` contains its
         quantity, average price and attributes.  An empty status means that no such order has existed since
         ``known_since``; no node keeps older history.
+
+        A ``cl_ord_id`` finds the newest order of that name, even if it was rejected.  With a ``symbol``, only the
+        orders in that instrument count, and an accepted order comes before a later rejection.
         """
-        request = pb.OrderRequest(order_id=order_id, account=self.account, trader=self.trader)
+        request = pb.OrderRequest(order_id=order_id, account=self.account, trader=self.trader, symbol=symbol)
         set_client_id(request, "", cl_ord_id)
 
         def forgotten(order: pb.OrderResponse) -> int:
             # From the first nanosecond on, nothing is missing.
             return 0 if order.found or order.ord_status or order.known_since == 1 else order.known_since
 
-        return await self._reads.read_remembered(lambda stub: stub.Order(request, timeout=self._timeout_s), forgotten)
+        found: pb.OrderResponse = await self._reads.read_remembered(
+            lambda stub: stub.Order(request, timeout=self._timeout_s), forgotten
+        )
+        is_in_other_market = bool(found.ord_status) and symbol not in ("", found.symbol)
+        if is_in_other_market and not order_id:
+            return await self._search_orders(symbol, request.cl_ord_id or number_of(request.text_id))
+        return found
+
+    async def _search_orders(self, symbol: str, cl_ord_id: int) -> pb.OrderResponse:
+        """The newest order with a client id in a symbol, from nodes up to 0.7.0, which cannot look for both."""
+        order_id = 0
+        known_since = 1
+        with suppress(UnknownNameError):
+            async for page in self.pages(self.past_orders, symbol=symbol):
+                known_since = max(known_since, page.complete_since)
+                namesakes = [order.order_id for order in page.reports if order.cl_ord_id == cl_ord_id]
+                order_id = max(namesakes, default=order_id)
+        return await self.order(order_id=order_id) if order_id else pb.OrderResponse(known_since=known_since)
 
     async def open_orders(self) -> list[pb.OrderResponse]:
         """Return the account's open orders, oldest first."""

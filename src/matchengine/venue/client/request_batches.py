@@ -2,7 +2,7 @@
 
 Rules of this file.  A request that was not executed may be sent again, but not after a later request of its account
 has been executed: it has then missed its window.  A request whose key is known is sent alone, which asks for the first
-response to that key.
+response to that key.  Only the leader's own word shows that a request was not executed.
 """
 
 from __future__ import annotations
@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import compress, repeat
-from typing import Final
+from typing import Final, NamedTuple
 
-from matchengine.errors import UnknownOutcomeError
+from matchengine.errors import UnknownOutcomeError, text_of
 from matchengine.exchange.codec import shortfall, unpack_report
 from matchengine.exchange.instruments import Instrument
-from matchengine.exchange.types import SHORTFALL_REASONS
+from matchengine.exchange.types import SHORTFALL_REASONS, Reason
 from matchengine.replication.sessions.request_table import NO_OWNER, all_executed
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.machine_pb2 import (
@@ -27,6 +27,7 @@ from matchengine.v1.machine_pb2 import (
 from matchengine.venue.client.complete_reports import add_log_position
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.gathering import Caller, Recipients
+from matchengine.venue.client.lost_outcomes import unreadable
 from matchengine.venue.client.order_wire import TimedBatch, typed_request
 from matchengine.venue.client.windows import Window, too_late
 from matchengine.venue.journal.loops import loops
@@ -35,7 +36,18 @@ from matchengine.venue.typed_records import ReportRow, full_rows, row_of, shortf
 
 #: In the place of a status: the batch was packed by an earlier listing, and nothing of it was executed.
 _OUTDATED: Final = -1
+_MALFORMED: Final = Reason.MALFORMED_BATCH.name
 _SHORTFALLS: Final = frozenset(reason.name for reason in SHORTFALL_REASONS)
+
+
+class KeyOwner(NamedTuple):
+    """The account that has sent a request.  Its key ``is_shared`` if another account is known to have equal keys."""
+
+    account: int
+    is_shared: bool = False
+
+
+NOBODY: Final = KeyOwner(NO_OWNER)
 
 
 class KeyForgottenError(UnknownOutcomeError):
@@ -49,17 +61,24 @@ class Request(Caller[ReportRow]):
     been executed.
     """
 
-    __slots__ = ("_open_attempts", "_was_late", "account", "is_repetition", "key")
+    __slots__ = ("_open_attempts", "_was_late", "account", "is_repetition", "key", "was_alone")
 
     def __init__(
-        self, commands: Sequence[pb.Command], window: Window | None, timeout_s: float, key: pb.IdempotencyKey | None
+        self,
+        commands: Sequence[pb.Command],
+        window: Window | None,
+        timeout_s: float,
+        key: pb.IdempotencyKey | None,
+        owner: KeyOwner = NOBODY,
     ) -> None:
         super().__init__(commands, window, timeout_s)
         self.room += 1  # for its row, which is smaller than a command
         self.key = key
-        self.account = commands[0].account if commands else NO_OWNER
+        self.account = commands[0].account if commands else owner.account
         #: Whether the cluster knows the key, so that the request has to ask for the first response.
         self.is_repetition = False
+        #: Whether the latest attempt was a batch without a table, which may get the response to an earlier request.
+        self.was_alone = False
         self._open_attempts = 0
         self._was_late = False
 
@@ -69,17 +88,18 @@ class Request(Caller[ReportRow]):
         return bool(self._open_attempts)
 
     @staticmethod
-    def note_sent(requests: Iterable[Request]) -> None:
+    def note_sent(requests: Iterable[Request], *, is_alone: bool) -> None:
         """Open an attempt of each request of a batch.  This takes them all, to save a call for each order."""
         for request in requests:
             request._open_attempts += 1  # noqa: SLF001 - an instance of this class
+            request.was_alone = is_alone
 
     def note_refused(self) -> None:
         """Close the latest attempt, which has had no effect.  Earlier attempts stay open."""
         self._open_attempts -= 1
 
     def _note_late(self) -> None:
-        """Close all attempts: had one been executed, the cluster would have known the key instead."""
+        """Close all attempts: had one been executed, the cluster would have found one of its keys instead."""
         self._open_attempts = 0
         # If its window is open, the client was wrong about the leader's clock, and has just learned that clock.
         if self._was_late or self.is_late():
@@ -94,8 +114,10 @@ class Request(Caller[ReportRow]):
             self.fail(KeyForgottenError("the request is not executed now, and the cluster has no earlier response"))
         elif status == SESSION_STATUS_LATE:
             self._note_late()
-        else:
+        elif status == _OUTDATED:
             self.note_refused()
+        else:
+            self.fail(unreadable(f"its status {status} is unknown"))
 
 
 class Listing:
@@ -126,11 +148,14 @@ def in_table(requests: Sequence[Request], listing: Listing) -> TimedBatch:
     commands = [command for request in requests for command in request.commands]
     packed = pack_commands(commands, listing.by_symbol.get, listing.known.level, has_key=True)
     table = pb.RequestTable(sizes=[len(request.commands) for request in requests])
+    known = listing.known
     if keys := [request.key for request in requests if request.key is not None]:
         table.keys[:] = [key.name for key in keys]
         table.made_times[:] = [key.made_time for key in keys]
         table.owners[:] = [request.account for request in requests]
-    batch = pb.SubmitRequest(packed=packed, listing=listing.known, requests=table)
+        # The session may resend the batch to any leader, also to one that would overlook a second key.
+        known = pb.KnownListing(guarded_level=known.level, instruments=known.instruments)
+    batch = pb.SubmitRequest(packed=packed, listing=known, requests=table)
     return TimedBatch(batch, [request.window for request in requests])
 
 
@@ -140,21 +165,29 @@ def alone(request: Request, listing: Listing) -> TimedBatch:
 
 
 class Outcomes:
-    """Gives each of the ``requests`` of one batch its reports, or its refusal."""
+    """Gives each of the ``requests`` of one batch its reports, or its refusal; ``is_alone`` without a table."""
 
-    def __init__(self, requests: Sequence[Request]) -> None:
+    def __init__(self, requests: Sequence[Request], *, is_alone: bool = False) -> None:
         self.requests = requests
+        self.is_alone = is_alone
         #: Whether each request was executed; empty before the response.
         self.are_executed: Sequence[bool] = ()
         self._recipients: Recipients[ReportRow] = Recipients(())
 
     def take(self, response: pb.SubmitResponse) -> None:
         """Take the next slice of the response."""
-        if not self.are_executed:
-            self.are_executed = self._take_statuses(response)
-            self._recipients = Recipients(compress(self.requests, self.are_executed))
-        if self._recipients.callers:
-            self._recipients.deliver(_rows_in(response), has_more=response.more)
+        try:
+            rows = _rows_in(response)
+            if not self.are_executed:
+                self.are_executed = self._take_statuses(response, rows)
+                self._recipients = Recipients(compress(self.requests, self.are_executed))
+            if self._recipients.callers:
+                self._recipients.deliver(rows, has_more=response.more)
+        except Exception as error:  # noqa: BLE001 - whatever the cause, the batch may have been executed
+            failure = unreadable(text_of(error))
+            for request in self.requests:
+                request.fail(failure)
+            self.are_executed = [True] * len(self.requests)
 
     def take_refusal(self) -> None:
         """Take the leader's refusal of this batch or an earlier one.  A batch with a response is not affected."""
@@ -162,16 +195,27 @@ class Outcomes:
             for request in self.requests:
                 request.note_refused()
 
-    def _take_statuses(self, response: pb.SubmitResponse) -> list[bool]:
+    def _take_statuses(self, response: pb.SubmitResponse, rows: Sequence[ReportRow]) -> list[bool]:
         count = len(self.requests)
-        if response.statuses == all_executed(count):
+        statuses: Sequence[int]
+        if response.outdated or self._is_refused_as_outdated(response, rows):
+            statuses = [_OUTDATED] * count
+        elif response.statuses == all_executed(count):
             return [True] * count
-        batch_status = _OUTDATED if response.outdated else response.status
-        statuses = response.statuses or [batch_status] * count
+        else:
+            statuses = response.statuses or [response.status] * count
         for request, status in zip(self.requests, statuses, strict=True):
             if status != SESSION_STATUS_OK:
                 request.take_status(status)
         return [status == SESSION_STATUS_OK for status in statuses]
+
+    def _is_refused_as_outdated(self, response: pb.SubmitResponse, rows: Sequence[ReportRow]) -> bool:
+        """Whether this is how a leader up to 0.7.0 answers a trader's outdated batch; ValueError if it is malformed."""
+        if not rows or rows[0].reason != _MALFORMED:
+            return False
+        if self.is_alone or not response.HasField("listing"):
+            raise ValueError("the exchange could not read the batch")
+        return True
 
 
 def end_overtaken_windows(batches: Iterable[Outcomes]) -> None:

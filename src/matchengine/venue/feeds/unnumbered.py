@@ -8,6 +8,8 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from matchengine.exchange.types import ExecType
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.pages import Page, ReportQuery
@@ -23,6 +25,7 @@ def last_report(view: JournalView, query: ReportQuery, until: int) -> Page[bytes
         match = Match(key=UNNUMBERED, last_index=until, first_order_id=query.order_id, last_order_id=query.order_id)
     else:
         match = Match(key=UNNUMBERED, last_index=until, account=query.account, cl_ord_id=query.cl_ord_id)
+        match = replace(match, instruments=query.instrument_mask())
     return _last(view, match, 1)
 
 

@@ -17,6 +17,7 @@ import msgspec
 from msgspec.structs import replace
 
 from matchengine.errors import InputError
+from matchengine.exchange.layout import MAX_INSTRUMENTS
 from matchengine.exchange.types import MAX_INT64
 from matchengine.venue.journal.cursors import sequence_at
 from matchengine.venue.journal.loops import loops
@@ -68,6 +69,13 @@ class ReportQuery(msgspec.Struct, frozen=True, kw_only=True):
     first_trade_id: int = 0
     executions: bool = False
     events: bool = False
+
+    def instrument_mask(self) -> bytes:
+        """The ``instruments`` of a Match."""
+        wanted = bytearray(MAX_INSTRUMENTS + 1 if self.instruments is not None else 0)
+        for number in self.instruments or ():
+            wanted[number] = 1
+        return bytes(wanted)
 
 
 class TradeQuery(msgspec.Struct, frozen=True, kw_only=True):

@@ -17,7 +17,6 @@ from msgspec.structs import replace
 from matchengine import compat
 from matchengine.errors import InputError
 from matchengine.exchange.full_reports import INDEX_AT, SEARCH_FIELDS, Liquidity, unpack_full_report
-from matchengine.exchange.layout import MAX_INSTRUMENTS
 from matchengine.exchange.movements import Movement
 from matchengine.exchange.movements import movements as movements_of
 from matchengine.exchange.types import MAX_INT64, ExecType, OrdStatus
@@ -144,11 +143,16 @@ def orders(view: JournalView, query: ReportQuery, paging: Paging, until: int) ->
 
 
 def last_report(view: JournalView, query: ReportQuery, until: int) -> Page[bytes]:
-    """The last report of the order with the id or the client id of the query, which may be its rejection."""
+    """The last report of the order with the id or the client id of the query, which may be its rejection.
+
+    In a query with instruments, a rejection never hides an accepted order.
+    """
     last, gaps = _find_order(view, query, until)
-    if query.account is not None and not query.order_id:
+    is_final = bool(query.order_id) or (bool(last) and query.instruments is not None)
+    if query.account is not None and not is_final:
         match = Match(key=UNNUMBERED, account=query.account, cl_ord_id=query.cl_ord_id, exec_type=ExecType.REJECTED)
         match = replace(match, first_index=_index(last) if last else 0, last_index=until)
+        match = replace(match, instruments=query.instrument_mask())
         rejection, part = _last_named(view, query.account, match)
         if part is not None and last and _index(rejection) == _index(last):
             entry = _entry_reports(part, _index(last))
@@ -170,14 +174,11 @@ def parties(view: JournalView, trade_id: int, until: int) -> Page[bytes]:
 
 
 def _report_match(query: ReportQuery, until: int) -> Match:
-    wanted = bytearray(MAX_INSTRUMENTS + 1 if query.instruments is not None else 0)
-    for number in query.instruments or ():
-        wanted[number] = 1
     return replace(
         match_of(query, until),
         key=ANY if query.account is None else query.account,
         first_order_id=min(query.first_order_id, MAX_INT64),
-        instruments=bytes(wanted),
+        instruments=query.instrument_mask(),
     )
 
 
@@ -245,7 +246,9 @@ def _find_order(view: JournalView, query: ReportQuery, until: int) -> tuple[byte
     if query.cl_ord_id:
         if query.account is None:
             raise InputError("client_id: a client id names an order of one account; give the account")
-        match = Match(key=query.account, cl_ord_id=query.cl_ord_id, last_index=until)
+        match = Match(
+            key=query.account, cl_ord_id=query.cl_ord_id, last_index=until, instruments=query.instrument_mask()
+        )
         named, _ = _last_named(view, query.account, match)
         gaps = [gap for gap in view.query_gaps if (_index(named) if named else 0) <= gap.after < until]
         if not named or order_id not in (0, _order_id(named)):

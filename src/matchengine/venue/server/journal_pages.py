@@ -22,7 +22,7 @@ from matchengine.venue.journal import queries, trade_queries
 from matchengine.venue.journal.pages import Page, Paging, ReportQuery, TradeQuery
 from matchengine.venue.journal.records import ANY, Search
 from matchengine.venue.journal.view import JournalView
-from matchengine.venue.server.market_data import find_definition
+from matchengine.venue.server.market_data import find_definition, instruments_with
 from matchengine.venue.server.packed_reports import set_packed
 from matchengine.venue.server.translation import REPORTS_AT_ONCE
 from matchengine.venue.server.work_share import TRADERS_SHARE, WorkShare
@@ -227,7 +227,7 @@ class JournalPages:
     def _instruments(self, symbol: str) -> dict[int, Instrument]:
         """All that have had a symbol, in their order; NotFoundError if there is none."""
         find_definition(self._engine, symbol)
-        return {each.number: each for each in self._engine.instruments if each.symbol == symbol}
+        return instruments_with(self._engine, symbol)
 
     def _assets(self) -> Assets:
         return {each.number: each for each in self._engine.assets}

@@ -114,6 +114,8 @@ class MarketDataService(MarketDataServicer):
         else:
             require_account(self._node, request.account, request.trader)
             order = engine.order(request.account, request.cl_ord_id)
+            if order is not None and request.symbol not in ("", engine.instruments[order.instrument - 1].symbol):
+                order = None
         if order is not None:
             require_order(self._node, order.order_id, order.account, request.trader)
             return wire_order(engine, order, index, engine.order_status(order, index) if self._is_recorded else None)
@@ -129,7 +131,10 @@ class MarketDataService(MarketDataServicer):
         query = ReportQuery(account=None, order_id=request.order_id)
         if not request.order_id:
             sequence = engine.account_sequence(request.account)
-            query = ReportQuery(account=request.account, sequence=sequence, cl_ord_id=request.cl_ord_id)
+            instruments = instruments_with(engine, request.symbol) if request.symbol else None
+            query = ReportQuery(
+                account=request.account, sequence=sequence, cl_ord_id=request.cl_ord_id, instruments=instruments
+            )
         reader = queries.last_report if engine.level else unnumbered.last_report
         # Only batches that lead to the state just read count.  In later ones, the order may be open.
         found, until = None, exchange.index
@@ -321,6 +326,11 @@ def wire_order(engine: MatchingEngine, order: OpenOrder, index: int, status: Ful
     if status is not None:
         translate(response.last_report, status, instrument, lambda number: engine.assets[number - 1])
     return response
+
+
+def instruments_with(engine: MatchingEngine, symbol: str) -> dict[int, Instrument]:
+    """All instruments that have had a symbol, by number and in their order."""
+    return {each.number: each for each in engine.instruments if each.symbol == symbol}
 
 
 def find_definition(engine: MatchingEngine, symbol: str) -> Instrument:

@@ -3,8 +3,8 @@
 Packed batches are passed on without a look at their orders, so that the leader spends no time per order here.
 
 A gateway says by which listing it has packed a batch.  If the leader knows a later one, the batch is not executed: it
-would be rejected for an instrument that is new or has changed.  Its sequence goes to a batch without effect, whose
-answer tells every later leader the same.
+would be rejected for an instrument that is new or has changed.  Its sequence goes to an entry without effect, whose
+answer tells every later leader the same, whatever role the gateway has.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from matchengine.exchange.decimals import format_price, format_quantity
 from matchengine.exchange.layout import KIND_INSTRUMENT, KIND_SESSIONS
 from matchengine.exchange.levels import BALANCES, FREEZES, OPERATOR_CANCEL, RELISTING, RULES_AND_LIMITS
 from matchengine.exchange.money_codec import MoneyOutcome, pack_freeze, pack_funding, unpack_outcomes
-from matchengine.exchange.types import ExecType, Listing
+from matchengine.exchange.types import ExecType, Listing, Reason
 from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.contracts.levels import DEADLINES, REQUEST_TABLES
@@ -70,7 +70,7 @@ from matchengine.venue.server.instrument_status import wire_instrument
 from matchengine.venue.server.market_data import find_definition, find_instrument
 from matchengine.venue.server.node_exchange import end_orders, engine_of, level_of, recorded_exchange_of
 from matchengine.venue.server.order_entry_port import OrderEntryPort
-from matchengine.venue.server.request_tables import checked_table, take_statuses, without_requests
+from matchengine.venue.server.request_tables import all_late, checked_table, take_statuses
 from matchengine.venue.server.translation import brief, execute, refusal, require_reports, used_sequence
 from matchengine.venue.typed_commands import PACKING_GATEWAYS, pack_commands
 from matchengine.venue.typed_records import reason_name
@@ -85,7 +85,7 @@ SERVICE: Final = "matchengine.v1.OrderEntry"
 REPORTS_PER_SLICE: Final = 1024
 #: Of a listing in one response; they take about a millisecond.
 _INSTRUMENTS_AT_ONCE: Final = 256
-#: It changes no session of a gateway, and so does nothing.  Its answer differs from that to any orders.
+#: Stands in for an outdated batch without a table.  It changes no session of a gateway, and so does nothing.
 _OUTDATED: Final = pack_batch(b"", KIND_SESSIONS)
 #: How the identity of a funder begins.
 _FUNDER: Final = f"{AccessRole.FUNDER.name.lower()} "
@@ -141,10 +141,11 @@ class _Batches:
         await require_level(self._node, "batches of requests", library=REQUEST_TABLES, machine=PACKING_GATEWAYS)
         await self.caught_up()
         if self._knows_later_listing(request.listing):
-            return await self._requests.propose(request, _OUTDATED, table=without_requests(table))
+            return await self._requests.propose(request, request.packed, table=all_late(table))
         if (delay_s := self._rate.take(request.session_id, sum(table.sizes))) > 0:
             await asyncio.sleep(delay_s)
         table = replace(table, deadlines=self._node.group.clock.deadlines_in_log(table.deadlines))
+        table = sessions_of(self._node).with_keys_in_use(table)
         return await self._requests.propose(request, request.packed, table=table)
 
     async def _deadline(self, deadline_ns: int) -> int:
@@ -179,7 +180,19 @@ class _Batches:
     def _knows_later_listing(self, known: pb.KnownListing) -> bool:
         """Instruments are only ever added, also by a change, so their number tells."""
         has_more = engine_of(self._node).instrument(known.instruments + 1) is not None
-        return has_more or known.level < level_of(self._node)
+        return has_more or max(known.level, known.guarded_level) < level_of(self._node)
+
+    def _was_outdated(self, request: pb.SubmitRequest, statuses: bytes, reply: SessionAnswer) -> bool:
+        """Whether this leader or an earlier one has logged an entry without effect for the batch."""
+        if not (request.HasField("listing") and request.packed):
+            return False
+        if answer_header(head(reply.payload, ANSWER_HEADER_BYTES)).kind == KIND_SESSIONS:
+            return True
+        if not self._knows_later_listing(request.listing):
+            return False
+        is_all_refused = bool(statuses) and SESSION_OK not in statuses
+        # A trader may not change sessions, so this is its answer to _OUTDATED.
+        return is_all_refused or refusal(reply.payload) == Reason.MALFORMED_BATCH.name
 
     def _response(self, request: pb.SubmitRequest, reply: SessionAnswer, **fields: Any) -> pb.SubmitResponse:
         response = pb.SubmitResponse(
@@ -191,6 +204,7 @@ class _Batches:
         if has_deadline and self._node.feature_levels.library_level >= DEADLINES:
             response.sent_time = request.sent_time
             response.leader_time = time.time_ns()
+            response.finds_second_keys = True
         return response
 
     def _typed_response(self, request: pb.SubmitRequest, reply: SessionAnswer, **part: Any) -> pb.SubmitResponse:
@@ -221,7 +235,7 @@ class _Batches:
             for data, position, more in slices(request, reply):
                 yield self._response(request, reply, packed=data, position=position, more=more)
             return
-        if _was_outdated(request, reply):
+        if self._was_outdated(request, statuses, reply):
             yield self._typed_response(request, reply, outdated=True)
             return
         require_reports(request.sequence, reply.payload)
@@ -245,7 +259,7 @@ class _Batches:
         require_fits(request.sequence, size_of(reply.payload), limit)
         if _wants_packed(request):
             response = self._response(request, reply, packed=whole(reply.payload))
-        elif _was_outdated(request, reply):
+        elif self._was_outdated(request, statuses, reply):
             response = self._typed_response(request, reply, outdated=True)
         else:
             require_reports(request.sequence, reply.payload)
@@ -263,11 +277,6 @@ class _Batches:
 
 def _wants_packed(request: pb.SubmitRequest) -> bool:
     return not request.HasField("listing") and bool(request.packed)
-
-
-def _was_outdated(request: pb.SubmitRequest, reply: SessionAnswer) -> bool:
-    """Whether this is the answer to _OUTDATED, which this leader or an earlier one has proposed."""
-    return request.HasField("listing") and answer_header(head(reply.payload, ANSWER_HEADER_BYTES)).kind == KIND_SESSIONS
 
 
 class OrderEntryService(OrderEntryServicer):

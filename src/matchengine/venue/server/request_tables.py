@@ -14,7 +14,6 @@ from matchengine.replication.server.checks import require_at_most
 from matchengine.replication.sessions import SESSION_OK, SessionAnswer
 from matchengine.replication.sessions.request_table import (
     MAX_REQUESTS,
-    NO_DEADLINE,
     RequestTable,
     pack_table,
     split_statuses,
@@ -26,6 +25,7 @@ from matchengine.venue.server.translation import used_sequence
 
 #: For a batch of which no request was executed.
 _NO_REPORTS: Final = pack_answer(b"", 0)
+_LONG_AGO_NS: Final = 1
 
 
 def checked_table(request: pb.SubmitRequest) -> RequestTable:
@@ -50,10 +50,9 @@ def checked_table(request: pb.SubmitRequest) -> RequestTable:
     return table
 
 
-def without_requests(table: RequestTable) -> RequestTable:
-    """The table of a batch that stands in for one that is not executed.  It uses no key and cannot be late."""
-    count = len(table.sizes)
-    return RequestTable([0] * count, [NO_DEADLINE] * count)
+def all_late(table: RequestTable) -> RequestTable:
+    """The table for a batch that must not be executed.  A late request uses no key, and never reaches the exchange."""
+    return msgspec.structs.replace(table, deadlines=[_LONG_AGO_NS] * len(table.sizes))
 
 
 def take_statuses(request: pb.SubmitRequest, reply: SessionAnswer) -> tuple[bytes, SessionAnswer]:

@@ -125,12 +125,28 @@ async def _with_actual_order(reader: ExchangeReader, order: ReportRow) -> dict[s
     return answers.conditional(order, await _read(reader, actual_id) if actual_id else None)
 
 
+def _shows_conditional(order: ReportRow) -> bool:
+    """Whether this is an accepted conditional order, or the order that one has entered."""
+    return bool(order.order_id) and (is_conditional(order) or bool(terms_of(order).linked_order_id))
+
+
+async def _newest_conditional(futures: Futures, reader: ExchangeReader, client_id: str) -> ReportRow | None:
+    """The order of a client id that a later order, perhaps in another market, has taken too."""
+    symbols = await futures.market_data.symbols()
+    async with in_time():
+        found = await futures.server.read_each(symbols, lambda symbol: find_order(reader, symbol, 0, client_id))
+    return max(filter(_shows_conditional, map(state_of, found)), key=lambda order: order.order_id, default=None)
+
+
 async def conditional_status(futures: Futures, call: Call) -> dict[str, Any]:
     """A conditional order, whether it waits or has ended."""
     reader = futures.server.reader_of(call)
     target = conditional_target(call.parameters)
     found = await find_order(reader, *target)
     order = state_of(found)
+    is_namesake = bool(target.client_id and found.ord_status) and not _shows_conditional(order)
+    if is_namesake:
+        order = await _newest_conditional(futures, reader, target.client_id) or order
     if is_conditional(order):
         return await _with_actual_order(reader, order)
     # After the trigger, the client id finds the order that it has entered.

@@ -17,7 +17,7 @@ from functools import partial
 from itertools import pairwise
 from typing import Any, Final, NamedTuple, TypeVar
 
-from matchengine.errors import GapError, RefusedError
+from matchengine.errors import GapError
 from matchengine.gateways.web.market.candles import (
     DAY_MS,
     INTERVALS,
@@ -30,6 +30,7 @@ from matchengine.gateways.web.market.candles import (
     next_start,
 )
 from matchengine.gateways.web.server.numbers import NS_IN_MS, milliseconds, milliseconds_up
+from matchengine.replication.client.refusals import UnknownNameError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.journal_pb2 import Candle
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS, NEVER, no_longer_kept
@@ -132,7 +133,7 @@ class MarketHistory:
         except GapError as error:
             try:
                 price = (await self._reader.instrument_status(symbol)).last_price
-            except RefusedError:  # a delisted market has no status that could tell whether it has ever traded
+            except UnknownNameError:  # a delisted market has no status that could tell whether it has ever traded
                 return LastTrade(symbol, pb.Trade(), error.complete_since)
             return LastTrade(symbol, pb.Trade(price=price), error.complete_since if price else 0)
         return LastTrade(symbol, trades[0] if trades else pb.Trade())

@@ -23,6 +23,7 @@ from matchengine.gateways.web.server.connection import POLICY_VIOLATION, WebConn
 from matchengine.gateways.web.server.lacking import STREAM_METHODS, lacking
 from matchengine.gateways.web.server.outcome import STOPPED, api_error_of
 from matchengine.gateways.web.server.shared_feed import NO_CLUSTER, SharedFeed, StreamEvents, Subscriber
+from matchengine.replication.client.refusals import UnauthenticatedError
 
 logger = logging.getLogger(__name__)
 
@@ -202,4 +203,4 @@ def _may_pass(error: ApiError | MatchEngineError) -> bool:
     """Whether the same request may succeed later."""
     if isinstance(error, ApiError):
         return error.status in (HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.TOO_MANY_REQUESTS)
-    return not isinstance(error, RefusedError)
+    return isinstance(error, UnauthenticatedError) or not isinstance(error, RefusedError)

@@ -21,7 +21,8 @@ from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.gateways.web.server.signatures import outside_window
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.gateway_client import GatewayClient, second_key
+from matchengine.venue.client.gateway_client import GatewayClient
+from matchengine.venue.client.request_batches import KeyOwner
 from matchengine.venue.typed_records import ReportRow
 
 #: Less than the time for which clients of Binance wait.
@@ -41,6 +42,17 @@ async def before_sending(deadline_s: float) -> AsyncIterator[None]:
         async with asyncio.timeout_at(deadline_s):
             yield
     except TimeoutError as error:
+        raise _not_sent() from error
+
+
+async def _with_api_errors(response: Awaitable[list[ReportRow]]) -> list[ReportRow]:
+    try:
+        return await response
+    except DeadlineError as error:
+        raise outside_window("the window ended before the request reached the log; it was not executed") from error
+    except UnknownOutcomeError as error:
+        raise ApiError(*TIMEOUT, detail=str(error)) from error
+    except NoLeaderError as error:
         raise _not_sent() from error
 
 
@@ -70,9 +82,6 @@ class OrderSession:
         ApiError -1007 if it does not come: the commands may still take effect, once, within the window of the call.
         ApiError -1021 if they have missed that window.  ApiError -1001 if no leader has got them.
         """
-        return self._own_reports(call, key, commands, self._queue(call, key, commands))
-
-    def _queue(self, call: Call, key: pb.IdempotencyKey, commands: Sequence[pb.Command]) -> Awaitable[list[ReportRow]]:
         # One limit for everything: a command must not be sent after its caller has given up.
         timeout_s = min(call.deadline_s - asyncio.get_running_loop().time(), TIMEOUT_S)
         if timeout_s < 0:
@@ -82,26 +91,8 @@ class OrderSession:
                 self.counts.present()[command.account] += 1
         # A request without commands only asks for an earlier response, so it cannot be late.
         window = call.window if commands else None
-        return self._client.execute(commands, window, self._clock.dated(key), timeout_s)
-
-    async def _own_reports(
-        self, call: Call, key: pb.IdempotencyKey, commands: Sequence[pb.Command], response: Awaitable[list[ReportRow]]
-    ) -> list[ReportRow]:
-        try:
-            reports = await response
-            # The response to a request without commands does not say whose it is.
-            is_own = call.account in [each.account for each in reports] if reports else not call.is_name_shared
-            if is_own:
-                return reports
-            # An account with the same secret may have used the key first.  The cluster itself tells the two apart only
-            # from library level 5 on, and only if both requests have commands.
-            return await self._queue(call, second_key(key, call.account), commands)
-        except DeadlineError as error:
-            raise outside_window("the window ended before the request reached the log; it was not executed") from error
-        except UnknownOutcomeError as error:
-            raise ApiError(*TIMEOUT, detail=str(error)) from error
-        except NoLeaderError as error:
-            raise _not_sent() from error
+        owner = KeyOwner(call.account, call.is_name_shared)
+        return _with_api_errors(self._client.execute(commands, window, self._clock.dated(key), timeout_s, owner))
 
     async def probe(self) -> None:
         """See :meth:`GatewayClient.probe`."""

@@ -11,16 +11,19 @@ import msgspec
 from aiohttp import web
 
 from matchengine.errors import (
+    BusyError,
     ForbiddenError,
     GapError,
     MatchEngineError,
     NodeTooOldError,
     RefusedError,
+    UnknownOutcomeError,
     WrongClusterError,
 )
 from matchengine.gateways.web.server.api_errors import NOT_PERMITTED, TIMEOUT, ApiError
 from matchengine.gateways.web.server.limits import too_many
 from matchengine.gateways.web.server.numbers import milliseconds_up
+from matchengine.replication.client.refusals import UnauthenticatedError
 
 logger = logging.getLogger(__name__)
 
@@ -51,10 +54,14 @@ def api_error_of(error: ApiError | MatchEngineError) -> ApiError:
     if isinstance(error, GapError):
         # Binance's code for a lookup that reaches too far.  Its -2026 would say that the order has never traded.
         return ApiError(-1127, str(error), data={"completeSince": milliseconds_up(error.complete_since)})
-    if isinstance(error, RefusedError):
+    if isinstance(error, UnknownOutcomeError):
+        return ApiError(*TIMEOUT, detail=str(error))
+    if isinstance(error, BusyError):
+        return BUSY
+    needs_operator = isinstance(error, WrongClusterError | NodeTooOldError | UnauthenticatedError)
+    if isinstance(error, RefusedError) and not needs_operator:
         return ApiError(-1130, str(error))
     # Other failures pass by themselves.
-    needs_operator = isinstance(error, WrongClusterError | NodeTooOldError)
     logger.log(logging.ERROR if needs_operator else logging.WARNING, "a request has failed: %(why)s", {"why": error})
     detail = str(error) if needs_operator else "the cluster does not answer"
     return ApiError(-1001, "Internal error; unable to process your request. Please try again.", 503, detail=detail)

@@ -24,7 +24,7 @@ from matchengine.gateways.web.spot import order_refusals as refusals
 from matchengine.gateways.web.spot.order_requests import ORDER_TYPES, WITH_PRICE
 from matchengine.gateways.web.spot.spot import Spot
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.order_checks import find_order, read_status, unless_refused
+from matchengine.venue.client.order_checks import find_order, if_listed, read_status
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import client_id
 
@@ -94,7 +94,7 @@ async def _read_market(
     reader: ExchangeReader, symbol: str
 ) -> tuple[pb.InstrumentStatusResponse, pb.DepthResponse] | None:
     """The status and the book of a market; None unless it trades now."""
-    status, book = await asyncio.gather(read_status(reader, symbol), unless_refused(reader.depth(symbol), None))
+    status, book = await asyncio.gather(read_status(reader, symbol), if_listed(reader.depth(symbol), None))
     if status is None or book is None or status.rules.phase != pb.PHASE_CONTINUOUS:
         return None
     return status, book
@@ -105,7 +105,7 @@ async def of_peg(spot: Spot, call: Call, order: pb.NewOrder) -> ApiError | None:
     if not spot.as_binance or order.peg not in (pb.PEG_PRIMARY, pb.PEG_MARKET):
         return None
     async with _reading(spot, call) as reader:
-        book = await unless_refused(reader.depth(order.symbol, 1), pb.DepthResponse())
+        book = await if_listed(reader.depth(order.symbol, 1), pb.DepthResponse())
     follows_bids = (order.side == pb.SIDE_BUY) == (order.peg == pb.PEG_PRIMARY)
     levels = book.bids if follows_bids else book.asks
     if not levels:
@@ -159,7 +159,7 @@ async def _is_easily_paid(spot: Spot, reader: ExchangeReader, order: pb.NewOrder
     """Whether the followed status and the best asks show that the account can pay for a market buy."""
     if (status := spot.followed_status(order.symbol)) is None:
         return False
-    best_levels = unless_refused(reader.depth(order.symbol, _BEST_LEVELS), pb.DepthResponse())
+    best_levels = if_listed(reader.depth(order.symbol, _BEST_LEVELS), pb.DepthResponse())
     book, held = await asyncio.gather(best_levels, reader.balances())
     offered = total(ZERO, *(Decimal(level.quantity) for level in book.asks))
     is_cost_known = bool(book.asks) and (bool(order.amount) or Decimal(order.quantity) <= offered)

@@ -40,15 +40,11 @@ _LATE_S: Final = 1.0
 def first_response(spot: Spot, call: Call, step: str, commands: Sequence[pb.Command]) -> Awaitable[list[ReportRow]]:
     """Queue a step of the call at once.  The result is its first response, which is empty if that had no commands."""
     call.parameters.require_all_read()
-    return _noted(spot, call, commands, spot.server.orders.send(call, call.idempotency_key(step), commands))
+    return _noted(spot, call, spot.server.orders.send(call, call.idempotency_key(step), commands))
 
 
-async def _noted(
-    spot: Spot, call: Call, commands: Sequence[pb.Command], response: Awaitable[list[ReportRow]]
-) -> list[ReportRow]:
+async def _noted(spot: Spot, call: Call, response: Awaitable[list[ReportRow]]) -> list[ReportRow]:
     reports = await response
-    if commands and not reports and spot.strict:
-        raise refused_before()
     spot.note_changes(reports)
     spot.unfilled.note(call.account, reports)
     return reports
@@ -80,7 +76,7 @@ async def send(spot: Spot, call: Call, step: str, commands: Sequence[pb.Command]
     # A request whose name is shared may have to be sent under its second key, before the account's next request.
     if spot.strict and not call.is_name_shared:
         spot.server.turns[call.account].pass_on(sum(command.HasField("new_order") for command in commands))
-    return await response or [older_levels.rejection_of(first)]
+    return await response or [older_levels.rejection_of(first, older_levels.REFUSED_BEFORE)]
 
 
 async def check(spot: Spot, call: Call, command: pb.Command) -> None:
@@ -138,6 +134,8 @@ async def accepted(spot: Spot, call: Call, command: pb.Command, reports: Sequenc
 
 async def rejection_error(spot: Spot, call: Call, command: pb.Command, rejected: ReportRow) -> ApiError:
     """The error for a rejected command.  The figures of rules take several reads, for which bots should not wait."""
+    if rejected.reason == older_levels.REFUSED_BEFORE:
+        return refused_before()
     if error := await binance_checks.of_rejection(spot, call, command, rejected.reason):
         return error
     if text := known_text(rejected):

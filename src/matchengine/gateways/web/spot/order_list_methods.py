@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from contextlib import aclosing, suppress
 from decimal import Decimal
+from functools import partial
 from operator import attrgetter
 from typing import Any, Final
 
@@ -36,6 +37,7 @@ from matchengine.gateways.web.spot.spot import Spot
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import state_of
 from matchengine.venue.client.feeds import oco_leg_number
+from matchengine.venue.client.lost_outcomes import unreadable
 from matchengine.venue.client.order_checks import find_order, has_valid_id, is_reached, read_status
 from matchengine.venue.client.order_tracker import is_open
 from matchengine.venue.client.packed_pages import open_rows, page_rows
@@ -75,6 +77,8 @@ async def place(spot: Spot, call: Call, *, is_old_form: bool = False) -> dict[st
         raise lacking(f"a listClientOrderId {name[:40]!r} that is also the id of the profit leg", "choose another one")
     reports = await _send_legs(spot, call, name, stop, profit)
     starts = [at for at, report in enumerate(reports) if report.exec_type == ReportType.NEW]
+    if len(starts) != len(sent):
+        raise unreadable(f"it has the reports of {len(starts)} of the list's {len(sent)} orders")
     bodies = [placed(spot, reports[at:], request, response_type) for request, at in zip(sent, starts, strict=True)]
     latest = {report.order_id: report for report in reports}
     states = [latest[reports[at].order_id] for at in starts]
@@ -210,9 +214,19 @@ async def status(spot: Spot, call: Call) -> dict[str, Any]:
     if spot.as_binance and target.client_id:
         target = target._replace(number=0)
     found, listed = await _requested_list(spot, call, target)
+    if not listed and found.ord_status and not target.number:
+        listed = await _newest_list(spot, call, target)
     if listed:
         return answers.order_list(listed)
     raise not_known(target, found, "a known order list")
+
+
+async def _newest_list(spot: Spot, call: Call, target: Target) -> OrderList | None:
+    """The list of a name that a later order, perhaps in another market, has taken as its client id."""
+    targets = [target._replace(symbol=symbol) for symbol in await spot.market_data.symbols()]
+    async with in_time():
+        found = await spot.server.read_each(targets, partial(_find_list, spot.server.reader_of(call)))
+    return max((listed for _, listed in found if listed), key=attrgetter("id"), default=None)
 
 
 @binance_form(forms.rows(forms.with_list_id))

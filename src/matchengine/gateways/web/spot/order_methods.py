@@ -34,6 +34,7 @@ from matchengine.gateways.web.spot.order_commands import (
 from matchengine.gateways.web.spot.order_lists import may_show_list
 from matchengine.gateways.web.spot.spot import Spot
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue.client.lost_outcomes import unreadable
 from matchengine.venue.client.order_checks import is_reached, read_status
 from matchengine.venue.client.rejections import known_text
 from matchengine.venue.typed_records import REJECTIONS, ReportRow, ReportType
@@ -177,6 +178,9 @@ async def cancel_all(spot: Spot, call: Call) -> list[dict[str, Any]]:
     # Below machine level 7, the trades of pegs that the cancellation has moved are among the reports.
     orders = {report.order_id: report for report in reports if report.order_id and report.account == call.account}
     if not orders:
+        has_found_none = reports[-1].exec_type == ReportType.ALL_CANCELED and not reports[-1].canceled_orders
+        if not has_found_none:
+            raise unreadable("it lacks the reports of the cancelled orders")
         raise ApiError(*UNKNOWN_ORDER, detail=wrong("symbol", symbol, "has no open order of this account"))
     lists = await _lists_of_canceled(spot, call, reports)
     return [
@@ -349,6 +353,8 @@ def _without_new_order(
     may_fail = wanted.command.conditions.allow_cancel_failure
     has_canceled = not isinstance(old, ApiError)
     was_due = has_canceled or may_fail
+    if was_due and not order_error:
+        raise unreadable("it has the report of the cancellation, but none of the new order")
     too_fast = None
     if order_error and order_error.status == HTTPStatus.TOO_MANY_REQUESTS:
         too_fast = order_error

@@ -28,7 +28,7 @@ from matchengine.gateways.web.spot.spot import Spot
 from matchengine.gateways.web.spot.terms_feed import day_includes_average
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import report_of
-from matchengine.venue.client.order_checks import broken_rule, exceeded_limit, find_order, read_status, unless_refused
+from matchengine.venue.client.order_checks import broken_rule, exceeded_limit, find_order, if_listed, read_status
 from matchengine.venue.client.packed_pages import open_rows, page_rows
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection
@@ -95,7 +95,7 @@ async def _status_if_passing(
     if terms.high:
         return terms.status if filters.passes_between(terms.filters, orders, terms.low, terms.high) else None
     async with before_sending(call.deadline_s):
-        book = await unless_refused(spot.market_data.depth(terms.symbol, min_index=terms.status.index), None)
+        book = await if_listed(spot.market_data.depth(terms.symbol, min_index=terms.status.index), None)
     if book is None or book.last_price != "0":
         return None
     proposal = filters.Proposal(orders, _middle(book, orders[0]))
