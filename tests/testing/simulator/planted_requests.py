@@ -30,7 +30,7 @@ REQUESTS = (
     # --- keys ---
     bug("the keys of a batch are missing in a snapshot", snapshot.snapshot_chunks,
         {"list(first_answers.in_order)": "[each for each in first_answers.in_order if type(each) is FirstAnswer]"},
-        habits=like(batching, short_logs), faults=LAGGING, nodes=3, seed=1),
+        habits=like(batching, short_logs), faults=LAGGING, nodes=3, seed=3),
     bug("a request that is twice in a batch is executed twice", SessionMachine._statuses,
         {"executed.update(names)": "pass"}),
     bug("the keys of a batch are forgotten by the time of its oldest request", FirstAnswers.remember_all,
@@ -61,6 +61,13 @@ REQUESTS = (
         {"append((trader,": "append(('',"}, caught_by="granted accounts"),
     bug("each trader's grants are applied to the first orders of a batch", Grants._screened_for_traders,
         {"first += count": "pass"}, caught_by="granted accounts"),
+    bug("a trader's gateway needs no grants of its own", Grants.screened,
+        {"batch = self._screened_for_traders(batch)": "return self._screened_for_traders(batch)"},
+        caught_by="granted accounts"),
+    bug("the batches of a trader's gateway are malformed", Grants.screened,
+        {"batch.startswith(_FOR_TRADERS)": "batch.startswith(_FOR_TRADERS) and not client.startswith(TRADER)"}),
+    bug("a trader's gateway gets the reports of all its accounts", Grants.visible_to,
+        {"batch.startswith(_FOR_TRADERS)": "batch.startswith(_FOR_TRADERS) and not client.startswith(TRADER)"}),
     bug("a batch gets the reports of counterparties", Grants.visible_to, {"return []": "return None"}),
     bug("the keys of a batch have no owners", FirstAnswers._first_answer, {"_owner(kept.owners[request])": "None"}),
 )  # fmt: skip

@@ -13,9 +13,16 @@ from matchengine.replication.raft.types import Index
 from matchengine.replication.sessions import SessionStatus
 from matchengine.replication.sessions.keyed import IdempotencyKey
 from matchengine.replication.sessions.request_table import RequestTable
+from matchengine.testing.simulator.market_operator import TRADERS
+from matchengine.util.decoded_types import prepared
 
-#: How the identity of a gateway begins, and so the names of its sessions.
-GATEWAY: Final = "admin gateway"
+#: The identities of the gateways, by their numbers as clients: the operators' gateway, and the public one.  The public
+#: one has the certificate of a trader whose accounts the operator grants and revokes.
+GATEWAYS: Final = {7: "admin desk", 9: f"trader {TRADERS[0]}"}
+#: How the names of their sessions begin.
+GATEWAY_SESSIONS: Final = tuple(f"{identity}/c{number}-" for number, identity in GATEWAYS.items())
+#: How their messages begin, which tells them from the commands of a workload.
+GATEWAY_MESSAGE: Final = b"\xffsimulated gateway"
 
 
 class Request(msgspec.Struct, frozen=True, eq=False):
@@ -47,6 +54,16 @@ class GatewayMessage(msgspec.Struct, frozen=True, array_like=True):
     table: RequestTable | None = None
     key: IdempotencyKey | None = None
     deadline_ns: int = 0
+
+
+def pack_message(message: GatewayMessage) -> bytes:
+    """The message as a command of a session."""
+    return GATEWAY_MESSAGE + msgspec.msgpack.encode(message)
+
+
+def unpack_message(command: bytes) -> GatewayMessage:
+    """The argument of :func:`pack_message`."""
+    return msgspec.msgpack.decode(command.removeprefix(GATEWAY_MESSAGE), type=prepared(GatewayMessage))
 
 
 def reports_of(requests: Sequence[Request], answer: bytes) -> list[list[ReportRecord]]:

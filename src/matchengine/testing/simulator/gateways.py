@@ -10,8 +10,6 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Final, cast
 
-import msgspec
-
 from matchengine.exchange.codec import COMMAND_BYTES, pack_batch, unpack_commands
 from matchengine.exchange.grants import pack_traders
 from matchengine.replication.contracts.levels import DEADLINES, OWNED_KEYS, REQUEST_TABLES
@@ -20,17 +18,22 @@ from matchengine.replication.sessions.keyed import MAX_AHEAD_NS, IdempotencyKey
 from matchengine.replication.sessions.request_table import KEY_BYTES, NO_DEADLINE, RequestTable, split_statuses
 from matchengine.testing.simulator.clients import SimulatedClient, Ticket
 from matchengine.testing.simulator.cluster import Cluster
-from matchengine.testing.simulator.gateway_requests import GATEWAY, GatewayMessage, Request, RequestOutcome, reports_of
+from matchengine.testing.simulator.gateway_requests import (
+    GATEWAYS,
+    GatewayMessage,
+    Request,
+    RequestOutcome,
+    pack_message,
+    reports_of,
+    unpack_message,
+)
 from matchengine.testing.simulator.market_operator import ACCOUNTS, TRADERS
 from matchengine.testing.simulator.simulated_orders import random_order
 from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.testing.simulator.workloads import BookView, traded_instruments
 from matchengine.util.answers import whole
-from matchengine.util.decoded_types import prepared
 from matchengine.venue.client.gathering import MAX_IN_FLIGHT
 
-#: The numbers of the gateways as clients; those of administrators are odd.
-GATEWAYS: Final = (7, 9)
 _MAX_REQUESTS: Final = 8
 _MAX_ORDERS: Final = 3
 #: Above the ids of the orders of all other clients.
@@ -119,7 +122,7 @@ class SimulatedGateway(SimulatedClient):
 
     def __init__(self, cluster: Cluster, bots: Bots, number: int) -> None:
         super().__init__(cluster, cluster.checkers, cluster.network, number)
-        self.identity = f"{GATEWAY}{number}"
+        self.identity = GATEWAYS[number]
         self._window = MAX_IN_FLIGHT
         self._checkers = cluster.checkers
         self._bots = bots
@@ -146,13 +149,13 @@ class SimulatedGateway(SimulatedClient):
             requests = [draw() for _ in range(chance.randrange(1, _MAX_REQUESTS + 1))]
             message = GatewayMessage(_batch_of(requests), _table_of(requests))
         self._sent[self.submitted] = requests
-        return msgspec.msgpack.encode(message)
+        return pack_message(message)
 
     def _tell(self, ticket: Ticket, _sequence: int, answer: SessionAnswer) -> None:
         requests = self._sent.pop(ticket.number)
         statuses = bytes([answer.status])
         payload = answer.payload
-        if msgspec.msgpack.decode(ticket.command, type=prepared(GatewayMessage)).table is not None:
+        if unpack_message(ticket.command).table is not None:
             parts = split_statuses(answer.payload, len(requests))
             assert parts is not None
             statuses, payload = parts

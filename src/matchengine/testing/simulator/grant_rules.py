@@ -79,7 +79,7 @@ class GrantedAccounts(Checker):
         batch = entry.data
         if batch not in self._refused:
             # Some node has executed every entry before, so this is the first time in the order of the log.
-            self._refused[batch] = frozenset(self._judge(batch))
+            self._refused[batch] = frozenset(self._judge(batch, entry.client))
             self.context.count("commands without a grant", len(self._refused[batch]))
         refused = self._refused[batch]
         # The same reason says that a gateway has lost the session for which it sends orders.
@@ -114,16 +114,18 @@ class GrantedAccounts(Checker):
         if is_refused != lacks_grant:
             self.broken(f"{what}, and {'a' if lacks_grant else 'no'} grant is missing")
 
-    def _judge(self, batch: bytes) -> Iterator[int]:
+    def _judge(self, batch: bytes, session_name: str) -> Iterator[int]:
         """Learn from the next batch of the log, and find the commands that its sender may not send."""
         kind = batch_header(batch).kind
         if kind == KIND_GRANTS:
             self._grant(batch)
         elif kind == KIND_TRADERS:
+            role, gateway = session_name.partition("/")[0].split()
+            own_trader = gateway if role == "trader" else ""
             # The traders that the batch names may be wrong, if requests were taken out of it.
             for at, command in enumerate(unpack_batch(unpack_traders(batch)[1])):
-                trader = self._traders[command.cl_ord_id]
-                if trader and (trader, command.account) not in self._granted:
+                traders = filter(None, (own_trader, self._traders[command.cl_ord_id]))
+                if any((trader, command.account) not in self._granted for trader in traders):
                     yield at
         elif kind in (KIND_ORDERS, KIND_TEXT_ORDERS):
             role, trader = self._senders[batch].split()

@@ -105,7 +105,7 @@ def price_in_ticks(price_decimals: int, tick_size: int) -> int:
 
 
 def is_administrator(client: int) -> bool:
-    """Whether a client may act for every account: the operator, and a gateway."""
+    """Whether a client has an administrator's certificate, unless it chooses another, and reads for traders."""
     return client % 2 == 1
 
 

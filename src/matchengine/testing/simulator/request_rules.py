@@ -21,7 +21,7 @@ from matchengine.replication.sessions.keyed import KEPT_NS, IdempotencyKey
 from matchengine.testing.simulator.checkers import Checker
 from matchengine.testing.simulator.clients import BegunRead, SimulatedClient
 from matchengine.testing.simulator.context import Context
-from matchengine.testing.simulator.gateway_requests import GATEWAY, Request, RequestOutcome, reports_of
+from matchengine.testing.simulator.gateway_requests import GATEWAY_SESSIONS, Request, RequestOutcome, reports_of
 from matchengine.testing.simulator.invariants import Seen
 from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
@@ -63,7 +63,7 @@ class GatewayRequests(Checker):
 
     def executed(self, process: SimulatedProcess, entry: Entry, answer: bytes) -> None:
         """See :class:`Checker`."""
-        if not entry.client.startswith(GATEWAY) or (entry.index, entry.data) in self._batches:
+        if not entry.client.startswith(GATEWAY_SESSIONS) or (entry.index, entry.data) in self._batches:
             return
         # Some node has executed every entry before, so this is the first time in the order of the log.
         self._batches.add((entry.index, entry.data))

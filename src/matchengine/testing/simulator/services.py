@@ -11,7 +11,6 @@ from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar
 import msgspec
 
 from matchengine.errors import MatchEngineError
-from matchengine.replication.admission.caller import CALLER
 from matchengine.replication.admission.request_memory import RequestMemory
 from matchengine.replication.client.contracts import SliceBounds
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, Settle
@@ -38,13 +37,12 @@ from matchengine.replication.sessions import (
 )
 from matchengine.testing.simulator.context import Moment
 from matchengine.testing.simulator.coroutines import SimulatedResult, SimulatedSignal
-from matchengine.testing.simulator.gateway_requests import GATEWAY, GatewayMessage
+from matchengine.testing.simulator.gateway_requests import GATEWAY_MESSAGE, unpack_message
 from matchengine.testing.simulator.invariants import TIMERS
 from matchengine.testing.simulator.order_entry import SimulatedOrderEntry
 from matchengine.testing.simulator.simulated_process import ProcessNetwork, SimulatedProcess
 from matchengine.testing.simulator.timeline import MS, SECOND
 from matchengine.util.answers import whole
-from matchengine.util.decoded_types import prepared
 
 T = TypeVar("T")
 
@@ -222,11 +220,11 @@ class _SimulatedCommands:
         self._requests = requests
 
     async def propose(self, request: SimulatedRequest) -> PendingOutcome:
-        if not CALLER.get().startswith(GATEWAY):
+        if not request.command.startswith(GATEWAY_MESSAGE):
             return await self._requests.propose(request, request.command)
         if self._sessions.levels.library < REQUEST_TABLES:
             await self._node.read_index()  # a new leader may not have applied the level that the gateway knows of
-        sent = msgspec.msgpack.decode(request.command, type=prepared(GatewayMessage))
+        sent = unpack_message(request.command)
         return await self._requests.propose(request, sent.batch, sent.key, sent.deadline_ns, table=sent.table)
 
     async def slices(self, request: SimulatedRequest, outcome: Outcome) -> AsyncIterator[SimulatedResponse]:

@@ -8,7 +8,8 @@ from matchengine.testing.simulator.back_office import BackOffice
 from matchengine.testing.simulator.clients import SimulatedClient
 from matchengine.testing.simulator.cluster import Cluster
 from matchengine.testing.simulator.futures_desk import FuturesDesk
-from matchengine.testing.simulator.gateways import GATEWAYS, Bots, SimulatedGateway
+from matchengine.testing.simulator.gateway_requests import GATEWAYS
+from matchengine.testing.simulator.gateways import Bots, SimulatedGateway
 from matchengine.testing.simulator.journal_copying import JournalCopying
 from matchengine.testing.simulator.operators import Operator
 from matchengine.testing.simulator.routed_clients import RoutedReader, RoutedSubscriber
