@@ -33,7 +33,6 @@ MOVED: Final = {
     "matchengine.bind_errors": "matchengine.util.bind_errors",
     "matchengine.bundles": "matchengine.replication.transport.bundles",
     "matchengine.chaos": "matchengine.tools.chaos",
-    "matchengine.chaos.certificates": "matchengine.tools.chaos.nodes",
     "matchengine.chaos.early_checks": "matchengine.tools.chaos.judge",
     "matchengine.chaos.engine_choice": "matchengine.tools.chaos.nodes",
     "matchengine.chunk_reader": "matchengine.util.chunk_reader",

@@ -73,7 +73,14 @@ def options(rule: str, engine: BackendName, seed: int, directory: Path, kafka: P
     if not rule:
         kinds = FOR_THE_RECORD | EXPORTS if kafka else FOR_THE_RECORD
         least = Least(
-            faults=12, answers=ANSWERS, books=2, kinds=kinds, busts=1, repeated_instructions=1, has_liquidation=True
+            faults=12,
+            answers=ANSWERS,
+            books=2,
+            kinds=kinds,
+            busts=1,
+            repeated_instructions=1,
+            has_liquidation=True,
+            has_resent_in_first_batches=True,
         )
         lanes = tuple(hurried(lane, seed) for lane in LANES if set(lane.deck) - FOR_LONG_RUNS)
         return Options(0, seed, 3, 8, 100, (BackendChoice(engine),), directory, lanes=lanes, least=least, kafka=kafka)

@@ -1,26 +1,32 @@
 """The judge of the bots' beliefs and their procedure for books, on made-up histories."""
 
+import json
 from decimal import Decimal
 from random import Random
 
 import pytest
 
 from matchengine.gateways.fix.codec import Message
+from matchengine.gateways.web.server.api_errors import TIMEOUT, ApiError, rejection
+from matchengine.gateways.web.server.signatures import outside_window
 from matchengine.tools.chaos.belief_judge import CLOCK_ERROR_MS, MAX_LAG_MS, MAX_OUTAGE_MS, false_beliefs
 from matchengine.tools.chaos.beliefs import (
     BalanceUpdate,
     Beliefs,
     BookBelief,
     BookKeeper,
+    Cause,
     ConnectionDeath,
     DepthEvent,
     DepthSnapshot,
     HeardStream,
     OrderUpdate,
+    Rejection,
     SentRequest,
     StreamKind,
 )
 from matchengine.tools.chaos.fix_bot import FixBot
+from matchengine.tools.chaos.web_answers import WebAnswer, note_order_answer
 from matchengine.v1 import exchange_pb2 as pb
 
 
@@ -88,7 +94,65 @@ def test_an_order_exists_once_if_it_was_confirmed_and_never_if_it_was_denied():
     assert "order bid exists, and its bot was told: -2013" in verdict(denied={"bid": "-2013"})
     assert "order one was confirmed, and does not exist (and 1 more)" in verdict(accepted={"one", "two"})
     again = report(4, 7, 5, exec_type="0", ord_status="0", leaves_qty="5", **(BID | {"order_id": 3}))
-    assert "exists twice" in verdict([*RECORD, again])
+    assert verdict([*RECORD, again]) == "executed twice: order bid exists with the ids [1, 3]"
+
+
+def confirmed(order_id, status="NEW"):
+    return WebAnswer(200, json.dumps({"orderId": order_id, "status": status, "executedQty": "0"}))
+
+
+def failed(error):
+    return WebAnswer(error.status, json.dumps(error.body()))
+
+
+def rules_broken_by(client_id, *answers, flaw=None, is_strict=False):
+    """The verdict on a web gateway's responses to the attempts of one order."""
+    beliefs = Beliefs(flaws={client_id: flaw} if flaw else {})
+    for attempt, answer in enumerate(answers):
+        note_order_answer(beliefs, client_id, answer, is_resent=attempt > 0, is_strict=is_strict)
+    return [line.partition(":")[0] for line in false_beliefs(beliefs, RECORD)]
+
+
+def test_an_order_gets_its_own_response_each_time():
+    assert not rules_broken_by("bid", WebAnswer(), confirmed(1), failed(ApiError(*TIMEOUT)), confirmed(1))
+    assert rules_broken_by("bid", confirmed(2)) == ["wrong confirmation"]
+    assert rules_broken_by("bid", confirmed(1), confirmed(1, "CANCELED")) == ["wrong confirmation"]
+
+
+def test_only_a_late_resend_may_be_refused_although_its_order_exists():
+    late = failed(outside_window(""))
+    assert not rules_broken_by("other", late)
+    assert not rules_broken_by("bid", confirmed(1), late)
+    assert rules_broken_by("bid", late) == ["wrong answer about an order"]
+    duplicate = failed(rejection("DUPLICATE_CL_ORD_ID"))
+    assert rules_broken_by("bid", confirmed(1), duplicate) == ["wrong answer about an order", "undeserved rejection"]
+
+
+@pytest.mark.parametrize("reason", ["STOP_PRICE_REACHED", "UNKNOWN_ORDER", "ACCOUNT_NOT_GRANTED", "INSUFFICIENT_FUNDS"])
+def test_a_valid_order_deserves_no_rejection(reason):
+    assert rules_broken_by("other", failed(rejection(reason)), is_strict=True) == ["undeserved rejection"]
+
+
+def test_a_flawed_order_is_rejected_for_its_own_flaw():
+    no_funds = failed(rejection("INSUFFICIENT_FUNDS"))
+    would_trade = failed(rejection("POST_ONLY_WOULD_TRADE"))
+    assert not rules_broken_by("other", no_funds, no_funds, flaw=Cause.NO_FUNDS)
+    assert not rules_broken_by("other", would_trade, flaw=Cause.WOULD_TRADE)
+    assert rules_broken_by("other", no_funds, would_trade, flaw=Cause.NO_FUNDS) == ["undeserved rejection"]
+    assert rules_broken_by("bid", confirmed(1), flaw=Cause.NO_FUNDS) == ["wrong answer about an order"]
+
+
+@pytest.mark.parametrize("reason", ["TOO_FAST", "MAX_ORDERS_REACHED"])
+def test_only_a_strict_gateway_limits_orders(reason):
+    assert not rules_broken_by("other", failed(rejection(reason)), is_strict=True)
+    assert rules_broken_by("other", failed(rejection(reason))) == ["undeserved rejection"]
+
+
+@pytest.mark.parametrize("cause", Cause)
+def test_a_cancel_may_only_be_late_or_miss_its_order(cause):
+    found = verdict(rejections=[Rejection("bid", cause, "no", is_cancel=True)])
+    is_deserved = cause in (Cause.LATE, Cause.NOT_OPEN)
+    assert found == ("" if is_deserved else "undeserved rejection: the cancel of order bid got: no")
 
 
 def test_a_stamp_that_is_too_early_hides_no_delay():
@@ -239,3 +303,17 @@ def test_a_fix_bot_notes_each_report_once_until_its_logout():
     assert session.ended_ms >= session.opened_ms
     assert beliefs.accepted == {"BUY-7-1"}
     assert beliefs.denied == {"BUY-7-2": "unknown order"}
+    assert not beliefs.rejections
+
+
+def test_a_fix_bot_notes_the_cause_of_each_rejection():
+    beliefs = Beliefs()
+    bot = FixBot(7, "127.0.0.1", beliefs, Random(1))
+    for kind, fields in (
+        ("8", {150: "8", 39: "8", 11: "BUY-7-1", 58: "OUTSIDE_RECV_WINDOW: not executed within 2 s"}),
+        ("8", {150: "8", 39: "0", 11: "BUY-7-2", 58: "DUPLICATE_CL_ORD_ID"}),
+        ("9", {11: "CANCEL-7-4", 41: "BUY-7-3", 58: "UNKNOWN_ORDER: no open order"}),
+    ):
+        bot.connection._take(Message("FIX.4.4", kind, fields))
+    assert [each.cause for each in beliefs.rejections] == [Cause.LATE, Cause.OTHER, Cause.NOT_OPEN]
+    assert [*beliefs.missed_cancels] == ["BUY-7-3"]

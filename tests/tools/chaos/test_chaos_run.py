@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from tests.docs.page_blocks import run_by
 
+from git_history import RELEASES, program_at
 from java_libraries import libraries
 from kafka_broker import KAFKA
 from matchengine.tools.chaos.database import find_server
@@ -23,6 +24,7 @@ from waiting import until
 ROOT = Path(__file__).resolve().parents[3]
 COMMAND = [sys.executable, "-m", "matchengine.cli.main", "chaos"]
 SHORT = Path(__file__).with_name("short_run.py")
+OF_GATEWAY = Path(__file__).with_name("gateway_run.py")
 ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT / "src")}
 TIMEOUT_S = 100
 DIVERGED = "is committed here with another term"
@@ -80,6 +82,8 @@ def test_everything_holds_with_both_exporters(engine, seed, go_programs, tmp_pat
     assert all(report["money"].values())
     assert report["futures"]["fills"] > 2 * report["futures"]["liquidations"] > 0
     assert report["beliefs"]["streams"] >= 5
+    assert report["beliefs"]["resent_after_start"] > 0
+    assert report["beliefs"]["resent_after_listing"] > 0
     assert list(tmp_path.iterdir()) == []
     assert report["engines"] == [engine]
     assert {"PostgreSQL", "Kafka"} <= set(executions["equal"]) and not executions["not_compared"]
@@ -135,6 +139,15 @@ def test_a_shared_read_without_its_grant_is_found_out(tmp_path) -> None:
     assert code == 1, story
     assert report["problems"], story
     assert all(problem.startswith("a read was answered although account") for problem in report["problems"])
+
+
+@pytest.mark.nightly
+def test_the_false_rejections_and_doubled_orders_of_0_7_0_are_found_out(tmp_path, tmp_path_factory) -> None:
+    source = program_at(RELEASES["0.7.0"], tmp_path_factory)
+    code, report, story = run([sys.executable, str(OF_GATEWAY), str(source), "7", str(tmp_path)])
+    assert code == 1, story
+    broken_rules = {problem.partition(":")[0] for problem in report["problems"]}
+    assert {"undeserved rejection", "wrong answer about an order", "executed twice"} <= broken_rules, story
 
 
 def processes_with(text: str):

@@ -20,8 +20,11 @@ from matchengine.tools.chaos.beliefs import (
     Beliefs,
     BookBelief,
     BookSide,
+    Cause,
+    Confirmation,
     HeardStream,
     OrderUpdate,
+    Rejection,
     SentRequest,
     StreamKind,
 )
@@ -49,7 +52,10 @@ def false_beliefs(beliefs: Beliefs, record: Iterable[pb.Report]) -> list[str]:
     histories = _histories_for(beliefs.streams, reports)
     cases_by_rule = {
         "executed after its window": _late_executions(beliefs.requests, reports),
+        "executed twice": _doubled_orders(reports),
         "wrong answer about an order": _wrong_answers(beliefs, reports),
+        "wrong confirmation": _wrong_confirmations(beliefs.confirmations, reports),
+        "undeserved rejection": _undeserved_rejections(beliefs),
         "cancel overtook its order": _overtaken_orders(beliefs.missed_cancels, reports),
         "no order passed": _outages(beliefs, reports),
         "stale stream": _stale_streams(beliefs.streams, reports, histories),
@@ -106,17 +112,58 @@ def _late_executions(requests: Sequence[SentRequest], reports: Iterable[pb.Repor
             yield f"{subject} {client_id} was {late_ms:,} ms late"
 
 
-def _wrong_answers(beliefs: Beliefs, reports: Iterable[pb.Report]) -> Iterator[str]:
-    entered = set()
+def _order_ids(reports: Iterable[pb.Report]) -> dict[str, list[int]]:
+    """The ids of the orders that the exchange has accepted under each client id."""
+    order_ids: dict[str, list[int]] = {}
     for report in reports:
         if report.exec_type == ReportType.NEW and report.text_id:
-            if report.text_id in beliefs.denied:
-                yield f"order {report.text_id} exists, and its bot was told: {beliefs.denied[report.text_id]}"
-            if report.text_id in entered:
-                yield f"order {report.text_id} was sent once, and exists twice"
-            entered.add(report.text_id)
+            order_ids.setdefault(report.text_id, []).append(report.order_id)
+    return order_ids
+
+
+def _doubled_orders(reports: Iterable[pb.Report]) -> Iterator[str]:
+    for client_id, order_ids in _order_ids(reports).items():
+        if len(order_ids) > 1:
+            yield f"order {client_id} exists with the ids {order_ids}"
+
+
+def _wrong_answers(beliefs: Beliefs, reports: Iterable[pb.Report]) -> Iterator[str]:
+    entered = _order_ids(reports).keys()
+    for client_id in entered:
+        if client_id in beliefs.denied:
+            yield f"order {client_id} exists, and its bot was told: {beliefs.denied[client_id]}"
+        if client_id in beliefs.flaws:
+            yield f"order {client_id} exists, and deserves the rejection {beliefs.flaws[client_id].name}"
     for client_id in sorted(beliefs.accepted - entered):
         yield f"order {client_id} was confirmed, and does not exist"
+
+
+def _wrong_confirmations(confirmations: Iterable[Confirmation], reports: Iterable[pb.Report]) -> Iterator[str]:
+    """An order gets the same response each time, and not the response to another order."""
+    order_ids = _order_ids(reports)
+    for client_id, of_order in groupby(sorted(confirmations), attrgetter("client_id")):
+        first, *others = of_order
+        if others:
+            yield f"the same request got {first} and {others[0]}"
+        elif first.order_id not in order_ids.get(client_id, ()):
+            yield f"order {client_id} does not have the id {first.order_id}"
+
+
+def _undeserved_rejections(beliefs: Beliefs) -> Iterator[str]:
+    for rejection in beliefs.rejections:
+        if not _is_deserved(rejection, beliefs.flaws):
+            subject = "the cancel of order" if rejection.is_cancel else "order"
+            yield f"{subject} {rejection.client_id} got: {rejection.text}"
+
+
+def _is_deserved(rejection: Rejection, flaws: Mapping[str, Cause]) -> bool:
+    if rejection.cause is Cause.LATE:
+        return True  # a gateway that doubts a clock may end any window early
+    if rejection.is_cancel:
+        return rejection.cause is Cause.NOT_OPEN  # the rule for missed cancels compares this with the record
+    if rejection.cause is Cause.STRICT_LIMIT:
+        return rejection.is_strict
+    return rejection.cause is flaws.get(rejection.client_id)
 
 
 def _overtaken_orders(missed_cancels: Mapping[str, int], reports: Iterable[pb.Report]) -> Iterator[str]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable
 from decimal import Decimal
-from enum import StrEnum
+from enum import Enum, StrEnum, auto
 from random import Random
 from typing import Final, TypeAlias
 
@@ -81,6 +81,38 @@ class SentRequest(msgspec.Struct, frozen=True):
     deadline_ms: int
 
 
+class Confirmation(msgspec.Struct, frozen=True, order=True):
+    """What a web gateway's response to a new order says."""
+
+    client_id: str
+    order_id: int
+    status: str
+    filled: str
+
+
+class Cause(Enum):
+    """Why a gateway says that it has refused a request, in any protocol."""
+
+    LATE = auto()
+    #: Of the rate of an account's orders, or of the number of its open orders.
+    STRICT_LIMIT = auto()
+    NOT_OPEN = auto()
+    NO_SUCH_ORDER = auto()
+    NO_FUNDS = auto()
+    WOULD_TRADE = auto()
+    OTHER = auto()
+
+
+class Rejection(msgspec.Struct, frozen=True):
+    """The refusal of an order or of its cancel, in the words ``text`` of a gateway that ``is_strict`` or not."""
+
+    client_id: str
+    cause: Cause
+    text: str
+    is_cancel: bool = False
+    is_strict: bool = False
+
+
 class ConnectionDeath(msgspec.Struct, frozen=True):
     """The connections of an account's gateway died at ``died_ms``, and it had no other fault until ``watched_ms``."""
 
@@ -104,7 +136,11 @@ class Beliefs(msgspec.Struct):
     ``accepted`` has the client ids of the orders that were confirmed.  ``denied`` has the answer for each order that
     was refused, or was said not to exist after its window.  ``rebuilt_books`` counts the snapshots to which a bot has
     applied an event; each such book is among the ``books``, after every event.  ``missed_cancels`` are the cancels that
-    followed their order on one connection, each with the time at which a strict gateway found no such order.
+    found no open order, each with the time of that response.  They followed a report of their order, or followed the
+    order on one connection to a strict gateway.  All orders are valid and have funds, except those with ``flaws``.
+
+    ``resent`` counts the outcomes that web gateways gave for orders that were sent again.  Some of these orders had
+    been confirmed before the gateway's start, or before the listing of another instrument.
     """
 
     streams: list[HeardStream] = []
@@ -115,6 +151,12 @@ class Beliefs(msgspec.Struct):
     rebuilt_books: int = 0
     missed_cancels: dict[str, int] = {}
     deaths: list[ConnectionDeath] = []
+    confirmations: set[Confirmation] = set()
+    rejections: list[Rejection] = []
+    flaws: dict[str, Cause] = {}
+    resent: int = 0
+    resent_after_start: int = 0
+    resent_after_listing: int = 0
 
 
 # --- Binance's procedure -------------------------------------------------------------------

@@ -15,9 +15,11 @@ from matchengine.tools.chaos.belief_judge import CLOCK_ERROR_MS
 from matchengine.tools.chaos.beliefs import (
     AccountUpdate,
     Beliefs,
+    Cause,
     ConnectionDeath,
     HeardStream,
     OrderUpdate,
+    Rejection,
     SentRequest,
     StreamKind,
 )
@@ -27,6 +29,8 @@ from matchengine.tools.chaos.pace import pace
 
 #: Between two attempts to connect or to ask.
 RETRY_S: Final = 0.3
+#: The share of the confirmed orders that a bot sends again.
+RESENT: Final = 0.15
 
 _PAUSE_S: Final = (0.05, 0.35)
 _CENTS: Final = (9_996, 10_004)
@@ -103,6 +107,11 @@ class Bot(ABC):
         request = SentRequest(client_id, is_cancel, sent_ms, sent_ms + window_ms)
         self._beliefs.requests.append(request)
         return request
+
+    def _note_refused_cancel(self, client_id: str, cause: Cause, text: str) -> None:
+        self._beliefs.rejections.append(Rejection(client_id, cause, text, is_cancel=True))
+        if cause is Cause.NOT_OPEN:
+            self._beliefs.missed_cancels.setdefault(client_id, now_ms())
 
     @contextlib.contextmanager
     def _stream(self, kind: StreamKind) -> Iterator[HeardStream]:

@@ -13,22 +13,37 @@ from typing import Final
 from matchengine.cluster.processes import ChildProcess
 from matchengine.errors import MatchEngineError
 from matchengine.gateways.web.server.keys import issue_key
+from matchengine.gateways.web.server.signatures import ApiKey
 from matchengine.tools.chaos.belief_judge import false_beliefs
 from matchengine.tools.chaos.beliefs import Beliefs
 from matchengine.tools.chaos.bot import RETRY_S, Bot
-from matchengine.tools.chaos.bot_market import DIRECT_ACCOUNT, ladder, list_market, news_for
+from matchengine.tools.chaos.bot_market import (
+    BOT_ACCOUNTS,
+    DIRECT_ACCOUNT,
+    RESENDER_ACCOUNTS,
+    SUPPLIER_ACCOUNT,
+    ladder,
+    list_market,
+    news_for,
+    supply,
+)
+from matchengine.tools.chaos.certificates import Certificates, trader_name
 from matchengine.tools.chaos.clocks import HostClocks
 from matchengine.tools.chaos.executions import read_record
 from matchengine.tools.chaos.fix_bot import WINDOW_MS, FixBot
-from matchengine.tools.chaos.gateway_clients import COMP_ID, FIX_PORT, WEB_PORT
+from matchengine.tools.chaos.gateway_clients import WEB_PORT, sender_comp_id
+from matchengine.tools.chaos.gateway_commands import KEY_FILE, fix_command, web_command
+from matchengine.tools.chaos.monitor import MONITORING_PORT
 from matchengine.tools.chaos.network import NetworkHost, inside
 from matchengine.tools.chaos.report import BeliefCounts
+from matchengine.tools.chaos.resenders import Resenders
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
 #: The names of the gateways' hosts.
 GATEWAYS: Final = ("fix", "web", "strict")
 
+_FUNDED_ACCOUNTS: Final = (*BOT_ACCOUNTS, *RESENDER_ACCOUNTS, SUPPLIER_ACCOUNT)
 _START_S: Final = 60.0
 _OPEN_S: Final = 5.0
 #: For how long a ladder is in the book, and how long the book is without one.
@@ -59,12 +74,12 @@ class BotGateway:
 
 
 class BotFleet:
-    """Bots and their gateways, with files in ``directory`` and the certificate in ``tls``; without gateways it is idle.
+    """Bots and their gateways, with files in ``directory``; without gateways it is idle.
 
     :meth:`judge` sets ``record``, ``counts`` and ``problems``.
     """
 
-    def __init__(self, addresses: Sequence[str], directory: Path, seed: int, tls: str) -> None:
+    def __init__(self, addresses: Sequence[str], directory: Path, seed: int, certificates: Certificates) -> None:
         self.gateways: list[BotGateway] = []
         self.record: list[pb.Report] = []
         self.counts = BeliefCounts()
@@ -72,8 +87,15 @@ class BotFleet:
         self._addresses = addresses
         self._directory = directory
         self._chance = Random(f"{seed}/bots")
-        self._tls = tls
+        self._certificates = certificates
+        self._direct_tls = certificates.trader("direct", (DIRECT_ACCOUNT, *BOT_ACCOUNTS))
+        self._resenders: Resenders | None = None
         self._beliefs = Beliefs()
+
+    @property
+    def has_resent_in_first_batches(self) -> bool:
+        """Whether confirmed orders were answered again after a gateway's start, and after a new instrument."""
+        return self._beliefs.resent_after_start > 0 and self._beliefs.resent_after_listing > 0
 
     @property
     def _accounts(self) -> list[int]:
@@ -92,40 +114,53 @@ class BotFleet:
             self._add_web(web, addresses, None)
             self._add_web(strict, addresses, venue_file)
 
+    def add_resenders(self, gateway: ChildProcess, listed: Sequence[str]) -> None:
+        """See :class:`Resenders`."""
+        keys = [*map(self._issue_key, RESENDER_ACCOUNTS)]
+        self._resenders = Resenders(keys, gateway, listed, self._beliefs, self._chance)
+
     def _next_account(self) -> int:
-        return DIRECT_ACCOUNT + 1 + len(self.gateways)
+        return BOT_ACCOUNTS[len(self.gateways)]
+
+    def _issue_key(self, account: int) -> ApiKey:
+        """The guides have keys with and without a trader, so every other key names one."""
+        trader = trader_name(account) if account % 2 else ""
+        if trader:
+            self._certificates.add_grant(trader, [account])
+        return issue_key(self._directory / KEY_FILE, account, trader)
 
     def _add_fix(self, host: NetworkHost) -> None:
-        bot = FixBot(self._next_account(), host.ip, self._beliefs, self._chance)
+        account = self._next_account()
+        tls = self._certificates.trader(sender_comp_id(account), [account])
+        bot = FixBot(account, host.ip, self._beliefs, self._chance, tls)
         sessions = self._directory / "bot-sessions.toml"
         settings = f"[sessions.{bot.connection.name}]\naccount = {bot.account}\nrecv_window = {WINDOW_MS / 1000}\n"
         sessions.write_text(settings, encoding="utf-8")
-        self._add(
-            host, bot, "fix", "--listen", f"{host.ip}:{FIX_PORT}", "--comp-id", COMP_ID, "--config", str(sessions)
-        )
+        self._add(host, bot, *fix_command(host.name, host.ip, self._certificates), "--config", str(sessions))
 
     def _add_web(self, host: NetworkHost, all_addresses: Sequence[str], strict_file: Path | None) -> None:
         from matchengine.tools.chaos.web_bot import WebBot  # noqa: PLC0415 - optional
 
-        keys = self._directory / "bot-keys.json"
         address = f"{host.ip}:{WEB_PORT}"
-        key = issue_key(keys, self._next_account())
+        key = self._issue_key(self._next_account())
         bot = WebBot(key, address, all_addresses, self._beliefs, self._chance, is_strict=strict_file is not None)
         options = () if strict_file is None else ("--strict", str(strict_file))
-        self._add(host, bot, "web", "--listen", address, "--keys", str(keys), "--max-client-weight", "0", *options)
+        command = web_command(host.name, host.ip, self._certificates, BOT_ACCOUNTS, self._directory)
+        self._add(host, bot, *command, *options)
 
     def _add(self, host: NetworkHost, bot: Bot, *words: str) -> None:
         clocks = HostClocks(self._directory / f"{host.name}.clocks", may_be_suspended=True)
-        # The network is one of this run alone.
-        command = [*clocks.program, *words, "--insecure", "--addresses", ",".join(self._addresses), "--tls", self._tls]
+        command = [*clocks.program, *words, "--addresses", ",".join(self._addresses)]
+        command += ["--probes", f"{host.ip}:{MONITORING_PORT}"]
         process = ChildProcess(host.name, inside(host, command), self._directory / f"{host.name}.log")
         self.gateways.append(BotGateway(host, clocks, process, bot))
 
     async def start(self) -> None:
         """List the bots' market, and start the gateways; raises NoLeaderError."""
         if self.gateways:
-            async with self._client(_START_S) as client:
-                await list_market(client, self._accounts)
+            async with self._client(_START_S, self._certificates.operator) as client:
+                await list_market(client, _FUNDED_ACCOUNTS)
+                await client.send([supply()])
         for gateway in self.gateways:
             gateway.start()
 
@@ -142,6 +177,8 @@ class BotFleet:
             for gateway in self.gateways:
                 tasks.create_task(gateway.bot.listen())
                 tasks.create_task(gateway.bot.trade())
+            if self._resenders is not None:
+                tasks.create_task(self._resenders.run())
             while self.gateways:
                 with contextlib.suppress(MatchEngineError):
                     await self._trade_directly()
@@ -150,15 +187,15 @@ class BotFleet:
 
     async def _trade_directly(self) -> None:
         """Keep every stream busy, also while no gateway can trade."""
-        async with self._client(_OPEN_S) as client:
+        async with self._client(_OPEN_S, self._direct_tls) as client:
             while True:
                 await client.cancel_all()
                 await asyncio.sleep(self._chance.uniform(*_NO_LADDER_S))
                 await client.send([*ladder(self._chance.randint(*_LADDER_CENTS)), *news_for(self._accounts)])
                 await asyncio.sleep(self._chance.uniform(*_LADDER_S))
 
-    def _client(self, timeout_s: float) -> ExchangeClient:
-        return ExchangeClient(self._addresses, account=DIRECT_ACCOUNT, name="bots", timeout_s=timeout_s, tls=self._tls)
+    def _client(self, timeout_s: float, tls: str) -> ExchangeClient:
+        return ExchangeClient(self._addresses, account=DIRECT_ACCOUNT, name="bots", timeout_s=timeout_s, tls=tls)
 
     # --- judging ---------------------------------------------------------------------------
 
@@ -166,8 +203,8 @@ class BotFleet:
         """Read the record after the bots have ended, and compare their beliefs with it; raises MatchEngineError."""
         if not self.gateways:
             return
-        async with ExchangeReader(self._addresses, timeout_s=timeout_s, tls=self._tls) as reader:
-            self.record = await read_record(reader, (DIRECT_ACCOUNT, *self._accounts))
+        async with ExchangeReader(self._addresses, timeout_s=timeout_s, tls=self._certificates.operator) as reader:
+            self.record = await read_record(reader, (DIRECT_ACCOUNT, *_FUNDED_ACCOUNTS))
         beliefs = self._beliefs
         self.problems = await asyncio.to_thread(false_beliefs, beliefs, self.record)
         self.counts = BeliefCounts(
@@ -177,4 +214,8 @@ class BotFleet:
             len(beliefs.streams),
             len(beliefs.requests),
             len(beliefs.denied),
+            len(beliefs.rejections),
+            beliefs.resent,
+            beliefs.resent_after_start,
+            beliefs.resent_after_listing,
         )

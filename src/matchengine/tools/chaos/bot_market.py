@@ -10,16 +10,22 @@ from collections.abc import Iterable
 from typing import Final
 
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.exchange import BUY, GTC, ExchangeClient
+from matchengine.venue.client.exchange import BUY, GTC, SELL, ExchangeClient
 
 SYMBOL: Final = "BOTS"
 #: Trades directly at the nodes.  The accounts of the bots follow it, and those of the traders are below it.
 DIRECT_ACCOUNT: Final = 1000
+BOT_ACCOUNTS: Final = (1001, 1002, 1003)
+RESENDER_ACCOUNTS: Final = (1004, 1005, 1006)
+#: Offers more than a run can buy, above the prices of the bots.
+SUPPLIER_ACCOUNT: Final = 1007
+SUPPLY_PRICE: Final = "102.00"
+#: What each account has of each asset at first.
+AMPLE: Final = "1000000000"
 
 _LADDER_LEVELS: Final = 120
 _BASE: Final = "BOLT"
 _QUOTE: Final = "NUT"
-_AMPLE: Final = "1000000000"
 
 
 def price_text(cents: int) -> str:
@@ -34,8 +40,22 @@ async def list_market(client: ExchangeClient, bot_accounts: Iterable[int]) -> No
     await client.add_instrument(SYMBOL, "0.01", "1")
     await client.set_assets(SYMBOL, _BASE, _QUOTE)
     for account in (DIRECT_ACCOUNT, *bot_accounts):
-        await client.deposit(account, _BASE, _AMPLE)
-        await client.deposit(account, _QUOTE, _AMPLE)
+        await client.deposit(account, _BASE, AMPLE)
+        await client.deposit(account, _QUOTE, AMPLE)
+
+
+def supply() -> pb.Command:
+    """The offer against which the orders of the resenders fill at once."""
+    order = pb.NewOrder(
+        cl_ord_id=1,
+        symbol=SYMBOL,
+        side=SELL,
+        ord_type=pb.ORD_TYPE_LIMIT,
+        time_in_force=GTC,
+        price=SUPPLY_PRICE,
+        quantity=AMPLE,
+    )
+    return pb.Command(account=SUPPLIER_ACCOUNT, new_order=order)
 
 
 def ladder(lowest_cents: int) -> list[pb.Command]:

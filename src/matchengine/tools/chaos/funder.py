@@ -38,7 +38,7 @@ Balances: TypeAlias = Mapping[tuple[int, str], tuple[Decimal, Decimal]]
 
 
 class Funder:
-    """A bank and a back office; ``may_bust`` gives ids of trades, and ``tls`` is the operator's certificate."""
+    """A bank and a back office; ``may_bust`` gives ids of trades, and ``tls`` is a funder's certificate."""
 
     def __init__(
         self,
@@ -70,10 +70,9 @@ class Funder:
         return [each for each, reason in zip(self._outbox, self._reasons, strict=False) if not reason]
 
     async def fund_all(self) -> None:
-        """Add the assets and fund the accounts, before anybody trades; raises NoLeaderError."""
+        """Fund the accounts, before anybody trades; raises NoLeaderError."""
         async with self._client() as client:
-            for asset, decimals in ASSETS.items():
-                await client.add_asset(asset, decimals)
+            for asset in ASSETS:
                 for account in self._accounts:
                     self._add(fundings.deposit(account, asset, str(_AMPLE)))
             await self._send(client)

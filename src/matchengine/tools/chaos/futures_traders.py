@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.full_reports import ReportType
 from matchengine.tools.chaos.bot_market import price_text
+from matchengine.tools.chaos.certificates import Certificates
 from matchengine.tools.chaos.executions import read_record
 from matchengine.tools.chaos.futures_judge import SentCommands, misfits_of_wallets
 from matchengine.tools.chaos.pace import pace
@@ -69,19 +70,20 @@ _LAST_MOMENT_S: Final = 0.01
 
 
 class FuturesTraders:
-    """Four traders, a market maker and an operator who moves a mark; ``tls`` is the operator's certificate.
+    """Four traders, and an operator who makes the market and moves a mark.
 
     :meth:`judge` sets ``record``, ``counts`` and ``problems``.
     """
 
-    def __init__(self, addresses: Sequence[str], chance: Random, tls: str = "") -> None:
+    def __init__(self, addresses: Sequence[str], chance: Random, certificates: Certificates) -> None:
         self.record: list[pb.Report] = []
         self.counts = FuturesCounts()
         self.problems: list[str] = []
         self.has_liquidated = False
         self._addresses = addresses
         self._chance = chance
-        self._tls = tls
+        self._operator_tls = certificates.operator
+        self._trader_tls = certificates.trader("futures", [trader.number for trader in _TRADERS])
         self._sent = SentCommands()
         self._client_ids = count(1)
         self._prices = dict.fromkeys(_SYMBOLS, sum(_PRICE_RANGE) // 2)
@@ -90,7 +92,7 @@ class FuturesTraders:
 
     async def list_contracts(self) -> None:
         """List the contracts and fund the traders, before any fault; raises NoLeaderError."""
-        async with self._client() as client:
+        async with self._client(self._operator_tls) as client:
             await client.add_asset(_ASSET, 8)
             for symbol in _SYMBOLS:
                 await client.list_contract(
@@ -109,7 +111,7 @@ class FuturesTraders:
 
     async def judge(self, timeout_s: float) -> None:
         """Read the wallets and the record after trading has ended, and compare them; raises MatchEngineError."""
-        async with ExchangeReader(self._addresses, timeout_s=timeout_s, tls=self._tls) as reader:
+        async with ExchangeReader(self._addresses, timeout_s=timeout_s, tls=self._operator_tls) as reader:
             wallets = {account: await reader.for_account(account).wallet() for account in _ACCOUNTS}
             self.record = await read_record(reader, _ACCOUNTS)
         self.problems = [*self._sent.misfits(self.record), *misfits_of_wallets(self.record, wallets)]
@@ -123,8 +125,8 @@ class FuturesTraders:
             liquidations=sum(fill.futures.liquidation and fill.account == _FUND for fill in fills),
         )
 
-    def _client(self) -> ExchangeClient:
-        return ExchangeClient(self._addresses, name="futures", timeout_s=_OPEN_S, tls=self._tls)
+    def _client(self, tls: str) -> ExchangeClient:
+        return ExchangeClient(self._addresses, name="futures", timeout_s=_OPEN_S, tls=tls)
 
     async def _send(self, client: ExchangeClient, commands: Sequence[pb.Command]) -> None:
         self._sent.begin(commands)
@@ -135,7 +137,7 @@ class FuturesTraders:
     async def _make_market(self) -> None:
         while True:
             with contextlib.suppress(MatchEngineError):
-                async with self._client() as client:
+                async with self._client(self._operator_tls) as client:
                     while True:
                         await self._move_prices(client)
                         await pace(self._chance.uniform(*_MAKER_PAUSE_S))
@@ -156,7 +158,7 @@ class FuturesTraders:
 
     async def _watch_fund(self) -> None:
         """The fund has no reports before it has taken over a position."""
-        async with ExchangeReader(self._addresses, account=_FUND, timeout_s=_OPEN_S, tls=self._tls) as reader:
+        async with ExchangeReader(self._addresses, account=_FUND, timeout_s=_OPEN_S, tls=self._operator_tls) as reader:
             while not self.has_liquidated:
                 await pace(self._chance.uniform(*_MAKER_PAUSE_S))
                 with contextlib.suppress(MatchEngineError):
@@ -168,7 +170,7 @@ class FuturesTraders:
         """The traders share a session: each further one would cost the run's busy process its TLS handshakes."""
         while True:
             with contextlib.suppress(MatchEngineError, TimeoutError):
-                async with self._client() as client:
+                async with self._client(self._trader_tls) as client:
                     while self._chance.random() >= _DIES:
                         await self._send(client, [self._command()])
                         await pace(self._chance.uniform(*_TRADER_PAUSE_S))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import ssl
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable
@@ -11,6 +12,7 @@ from decimal import Decimal
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
 from itertools import chain, count
+from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlencode
 
@@ -23,6 +25,7 @@ from matchengine.gateways.fix.reports import EXECUTION_REPORT
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time, parse_time
 from matchengine.gateways.web.server.signatures import ApiKey, sign
+from matchengine.replication.auth.directory import AUTHORITIES, CERTIFICATE, KEY
 from matchengine.tools.chaos.executions import NS_IN_MS, NoAnswerError, SeenFill
 
 #: That of the run's own network namespace.
@@ -45,18 +48,37 @@ _NO_ENCRYPTION: Final = 0
 _ALL_TRADES: Final = 0
 
 
+def sender_comp_id(account: int) -> str:
+    """The name of an account's FIX client, also in its certificate."""
+    return f"ACCOUNT{account}"
+
+
+def _tls_context(directory: Path) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(directory / AUTHORITIES)
+    context.load_cert_chain(directory / CERTIFICATE, directory / KEY)
+    return context
+
+
 class FixConnection:
     """The session of an account at the gateway on ``host``, which begins each connection with sequence number 1.
 
-    ``on_message`` gets every message.  ``on_end`` is called at a Logout, and at the end of a connection.
+    ``on_message`` gets every message.  ``on_end`` is called at a Logout, and at the end of a connection.  ``tls`` is
+    the client's certificate, if it has one.
     """
 
     def __init__(
-        self, account: int, host: str, on_message: Callable[[Message], None], on_end: Callable[[], None] = lambda: None
+        self,
+        account: int,
+        host: str,
+        on_message: Callable[[Message], None],
+        on_end: Callable[[], None] = lambda: None,
+        tls: str = "",
     ) -> None:
-        self.name = f"ACCOUNT{account}"
+        self.name = sender_comp_id(account)
         self.is_logged_on = False
         self._host = host
+        self._context = _tls_context(Path(tls)) if tls else None
         self._on_message = on_message
         self._on_end = on_end
         self._writer: asyncio.StreamWriter | None = None
@@ -67,7 +89,7 @@ class FixConnection:
         while True:
             try:
                 with contextlib.suppress(OSError):
-                    reader, self._writer = await asyncio.open_connection(self._host, FIX_PORT)
+                    reader, self._writer = await asyncio.open_connection(self._host, FIX_PORT, ssl=self._context)
                     with contextlib.closing(self._writer):
                         await self._converse(reader)
             finally:
@@ -121,8 +143,8 @@ class FixFollower:
     ``executions`` are those of its ExecutionReports, by ExecID.  ``problems`` are gaps and unannounced duplicates.
     """
 
-    def __init__(self, account: int) -> None:
-        self.connection = FixConnection(account, HOST, self._take)
+    def __init__(self, account: int, tls: str = "") -> None:
+        self.connection = FixConnection(account, HOST, self._take, tls=tls)
         self.name = self.connection.name
         self.executions: dict[str, SeenFill] = {}
         self.problems: list[str] = []

@@ -15,7 +15,7 @@ import msgspec
 from matchengine.errors import ForbiddenError, MatchEngineError
 from matchengine.exchange.types import Reason
 from matchengine.tools.chaos.call_history import Record, Submit, words
-from matchengine.tools.chaos.nodes import trader_name
+from matchengine.tools.chaos.certificates import trader_name
 from matchengine.tools.chaos.pace import pace
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
@@ -36,7 +36,7 @@ class Revocation(msgspec.Struct):
 
 
 class GrantChanges:
-    """Grants the accounts, and revokes that of one trader after the other; ``tls`` is the operator's certificate.
+    """Revokes the account of one trader after the other; ``tls`` is the operator's certificate.
 
     ``traders`` are the accounts, each with the certificate of its trader.  Without certificates, everybody may act for
     all accounts, and nothing changes.
@@ -65,14 +65,6 @@ class GrantChanges:
     def release(self, account: int) -> None:
         """Let the account be revoked again."""
         self._reserved.discard(account)
-
-    async def grant_all(self) -> None:
-        """Grant the accounts, before anybody trades; raises NoLeaderError."""
-        if self._tls:
-            async with self._client() as client:
-                # The accounts of the others as well: the sums need both sides of each trade in the answers.
-                for account in self._accounts:
-                    await client.grant(trader_name(account), [(each, each) for each in self._accounts])
 
     async def run(self) -> None:
         """Revoke one account after the other, until cancelled."""

@@ -9,30 +9,26 @@ import shutil
 import signal
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
-from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import grpc
 
 from matchengine.cluster.processes import PROGRAM, ChildProcess, node_command
 from matchengine.errors import ClusterError, MatchEngineError
-from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.leader_finder import LeaderFinder
 from matchengine.replication.contracts.backend import BackendName
+from matchengine.tools.chaos.certificates import Certificates
 from matchengine.tools.chaos.clocks import HostClocks
 from matchengine.tools.chaos.disks import SmallDisk
+from matchengine.tools.chaos.monitor import MONITORING_PORT
 from matchengine.tools.chaos.network import NetworkHost, inside
 from matchengine.v1.journal_pb2 import JournalStatusRequest
 from matchengine.v1.journal_pb2_grpc import JournalStub
 from matchengine.wire.raft_admin_pb2 import GetConfigurationResponse
-
-if TYPE_CHECKING:
-    from matchengine.replication.auth.authority import Authority
-
 
 PORT: Final = 50051
 #: Few, so that a node that is away for a moment may need a snapshot.
@@ -82,7 +78,7 @@ class Place:
         tls = self._certificates.node(node_id)
         data_dir = self.disk.place / node_id
         arguments = self._backend.arguments(node_id, self.address, data_dir, bootstrap=bootstrap, tls=tls)
-        command = [*self._backend.program(self.clocks), *arguments]
+        command = [*self._backend.program(self.clocks), *arguments, "--metrics", f"{self.host.ip}:{MONITORING_PORT}"]
         self.process = ChildProcess(node_id, inside(self.host, command), self._directory / f"{node_id}.log")
         self.start()
 
@@ -246,7 +242,7 @@ class BackendChoice:
     def arguments(self, node_id: str, address: str, data_dir: Path, *, bootstrap: bool, tls: str = "") -> list[str]:
         """The arguments for the first start and for every restart; ``tls`` is the directory of the certificate."""
         options = node_command(node_id, address, data_dir, bootstrap=bootstrap, engine=self._backend)[len(PROGRAM) :]
-        options += ["--trailing-entries", str(TRAILING_ENTRIES)]
+        options += ["--trailing-entries", str(TRAILING_ENTRIES), "--log", "json"]
         # Without certificates, the network is one of this run alone.
         return [*options, "--tls", tls] if tls else [*options, "--insecure"]
 
@@ -257,43 +253,3 @@ def backends_named(names: Sequence[str]) -> tuple[BackendChoice, ...]:
         if name not in tuple(BackendName):
             raise ValueError(f"--engine {name!r} is not one of {', '.join(BackendName)}")
     return tuple(BackendChoice(BackendName(name)) for name in names)
-
-
-# --- certificates --------------------------------------------------------------------------
-
-#: The package that makes them, which is optional.
-_PACKAGE: Final = "cryptography"
-_DAYS: Final = 2
-
-
-class Certificates:
-    """An authority in ``directory``.
-
-    Each method returns the directory of a certificate, or ``""`` if the package that makes them is not installed: then
-    the run has none.
-    """
-
-    def __init__(self, directory: Path) -> None:
-        self._authority: Authority | None = None
-        if find_spec(_PACKAGE) is not None:
-            from matchengine.replication.auth.authority import found_authority  # noqa: PLC0415 - optional
-
-            self._authority = found_authority(directory, _DAYS)
-        #: Of the operator, who may do everything.
-        self.operator = self._issue(AccessRole.ADMIN, "operator")
-
-    def node(self, node_id: str) -> str:
-        """That of a node."""
-        return self._issue(AccessRole.NODE, node_id)
-
-    def trader(self, account: int) -> str:
-        """That of the trader for whom :func:`trader_name` gives the name."""
-        return self._issue(AccessRole.TRADER, trader_name(account))
-
-    def _issue(self, role: AccessRole, name: str) -> str:
-        return "" if self._authority is None else str(self._authority.issue(Identity(role, name), (), _DAYS))
-
-
-def trader_name(account: int) -> str:
-    """The name of the trader with this account."""
-    return f"t{account}"

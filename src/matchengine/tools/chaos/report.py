@@ -96,6 +96,7 @@ class BeliefCounts(msgspec.Struct, frozen=True):
 
     ``rebuilt_books`` began with a snapshot and went on with events.  ``book_states`` are the different states of all
     books, and ``updates`` those of orders and balances.  ``denied`` orders were refused, or said not to exist.
+    ``rejections`` are of orders and cancels.  :class:`.beliefs.Beliefs` describes the counts of resent orders.
     """
 
     rebuilt_books: int = 0
@@ -104,12 +105,18 @@ class BeliefCounts(msgspec.Struct, frozen=True):
     streams: int = 0
     requests: int = 0
     denied: int = 0
+    rejections: int = 0
+    resent: int = 0
+    resent_after_start: int = 0
+    resent_after_listing: int = 0
 
     def line(self) -> str:
         """As text."""
         return (
             f"bots: {self.rebuilt_books:,} rebuilt books with {self.book_states:,} states, {self.updates:,} updates of "
-            f"orders and balances, {self.streams:,} streams, {self.requests:,} requests, {self.denied:,} denied orders"
+            f"orders and balances, {self.streams:,} streams, {self.requests:,} requests, "
+            f"{self.denied:,} denied orders, {self.rejections:,} rejections; {self.resent:,} resent orders, "
+            f"{self.resent_after_start:,} after a gateway's start, {self.resent_after_listing:,} after a listing"
         )
 
 

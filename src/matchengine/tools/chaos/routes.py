@@ -17,8 +17,16 @@ import grpc
 from matchengine.cluster.processes import PROGRAM, ChildProcess
 from matchengine.exchange.types import ExecType, Side
 from matchengine.gateways.web.server.keys import issue_key
+from matchengine.tools.chaos.bot_market import RESENDER_ACCOUNTS
+from matchengine.tools.chaos.certificates import Certificates
 from matchengine.tools.chaos.executions import NS_IN_MS, FillsByAccount, NoAnswerError, Route, SeenFill
-from matchengine.tools.chaos.gateway_clients import COMP_ID, FIX_PORT, HOST, WEB_PORT, FixFollower, RestFollower
+from matchengine.tools.chaos.gateway_clients import (
+    HOST,
+    FixFollower,
+    RestFollower,
+    sender_comp_id,
+)
+from matchengine.tools.chaos.gateway_commands import KEY_FILE, fix_command, web_command
 from matchengine.tools.chaos.nodes import ChaosCluster
 from matchengine.tools.chaos.pace import pace
 from matchengine.tools.chaos.schedule import FaultKind
@@ -38,13 +46,18 @@ _COLUMNS: Final = ["account", "trade_id", "order_id", "symbol", "side", "last_px
 
 
 class Routes:
-    """Gateways, archive, exporters and their targets, with files in ``directory`` and the certificate in ``tls``.
+    """Gateways, archive, exporters and their targets, with files in ``directory``.
 
     ``programs`` are by the fault that kills them.  ``absent`` has the reason for each route that cannot run here.
     """
 
     def __init__(
-        self, cluster: ChaosCluster, accounts: Sequence[int], market: ChaosMarket, directory: Path, tls: str
+        self,
+        cluster: ChaosCluster,
+        accounts: Sequence[int],
+        market: ChaosMarket,
+        directory: Path,
+        certificates: Certificates,
     ) -> None:
         self.programs: dict[FaultKind, ChildProcess] = {}
         self.absent: dict[str, str] = {}
@@ -52,7 +65,7 @@ class Routes:
         self._accounts = accounts
         self._market = market
         self._directory = directory
-        self._tls = tls
+        self._certificates = certificates
         self._routes: list[Route] = []
         self._fix: dict[int, FixFollower] = {}
         self._rest: dict[int, RestFollower] = {}
@@ -67,7 +80,9 @@ class Routes:
         if self._has("REST", "web", "aiohttp"):
             self._start_web()
         if self._has("Parquet", "data", "pyarrow"):
-            self._start(FaultKind.ARCHIVE, "archive", "--dir", str(self._directory / "archive"), "--every", "1")
+            self._start_exporter(
+                FaultKind.ARCHIVE, "archive", "--dir", str(self._directory / "archive"), "--every", "1"
+            )
             self._routes.append(Route("Parquet", partial(asyncio.to_thread, self._by_parquet), may_be_late=True))
         if self._has("PostgreSQL", "postgres", "psycopg"):
             self._start_postgres(postgres_url)
@@ -134,24 +149,29 @@ class Routes:
             self.absent[route] = f"the extra {extra} is not installed"
         return route not in self.absent
 
-    def _start(self, fault: FaultKind, command: str, *options: str) -> None:
-        words = [*PROGRAM, *command.split(), *options]
-        words += ["--addresses", ",".join(self._cluster.addresses), "--tls", self._tls]
-        self.programs[fault] = ChildProcess(command, words, self._directory / f"{command}.log")
+    def _start(self, fault: FaultKind, name: str, words: Sequence[str]) -> None:
+        command = [*PROGRAM, *words, "--addresses", ",".join(self._cluster.addresses)]
+        self.programs[fault] = ChildProcess(name, command, self._directory / f"{name}.log")
         self.programs[fault].start()
 
+    def _start_exporter(self, fault: FaultKind, command: str, *options: str) -> None:
+        words = command.split()
+        self._start(fault, command, [*words, *options, "--tls", self._certificates.admin(words[-1])])
+
     def _start_fix(self) -> None:
-        self._fix = {account: FixFollower(account) for account in self._accounts}
+        for account in self._accounts:
+            self._fix[account] = FixFollower(account, self._certificates.trader(sender_comp_id(account), [account]))
         sessions = [f"--session={client.name}={account}" for account, client in self._fix.items()]
-        self._start(FaultKind.FIX_GATEWAY, "fix", "--listen", f"{HOST}:{FIX_PORT}", "--comp-id", COMP_ID, *sessions)
+        self._start(FaultKind.FIX_GATEWAY, "fix", [*fix_command("fix", HOST, self._certificates), *sessions])
         self._routes.append(Route("FIX session", self._by_fix_session, may_be_late=True))
         self._routes.append(Route("FIX trade capture", self._by_trade_capture))
 
     def _start_web(self) -> None:
-        keys = self._directory / "web-keys.json"
+        keys = self._directory / KEY_FILE
         self._rest = {account: RestFollower(issue_key(keys, account)) for account in self._accounts}
-        options = ("--listen", f"{HOST}:{WEB_PORT}", "--keys", str(keys), "--max-client-weight", "0")
-        self._start(FaultKind.WEB_GATEWAY, "web", *options)
+        accounts = (*self._accounts, *RESENDER_ACCOUNTS)
+        command = web_command("web", HOST, self._certificates, accounts, self._directory)
+        self._start(FaultKind.WEB_GATEWAY, "web", command)
         self._routes.append(Route("REST", self._by_rest))
 
     def _start_postgres(self, url: str) -> None:
@@ -166,7 +186,7 @@ class Routes:
             self.absent["PostgreSQL"] = "its server is not installed, and --postgres names none"
             return
         database = self._database = Database(url or OwnServer.url)
-        self._start(FaultKind.POSTGRES_EXPORTER, "export postgres", database.url, "--schema", database.schema)
+        self._start_exporter(FaultKind.POSTGRES_EXPORTER, "export postgres", database.url, "--schema", database.schema)
         read = partial(asyncio.to_thread, lambda: _by_account(database.executions()))
         self._routes.append(Route("PostgreSQL", read, may_be_late=True))
 
@@ -176,7 +196,7 @@ class Routes:
         broker = self.programs[FaultKind.BROKER] = OwnBroker(libraries, self._directory / "kafka")
         broker.start()
         # The environment may name the properties of a real export.
-        self._start(FaultKind.KAFKA_EXPORTER, "export kafka", broker.address, "--properties", os.devnull)
+        self._start_exporter(FaultKind.KAFKA_EXPORTER, "export kafka", broker.address, "--properties", os.devnull)
         follower = self._kafka = KafkaFollower(broker.address)
         read = partial(asyncio.to_thread, lambda: _by_account(follower.executions()))
         self._routes.append(Route("Kafka", read, may_be_late=True))

@@ -36,6 +36,7 @@ from matchengine.tools.chaos.call_history import (
     Submit,
     open_order_of,
 )
+from matchengine.tools.chaos.certificates import Certificates, trader_name
 from matchengine.tools.chaos.executions import fills_before, misfit_of, misfits_of_feeds, told
 from matchengine.tools.chaos.fault_injector import FaultInjector
 from matchengine.tools.chaos.funder import Funder, expected_balances, misfits_of_balances
@@ -43,8 +44,9 @@ from matchengine.tools.chaos.futures_traders import FuturesTraders
 from matchengine.tools.chaos.gauges import Gauges
 from matchengine.tools.chaos.grants import GrantChanges
 from matchengine.tools.chaos.judge import EarlyChecks, Finding, judge
+from matchengine.tools.chaos.monitor import Monitor
 from matchengine.tools.chaos.network import HostNetwork
-from matchengine.tools.chaos.nodes import BackendChoice, Certificates, ChaosCluster, Place
+from matchengine.tools.chaos.nodes import BackendChoice, ChaosCluster, Place
 from matchengine.tools.chaos.operator import ChaosOperator
 from matchengine.tools.chaos.relay import Relay
 from matchengine.tools.chaos.report import (
@@ -98,6 +100,7 @@ class Least(msgspec.Struct, frozen=True):
     repeated_instructions: int = 0
     revocations: int = 0
     has_liquidation: bool = False
+    has_resent_in_first_batches: bool = False
 
 
 class Options(msgspec.Struct, frozen=True):
@@ -193,7 +196,8 @@ class _Run:
         self._progress = TradingProgress()
         self._market = ChaosMarket(cluster.addresses, _INSTRUMENTS_AT_ONCE, _ROUND_S, certificates.operator)
         accounts = range(1, options.clients + 1)
-        traders = {number: certificates.trader(number) for number in accounts}
+        # The accounts of the others as well: the sums need both sides of each trade in the answers.
+        traders = {number: certificates.trader(trader_name(number), accounts) for number in accounts}
         self._grants = GrantChanges(cluster.addresses, traders, Random(f"{options.seed}/grants"), certificates.operator)
         self._traders = [self._trader(number, tls) for number, tls in traders.items()]
         self._operator = ChaosOperator(
@@ -205,14 +209,14 @@ class _Run:
             certificates.operator,
         )
         self._subscribers = ChaosSubscribers(
-            cluster.addresses, accounts, self._market, 60 * options.minutes, certificates.operator
+            cluster.addresses, accounts, self._market, 60 * options.minutes, certificates.trader("feeds", accounts)
         )
         self._funder = Funder(
-            cluster.addresses, accounts, self._may_bust, Random(f"{options.seed}/funder"), certificates.operator
+            cluster.addresses, accounts, self._may_bust, Random(f"{options.seed}/funder"), certificates.funder()
         )
-        self._futures = FuturesTraders(cluster.addresses, Random(f"{options.seed}/futures"), certificates.operator)
-        self._routes = Routes(cluster, accounts, self._market, directory, certificates.operator)
-        self._bots = BotFleet(cluster.addresses, directory, options.seed, certificates.operator)
+        self._futures = FuturesTraders(cluster.addresses, Random(f"{options.seed}/futures"), certificates)
+        self._routes = Routes(cluster, accounts, self._market, directory, certificates)
+        self._bots = BotFleet(cluster.addresses, directory, options.seed, certificates)
         if options.with_programs:
             self._bots.add_gateways(network.gateways)
         self._faults = FaultInjector(
@@ -226,6 +230,7 @@ class _Run:
             self._say,
         )
         self._gauges = Gauges(cluster.places)
+        self._monitor = Monitor([host.ip for host in network.hosts], [each.host.ip for each in self._bots.gateways])
         self._has_failed = False
         self._early_checks = EarlyChecks(self._history, self._market, self._subscribers, self._faults.problems)
 
@@ -242,7 +247,7 @@ class _Run:
             rate,
             self._grants,
             tls,
-            self._certificates.operator,
+            self._certificates.trader(f"reader{number}", [number]),
         )
 
     def _may_bust(self) -> list[int]:
@@ -262,6 +267,9 @@ class _Run:
         try:
             if self._options.with_programs:
                 self._routes.start(self._options.postgres, self._options.kafka)
+            if web_gateway := self._routes.programs.get(FaultKind.WEB_GATEWAY):
+                self._bots.add_resenders(web_gateway, self._market.listed)
+            await self._certificates.grant_all(self._cluster.addresses, _START_S)
             await self._bots.start()
             clients.append(asyncio.create_task(self._routes.follow()))
             await self._cluster.until("the FIX clients are logged on", self._routes.are_logged_on, _START_S)
@@ -324,6 +332,7 @@ class _Run:
                 *self._futures.problems,
                 *self._grants.problems(records),
                 *self._funder.problems,
+                *sorted(self._monitor.problems),
                 *self._gauges.growth(),
             ),
             executions,
@@ -353,12 +362,13 @@ class _Run:
     async def _trade(self) -> float:
         """Trade under faults; returns the seconds that the cluster took to recover after the last fault."""
         self._progress.begin()
-        await self._grants.grant_all()
+        await self._market.add_assets()
         await self._funder.fund_all()
         await self._futures.list_contracts()
         closing = asyncio.Event()
         helpers = [
             asyncio.create_task(self._gauges.run(self._progress.sample)),
+            asyncio.create_task(self._monitor.run()),
             asyncio.create_task(self._market.run()),
             asyncio.create_task(self._operator.run()),
             asyncio.create_task(self._grants.run()),
@@ -415,6 +425,7 @@ class _Run:
     def _has_least(self) -> bool:
         least = self._options.least
         lacks_liquidation = least.has_liquidation and not self._futures.has_liquidated
+        lacks_resends = least.has_resent_in_first_batches and not self._bots.has_resent_in_first_batches
         return (
             sum(self._faults.done.values()) >= least.faults
             and self._progress.acknowledged >= least.answers
@@ -423,6 +434,7 @@ class _Run:
             and self._funder.repeats >= least.repeated_instructions
             and len(self._grants.revocations) >= least.revocations
             and not lacks_liquidation
+            and not lacks_resends
             and least.kinds <= self._faults.done.keys()
         )
 

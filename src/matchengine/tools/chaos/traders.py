@@ -143,15 +143,24 @@ class ChaosMarket:
         self._round_s = round_s
         self._tls = tls
 
+    async def add_assets(self) -> None:
+        """Add the assets of the instruments, before any fault; raises NoLeaderError."""
+        async with self._client() as client:
+            for asset, decimals in ASSETS.items():
+                await client.add_asset(asset, decimals)
+
     async def run(self) -> None:
         """List new instruments and switch trading to them, until cancelled."""
         while True:
             with contextlib.suppress(MatchEngineError):
-                async with ExchangeClient(self._addresses, name="market", timeout_s=_OPEN_S, tls=self._tls) as client:
+                async with self._client() as client:
                     while True:
                         await self._next_round(client)
                         await asyncio.sleep(self._round_s)
             await asyncio.sleep(0.1)
+
+    def _client(self) -> ExchangeClient:
+        return ExchangeClient(self._addresses, name="market", timeout_s=_OPEN_S, tls=self._tls)
 
     async def _next_round(self, client: ExchangeClient) -> None:
         first = len(self.listed) // self._at_once * self._at_once
@@ -180,7 +189,7 @@ def prefers_nonvoters(account: int) -> bool:
 class Trader:
     """One account with its own session; a restart abandons all calls in flight.
 
-    ``tls`` is the directory of the trader's certificate, and ``reader_tls`` that of one that may read every account.
+    ``tls`` is the directory of the trader's certificate, and ``reader_tls`` of one whose grant is never revoked.
     """
 
     def __init__(

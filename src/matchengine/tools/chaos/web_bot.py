@@ -8,8 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from decimal import Decimal
 from http import HTTPStatus
 from random import Random
-from typing import Any, Final, NamedTuple
-from urllib.parse import urlencode
+from typing import Any, Final
 
 import aiohttp
 import msgspec
@@ -19,19 +18,19 @@ from matchengine.tools.chaos.beliefs import (
     BalanceUpdate,
     Beliefs,
     BookKeeper,
+    Cause,
     DepthEvent,
     DepthSnapshot,
     HeardStream,
     OrderUpdate,
     StreamKind,
 )
-from matchengine.tools.chaos.bot import RETRY_S, Bot, after_window, now_ms
+from matchengine.tools.chaos.bot import RESENT, RETRY_S, Bot, after_window, now_ms
 from matchengine.tools.chaos.bot_market import SYMBOL
 from matchengine.tools.chaos.pace import pace
+from matchengine.tools.chaos.web_answers import ANSWER_S, WebAnswer, note_order_answer, order_path
 from matchengine.util.decoded_types import prepared
 
-#: Longer than a gateway waits for the cluster.
-_ANSWER_S: Final = 15.0
 #: Short, so that most faults outlast a window.
 _WINDOWS_MS: Final = (500, 2_000)
 _SNAPSHOT_PAUSE_S: Final = (0.1, 0.4)
@@ -40,25 +39,12 @@ _RETRACTION_PAUSE_S: Final = (0.2, 0.8)
 _RETRACTION_GAP_S: Final = (0.0, 0.02)
 #: Below all other orders that rest, so that it never trades.
 _RETRACTED_PRICE: Final = "89.00"
-_UNKNOWN_ORDER: Final = -2011
-_NO_SUCH_ORDER: Final = -2013
 _OPEN_STATUSES: Final = ("NEW", "PARTIALLY_FILLED")
 _NO_ANSWER: Final = (aiohttp.ClientError, OSError)
 
 
-class _Answer(NamedTuple):
-    """A response; without one, the status says that the gateway is unavailable."""
-
-    status: int = HTTPStatus.SERVICE_UNAVAILABLE
-    body: str = ""
-
-    @property
-    def is_refusal(self) -> bool:
-        return HTTPStatus.BAD_REQUEST <= self.status < HTTPStatus.INTERNAL_SERVER_ERROR
-
-
 class WebBot(Bot):
-    """Has its streams and sends its orders at the gateway ``home``, and reads at any of ``gateways`` (host:port).
+    """Has its streams and sends its orders at the gateway ``home``, and reads and resends at any of ``gateways``.
 
     If its gateway ``is_strict``, it also sends cancels directly after their orders.
     """
@@ -103,46 +89,47 @@ class WebBot(Bot):
         window_ms = self._chance.randint(*_WINDOWS_MS)
         request = self._note_request(client_id, window_ms, is_cancel=False)
         terms = {"side": side, "type": "LIMIT", "timeInForce": "GTC", "quantity": quantity, "price": price}
-        answer = await self._order_call(
-            self._home, "POST", request.sent_ms, recvWindow=window_ms, newClientOrderId=client_id, **terms
-        )
-        if answer.status != HTTPStatus.OK and not answer.is_refusal:
+        path = order_path(self._key, request.sent_ms, recvWindow=window_ms, newClientOrderId=client_id, **terms)
+        answer = await self._call(self._home, "POST", path)
+        note_order_answer(self._beliefs, client_id, answer, is_strict=self._is_strict)
+        if answer.is_unknown:
             await after_window(request)
-            answer = await self._look_up(client_id)
-        if answer.status == HTTPStatus.OK:
-            self._beliefs.accepted.add(client_id)
-        else:
-            self._beliefs.denied[client_id] = answer.body
+            await self._look_up(client_id)
+        elif answer.is_success and self._chance.random() < RESENT:
+            answer = await self._call(self._chance.choice(self._gateways), "POST", path)
+            note_order_answer(self._beliefs, client_id, answer, is_resent=True)
 
-    async def _look_up(self, client_id: str) -> _Answer:
-        """The first answer of a gateway that says whether the order exists."""
+    async def _look_up(self, client_id: str) -> None:
+        """Ask until a gateway says whether the order exists."""
         while True:
             gateway = self._chance.choice(self._gateways)
-            answer = await self._order_call(gateway, "GET", now_ms(), origClientOrderId=client_id)
-            is_unknown = answer.is_refusal and msgspec.json.decode(answer.body)["code"] == _NO_SUCH_ORDER
-            if is_unknown or answer.status == HTTPStatus.OK:
-                return answer
+            answer = await self._call(gateway, "GET", order_path(self._key, now_ms(), origClientOrderId=client_id))
+            if answer.is_success:
+                self._beliefs.accepted.add(client_id)
+                return
+            if answer.is_refusal and answer.cause is Cause.NO_SUCH_ORDER:
+                self._beliefs.denied[client_id] = answer.body
+                return
             await pace(RETRY_S)
 
     async def cancel(self, client_id: str) -> None:
         """See :class:`Bot`."""
         window_ms = self._chance.randint(*_WINDOWS_MS)
         request = self._note_request(client_id, window_ms, is_cancel=True)
-        await self._order_call(self._home, "DELETE", request.sent_ms, recvWindow=window_ms, origClientOrderId=client_id)
+        path = order_path(self._key, request.sent_ms, recvWindow=window_ms, origClientOrderId=client_id)
+        answer = await self._call(self._home, "DELETE", path)
+        if answer.is_refusal:
+            self._note_refused_cancel(client_id, answer.cause, answer.body)
 
-    async def _order_call(self, gateway: str, method: str, time_ms: int, **values: object) -> _Answer:
-        query = urlencode({"symbol": SYMBOL, **values, "timestamp": time_ms})
-        return await self._call(gateway, method, f"order?{query}&signature={sign(self._key.secret, query)}")
-
-    async def _call(self, gateway: str, method: str, path: str) -> _Answer:
+    async def _call(self, gateway: str, method: str, path: str) -> WebAnswer:
         """Each call has a new connection, on which aiohttp never sends a request twice."""
-        url = f"http://{gateway}/api/v3/{path}"
+        url = f"http://{gateway}{path}"
         headers = {"X-MBX-APIKEY": self._key.key}
         try:
-            async with asyncio.timeout(_ANSWER_S), aiohttp.request(method, url, headers=headers) as response:
-                return _Answer(response.status, await response.text())
+            async with asyncio.timeout(ANSWER_S), aiohttp.request(method, url, headers=headers) as response:
+                return WebAnswer(response.status, await response.text())
         except _NO_ANSWER:
-            return _Answer()
+            return WebAnswer()
 
     async def _keep_retracting(self, socket: aiohttp.ClientWebSocketResponse) -> None:
         while await self._retract(socket):
@@ -168,14 +155,12 @@ class WebBot(Bot):
 
     def _take_response(self, client_id: str, text: str) -> None:
         response = msgspec.json.decode(text)
-        answer = _Answer(response["status"], text)
-        if response["id"] == "order.cancel":
-            if answer.is_refusal and response["error"]["code"] == _UNKNOWN_ORDER:
-                self._beliefs.missed_cancels[client_id] = now_ms()
-        elif answer.status == HTTPStatus.OK:
-            self._beliefs.accepted.add(client_id)
+        body = response.get("error") or response["result"]
+        answer = WebAnswer(response["status"], msgspec.json.encode(body).decode())
+        if response["id"] != "order.cancel":
+            note_order_answer(self._beliefs, client_id, answer, is_strict=self._is_strict)
         elif answer.is_refusal:
-            self._beliefs.denied[client_id] = text
+            self._note_refused_cancel(client_id, answer.cause, answer.body)
 
     async def _send_signed(
         self, socket: aiohttp.ClientWebSocketResponse, method: str, time_ms: int, **values: object
@@ -197,8 +182,8 @@ class WebBot(Bot):
         keeper = self._keeper
         if keeper is None:
             return False
-        answer = await self._call(gateway, "GET", f"depth?symbol={SYMBOL}&limit=1000")
-        if answer.status != HTTPStatus.OK:
+        answer = await self._call(gateway, "GET", f"/api/v3/depth?symbol={SYMBOL}&limit=1000")
+        if not answer.is_success:
             return False
         keeper.take_snapshot(msgspec.json.decode(answer.body, type=prepared(DepthSnapshot)))
         return True
