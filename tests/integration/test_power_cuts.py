@@ -11,12 +11,12 @@ from contextlib import contextmanager
 
 import pytest
 from guest_disk import KERNEL, make_disk
-from guest_trader import MAX_ORDERS, UNITS
+from guest_trader import MAX_ORDERS, UNANSWERED, UNITS, Order
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(3600)]
 
 QEMU = "qemu-system-x86_64"
-#: For each cut, the number of acknowledged orders since the boot.
+#: For each cut, the least number of acknowledged orders since the boot.
 CUTS = (100, 10, 50)
 KERNEL_OPTIONS = (
     "root=/dev/nvme0n1 rootwait rw panic=-1",
@@ -45,12 +45,29 @@ class Guest:
         return [json.loads(line) for line in self.qemu.stdout if line.endswith(b"\n")]
 
 
+class Orders:
+    """What the trader has reported over all boots: its responses, and by name the orders that have none."""
+
+    def __init__(self):
+        self.acknowledged = []
+        self.unanswered = {}
+
+    def note(self, report):
+        if "sent" in report:
+            order = Order(*report["sent"])
+            self.unanswered[order.name] = order
+        else:
+            del self.unanswered[report["clientOrderId"]]
+            self.acknowledged.append(report)
+
+
 @contextmanager
-def boot(disk):
+def boot(disk, unanswered=()):
+    options = [*KERNEL_OPTIONS, *(UNANSWERED + ",".join(order) for order in unanswered)]
     console = disk.with_name("console.txt")
     command = [
         *(QEMU, "-accel", "tcg", "-m", "1G", "-nodefaults", "-no-reboot", "-display", "none", "-nic", "none"),
-        *("-kernel", KERNEL, "-append", " ".join(KERNEL_OPTIONS)),
+        *("-kernel", KERNEL, "-append", " ".join(options)),
         *("-drive", f"id=disk,file={disk},format=raw,if=none", "-device", "nvme,drive=disk,serial=disk"),
         *("-serial", f"file:{console}", "-serial", "stdio"),
     ]
@@ -73,6 +90,11 @@ def identities(orders):
     return sorted((order["orderId"], order["clientOrderId"], order["side"], order["price"]) for order in orders)
 
 
+def fills_of(acknowledged):
+    """An order that was found by a query has no list of fills."""
+    return {(order["orderId"], fill["tradeId"]) for order in acknowledged for fill in order.get("fills", ())}
+
+
 def repeated(values):
     return [value for value, count in Counter(values).items() if count > 1]
 
@@ -87,8 +109,7 @@ def check(venue, acknowledged):
     assert repeated(order["clientOrderId"] for order in orders) == []
     assert repeated(order["orderId"] for order in orders) == []
 
-    acknowledged_fills = {(order["orderId"], fill["tradeId"]) for order in acknowledged for fill in order["fills"]}
-    assert acknowledged_fills <= {(fill["orderId"], fill["id"]) for fill in venue["fills"]}
+    assert fills_of(acknowledged) <= {(fill["orderId"], fill["id"]) for fill in venue["fills"]}
     # An order is for one lot, so it has one fill or is in the book.
     filled = [fill["orderId"] for fill in venue["fills"]]
     assert repeated(filled) == []
@@ -96,14 +117,17 @@ def check(venue, acknowledged):
 
 
 def test_no_acknowledged_order_is_lost_or_doubled(disk):
-    acknowledged = []
+    orders = Orders()
     for count in CUTS:
-        with boot(disk) as guest:
-            check(guest.next_report(), acknowledged)
-            orders = [guest.next_report() for _ in range(count)]
-            orders += guest.cut_power()
-        assert len(orders) < MAX_ORDERS, "the flow has ended before the cut"
-        acknowledged += orders
-    assert any(order["fills"] for order in acknowledged)
+        before = len(orders.acknowledged)
+        resent = set(orders.unanswered)
+        with boot(disk, orders.unanswered.values()) as guest:
+            check(guest.next_report(), orders.acknowledged)
+            while len(orders.acknowledged) < before + count or resent & orders.unanswered.keys():
+                orders.note(guest.next_report())
+            for report in guest.cut_power():
+                orders.note(report)
+        assert len(orders.acknowledged) < before + MAX_ORDERS, "the flow has ended before the cut"
+    assert fills_of(orders.acknowledged)
     with boot(disk) as guest:
-        check(guest.next_report(), acknowledged)
+        check(guest.next_report(), orders.acknowledged)
