@@ -1,4 +1,4 @@
-"""A client of the web gateway that sends one order after another, and remembers what it was told."""
+"""A client of the web gateway that sends orders, and remembers what it was told."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ import threading
 import time
 from contextlib import contextmanager
 from itertools import count, islice
+
+from tests.integration.repeated_orders import check_repeated_orders
 
 from signed_requests import rest_request
 from waiting import until
@@ -41,6 +43,15 @@ class Trader:
             status, orders = thread.submit(until, served, "the gateway has a cluster").result()
         assert status == 200, orders
         return orders
+
+    def repeat_orders(self):
+        """Its machine has to be the operator's."""
+
+        def send(request):
+            with self.machine.thread() as thread:
+                return thread.submit(request.send, self.host, tls=self.tls, timeout_s=TIMEOUT_S).result()
+
+        self.acknowledged |= check_repeated_orders(self.key, send, self.machine.run)
 
     def send_until(self, stopped):
         """The seconds that each order has waited."""

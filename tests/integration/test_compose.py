@@ -14,9 +14,11 @@ from pathlib import Path
 import pytest
 from tests.docs.page_blocks import ROOT, run_by
 from tests.integration.conftest import COMMAND, ENVIRONMENT
+from tests.integration.repeated_orders import check_repeated_orders
 
 from matchengine.cluster.processes import free_addresses
 from matchengine.gateways.web.server.keys import read_keys
+from signed_requests import rest_request
 from waiting import until
 
 pytestmark = pytest.mark.ci
@@ -123,6 +125,15 @@ def test_the_services_come_up_and_there_is_a_market(run):
     assert run(make_key.partition(" exec web matchengine ")[2].split(), directory="data").wait() == 0
     (key,) = read_keys(Path(run.local(found["web"][-1])))
     assert key.account == 7
+
+    def send(request):
+        return request.send(run.local("0.0.0.0:8080"))
+
+    def operate(command):
+        assert run([command], **environment).wait() == 0
+
+    until(lambda: send(rest_request("GET", "openOrders", key)).status == 200, "the gateway has read the key")
+    check_repeated_orders(key, send, operate)
 
 
 def markets_at(address):

@@ -14,8 +14,10 @@ from pathlib import Path
 from control_plane import PATH, ROOT, ControlPlane
 from kubelet import IMAGE, Kubelet, get, sh
 from tests.docs.page_blocks import run_by
+from tests.integration.repeated_orders import check_repeated_orders
 
 from matchengine import ExchangeClient, ExchangeReader
+from matchengine.gateways.web.server.keys import read_keys
 from matchengine.v1 import exchange_pb2 as pb
 from postgres_server import query
 from waiting import until
@@ -131,6 +133,12 @@ class Scenario:
         Path("venue.yaml").write_text(VALUES.changed(changes).text)
         self.shell(SECRETS.text + INSTALL.text)
         until(lambda: get(self.pod("venue-web").ip, 8080, "/api/v3/depth?symbol=ACME") == 200, "the gateway's book")
+        (key,) = read_keys(Path("web-keys.json"))
+        check_repeated_orders(
+            key,
+            lambda request: request.send(f"{self.pod('venue-web').ip}:8080"),
+            lambda command: self.shell(f"kubectl exec venue-voter-0 -- {command}"),
+        )
         self.trader.start()
         self.trader.go_on("the installation")
 
