@@ -378,22 +378,23 @@ async def test_a_command_alone_that_no_leader_has_taken_can_be_given_up(memory_c
 
 async def test_a_command_alone_waits_for_a_slow_leader_and_leaves_one_that_was_replaced(memory_cluster, monkeypatch):
     monkeypatch.setattr(calls, "ATTEMPT_S", 0.01)
+    monkeypatch.setattr("matchengine.replication.client.status_polls.MAX_PAUSE_S", 0.01)
     async with memory_cluster(2) as cluster, Client(addresses(cluster)) as client:
-        leaders, polls, statuses = [], [], client.session._calls._statuses
+        leaders, polls, try_status = [], [], client.channels.try_status
 
         async def hang_at_first(*arguments):
             leaders.append(client.session.leader)
             return await (alone(b"x")(*arguments) if len(leaders) > 1 else asyncio.Future())
 
-        async def count(others):
-            polls.append(others)
+        async def count(address, *timeout_s):
+            polls.append(address)
             if len(polls) != 3:
-                return await statuses(others)
+                return await try_status(address, *timeout_s)
             assert len(leaders) == 1
             cluster.leader = cluster.nodes[1]
-            return {others[0]: StatusResponse(term=99, leader_address=others[0])}
+            return StatusResponse(term=99, leader_address=address, cluster_id=client.channels.cluster.id)
 
-        monkeypatch.setattr(client.session._calls, "_statuses", count)
+        monkeypatch.setattr(client.channels, "try_status", count)
         await asyncio.wait_for(client.session.alone(hang_at_first), 20)
         assert len(set(leaders)) == 2
         assert cluster.recorder.commands == [b"x"]

@@ -12,7 +12,7 @@ import asyncio
 import contextlib
 import logging
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from matchengine.errors import NoLeaderError, RefusedError, SessionExpiredError, UnknownOutcomeError, WrongClusterError
@@ -37,7 +37,7 @@ from matchengine.venue.client.gateway_client import GatewayClient
 logger = logging.getLogger(__name__)
 
 _TICK_S: Final = 1.0
-#: Between two attempts to connect with the cluster.
+#: Between the beginnings of two attempts to connect with the cluster.
 _PAUSE_S: Final = 1.0
 #: When the gateway stops: how long requests may still take, and then how long clients have to answer the Logout and
 #: the exchange to store their numbers.
@@ -78,6 +78,8 @@ class FixGateway:
         self._cluster = ClusterIdentity()
         self._tasks = asyncio.TaskGroup()
         self._exchange: GatewayClient | None = None
+        #: They close the sessions and connections of earlier attempts.
+        self._closing: set[asyncio.Task[None]] = set()
         self.is_serving = False
         self.clients: dict[str, FixClient] = {}
         self.links: set[FixLink] = set()
@@ -90,9 +92,17 @@ class FixGateway:
         Raises NodeTooOldError if its nodes are too old, RefusedError if its feature level is too low, and
         WrongClusterError if the addresses lead to several clusters at the start.
         """
+        try:
+            await self._serve_again_and_again()
+        finally:
+            await asyncio.gather(*self._closing)
+
+    async def _serve_again_and_again(self) -> None:
         task = asyncio.current_task()
         assert task is not None
+        clock = asyncio.get_running_loop().time
         while True:
+            next_attempt_s = clock() + _PAUSE_S
             try:
                 await self._connect_and_serve()
             except (NoLeaderError, SessionExpiredError, UnknownOutcomeError, WrongClusterError) as error:
@@ -101,7 +111,7 @@ class FixGateway:
                 logger.warning("waiting for the cluster: %(error)s", {"error": error})
                 if isinstance(error, WrongClusterError):
                     await self._look_for_successor(error)
-            await asyncio.sleep(_PAUSE_S)
+            await asyncio.sleep(max(0, next_attempt_s - clock()))
 
     async def why_not_ready(self) -> str:
         """Empty if the gateway takes clients, and an order can pass; may raise the error that the order would."""
@@ -127,7 +137,7 @@ class FixGateway:
         """Begin with nothing but what is in the log, as a new process does."""
         config = self._config
         self._tasks = asyncio.TaskGroup()
-        async with contextlib.AsyncExitStack() as stack:
+        with self._closed_in_background() as stack:
             options: dict[str, Any] = {
                 "name": "fix",
                 "timeout_s": _TIMEOUT_S,
@@ -154,7 +164,6 @@ class FixGateway:
                     self.changed,
                     config.market_ns,
                 )
-            # Clients are told before the stack closes its sessions, which waits for the cluster.
             try:
                 await self._serve(log, all_reports)
             except BaseExceptionGroup as group:
@@ -166,6 +175,17 @@ class FixGateway:
             finally:
                 for link in [link for link in self.links if link.is_open]:
                     link.abort()
+
+    @contextlib.contextmanager
+    def _closed_in_background(self) -> Iterator[contextlib.AsyncExitStack]:
+        """To close a session may take _TIMEOUT_S, and the next attempt must not miss a new leader for so long."""
+        stack = contextlib.AsyncExitStack()
+        try:
+            yield stack
+        finally:
+            closing = asyncio.create_task(stack.aclose())
+            self._closing.add(closing)
+            closing.add_done_callback(self._closing.discard)
 
     def _reader(self, account: int, max_unread_bytes: int | None) -> ExchangeReader:
         return ExchangeReader(

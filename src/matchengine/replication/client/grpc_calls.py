@@ -11,22 +11,15 @@ from typing import Any, Final, TypeVar
 
 import grpc
 
-from matchengine.errors import (
-    ForbiddenError,
-    MatchEngineError,
-    NodeTooOldError,
-    RefusedError,
-    UnknownOutcomeError,
-    WrongClusterError,
-)
+from matchengine.errors import MatchEngineError, NodeTooOldError, UnknownOutcomeError, WrongClusterError
 from matchengine.replication.client.cluster_check import is_usable
 from matchengine.replication.client.contracts import ATTEMPT_S, CallFailure, NodeStatus, Opened
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_search import pause_s
 from matchengine.replication.client.server_role import is_leader
+from matchengine.replication.client.status_polls import MAX_PAUSE_S, first_status
 from matchengine.replication.client.version_window import is_too_old, too_old
 from matchengine.replication.contracts.failures import LEADER_KEY, FailureReason, read_leader, read_reason
-from matchengine.util import real_time
 from matchengine.v1 import machine_pb2 as pb
 from matchengine.v1.cluster_pb2 import StatusResponse
 from matchengine.v1.machine_pb2_grpc import SessionsStub
@@ -35,7 +28,7 @@ logger = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-#: A follower is asked again after this multiple of the time that its answer took.
+#: A follower is asked again after this multiple of the time that its answer took, up to MAX_PAUSE_S.
 _BACKOFF: Final = 4
 
 
@@ -59,8 +52,8 @@ class Calls:
         self.timeout_s = timeout_s
         #: Who waits for the status of each node.  A new search takes over the call of the one before.
         self._asking: dict[str, Callable[[NodeStatus | None], None]] = {}
-        #: The term of the last leader that was found.
-        self._term = 0
+        #: The term in which each node was last found to lead.  A deposed leader may answer beside its successor.
+        self._terms: dict[str, int] = {}
         #: The identities of the clusters that have answered at the given addresses.
         self._given_clusters = set[str]()
         self._addresses = addresses
@@ -100,18 +93,19 @@ class Calls:
         self._asking[address] = done
 
     async def _ask_status(self, address: str) -> None:
-        began_s = real_time.monotonic()
+        clock = asyncio.get_running_loop().time
+        began_s = clock()
         status, found = await self.channels.try_status(address, max(self.timeout_s, ATTEMPT_S)), None
         try:
             if status is not None and await self._is_usable(address, status):
                 found = NodeStatus(is_leader(status), status.leader_address)
                 if found.leads:
-                    self._term = status.term
+                    self._terms[address] = status.term
                 elif not found.leader_address:
                     self.nodes.ask_for_members(address)
                 elif found.leader_address in self._asking:
                     # The leader is being asked already.  The slower the machines are, the less often this node is.
-                    await asyncio.sleep(_BACKOFF * (real_time.monotonic() - began_s))
+                    await asyncio.sleep(min(_BACKOFF * (clock() - began_s), MAX_PAUSE_S))
         except (WrongClusterError, NodeTooOldError) as error:
             self._on_unusable(error)
         if done := self._asking.pop(address, None):
@@ -153,18 +147,28 @@ class Calls:
 
     async def _successor_of(self, leader: str) -> str:
         """Wait until a later term has a leader.  ``leader`` is not asked: it hangs, or it is busy enough."""
-        term = self._term
-        while True:
-            await asyncio.sleep(ATTEMPT_S)
-            for status in (await self._statuses([each for each in self._addresses() if each != leader])).values():
-                if status.term > term and status.leader_address:
-                    return status.leader_address
+        term = self._terms.get(leader, 0)
+
+        def others() -> list[str]:
+            return [each for each in self._addresses() if each != leader]
+
+        def names_successor(status: StatusResponse) -> bool:
+            return self._is_own(status) and status.term > term and bool(status.leader_address)
+
+        await asyncio.sleep(ATTEMPT_S)
+        _, status = await first_status(others, self.channels, names_successor, max(self.timeout_s, ATTEMPT_S))
+        self._terms[status.leader_address] = status.term
+        return status.leader_address
 
     async def _statuses(self, addresses: Sequence[str]) -> dict[str, StatusResponse]:
         """The status of each node of the client's cluster that answers."""
         found = zip(addresses, await asyncio.gather(*map(self.channels.try_status, addresses)), strict=True)
+        return {address: status for address, status in found if status and self._is_own(status)}
+
+    def _is_own(self, status: StatusResponse) -> bool:
+        """Whether a node belongs to the client's cluster, as far as that is known."""
         own = {self.channels.cluster.id} - {""} or self._given_clusters
-        return {address: status for address, status in found if status and (not own or status.cluster_id in own)}
+        return not own or status.cluster_id in own
 
     # --- tasks -----------------------------------------------------------------------------
 
@@ -283,7 +287,7 @@ class SessionCalls(Calls):
         statuses = await self._statuses(self._addresses())
         if leaders := [address for address, status in statuses.items() if is_leader(status)]:
             leader = max(leaders, key=lambda address: statuses[address].term)
-            self._term = statuses[leader].term
+            self._terms[leader] = statuses[leader].term
             return leader
         return last if len({status.id for status in statuses.values()}) > 1 else ""
 
@@ -346,15 +350,6 @@ _TOO_LARGE: Final = "message larger than max"
 def may_retry(error: grpc.RpcError) -> bool:
     """Return whether a gRPC error has a temporary cause, so that the same request may succeed later."""
     return error.code() in _RETRY and not _is_too_large(error)
-
-
-def refusal(error: grpc.RpcError) -> RefusedError:
-    """The error for a call that no node would serve."""
-    metadata: Any = error.trailing_metadata()
-    if error.code() is grpc.StatusCode.UNIMPLEMENTED and read_reason(metadata) is None:
-        return RefusedError("the node does not offer this service")  # gRPC's own text says "Method not found!"
-    kind = ForbiddenError if error.code() is grpc.StatusCode.PERMISSION_DENIED else RefusedError
-    return kind(str(error.details()))
 
 
 def _is_too_large(error: grpc.RpcError) -> bool:

@@ -21,10 +21,13 @@ from grpc_health.v1.health_pb2_grpc import HealthStub
 from matchengine.errors import NoLeaderError
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.cluster_check import learn_cluster, require_cluster
-from matchengine.replication.client.grpc_calls import Calls, may_retry, refusal
+from matchengine.replication.client.contracts import ATTEMPT_S
+from matchengine.replication.client.grpc_calls import Calls, may_retry
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.leader_search import LeaderSearch, pause_s
+from matchengine.replication.client.refusals import refusal
 from matchengine.replication.client.server_role import is_leader
+from matchengine.replication.client.status_polls import first_status
 from matchengine.replication.client.waiting import waiting
 from matchengine.replication.config import check_address
 from matchengine.replication.contracts.failures import FailureReason, read_reason
@@ -116,19 +119,38 @@ class LeaderFinder:
 
 async def no_leader(addresses: Sequence[str], channels: Channels, timeout_s: float) -> NoLeaderError:
     """The error for a search that found none, with what each node says about itself when asked once more."""
-    statuses = dict(
-        zip(addresses, await asyncio.gather(*(channels.try_status(each) for each in addresses)), strict=True)
-    )
-    for address, status in statuses.items():
-        if status is not None and is_leader(status) and channels.cluster.id in ("", status.cluster_id):
-            return NoLeaderError(
-                f"the leader at {address} answered only after the timeout of {timeout_s:g} s: "
-                "it was just elected, or a machine is overloaded; try again, or allow more time"
-            )
-    found = await asyncio.gather(*(_describe(address, status, channels) for address, status in statuses.items()))
-    return NoLeaderError(
-        f"no leader was found through {', '.join(addresses)} within {timeout_s:g} s: {'; '.join(found)}"
-    )
+
+    def leads(status: StatusResponse) -> bool:
+        return is_leader(status) and channels.cluster.id in ("", status.cluster_id)
+
+    def too_late(leader: str) -> NoLeaderError:
+        return NoLeaderError(
+            f"the leader at {leader} answered only after the timeout of {timeout_s:g} s: "
+            "it was just elected, or a machine is overloaded; try again, or allow more time"
+        )
+
+    async def explain() -> NoLeaderError:
+        statuses = dict(zip(addresses, await asyncio.gather(*map(channels.try_status, addresses)), strict=True))
+        for address, status in statuses.items():
+            if status is not None and leads(status):
+                return too_late(address)
+        found = await asyncio.gather(*(_describe(address, status, channels) for address, status in statuses.items()))
+        return NoLeaderError(
+            f"no leader was found through {', '.join(addresses)} within {timeout_s:g} s: {'; '.join(found)}"
+        )
+
+    async def notice_leader() -> NoLeaderError:
+        address, _ = await first_status(lambda: addresses, channels, leads, ATTEMPT_S)
+        return too_late(address)
+
+    # To explain a node that hangs takes seconds, in which a caller who tries again would miss a new leader.
+    tasks = [asyncio.create_task(explain()), asyncio.create_task(notice_leader())]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        return done.pop().result()
+    finally:
+        for task in tasks:
+            task.cancel()
 
 
 async def _describe(address: str, status: StatusResponse | None, channels: Channels) -> str:

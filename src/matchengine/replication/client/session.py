@@ -41,6 +41,7 @@ from matchengine.v1 import machine_pb2 as pb
 
 C = TypeVar("C")
 A = TypeVar("A")
+T = TypeVar("T")
 C_contra = TypeVar("C_contra", contravariant=True)
 R = TypeVar("R", bound="ClientAnswer")
 A_co = TypeVar("A_co", covariant=True)
@@ -210,7 +211,8 @@ class ClientSession(Generic[C, A]):
                 async with asyncio.timeout_at(deadline_s), turn:
                     self.driver.begin()
                     await self._opened
-                await self._nodes.meet(self.leader, max(deadline_s - self._loop.time(), ATTEMPT_S))
+                left_s = max(deadline_s - self._loop.time(), ATTEMPT_S)
+                await self.ask_leader(lambda leader: self._nodes.meet(leader, left_s))
         except WrongClusterError as error:
             self._end(error)
             await self.close()
@@ -228,6 +230,20 @@ class ClientSession(Generic[C, A]):
         except BaseException:
             self._stop()
             raise
+
+    async def ask_leader(self, ask: Callable[[str], Awaitable[T]]) -> T:
+        """Return the result of ``ask`` for the leader's address, or for its successor's if the leader hangs.
+
+        ``ask`` has no effect on the cluster, limits its own time, and raises no error of gRPC.
+        """
+        leader = self.leader
+        while True:
+            try:
+                return await self._calls.while_leading(leader, ask(leader))
+            except grpc.aio.AioRpcError as error:
+                successor = failure(error).hint
+            self.driver.moved_from(leader, successor)
+            leader = successor
 
     def renew(self) -> None:
         """Begin to open a new session if this one has expired.  Later commands wait for it as for a new leader."""

@@ -412,7 +412,7 @@ class ExchangeClient(FuturesClient):
 
     async def _leader_status(self, timeout_s: float) -> StatusResponse | None:
         """None if the leader does not answer."""
-        return await self._wire.read_leader(self.channels.get(self.session.leader), timeout_s)
+        return await self.session.ask_leader(lambda at: self._wire.read_leader(self.channels.get(at), timeout_s))
 
 
 def _without_late(callers: list[Caller[pb.Report]]) -> list[Caller[pb.Report]]:
