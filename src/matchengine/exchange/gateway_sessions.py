@@ -68,7 +68,7 @@ class GatewaySession(NamedTuple):
     answered: int = 0
     #: How many reports of its account the client has read.
     reported: int = 0
-    #: When the numbers began, in nanoseconds by the clock of a gateway; 0 for a session without a schedule.
+    #: When the numbers began, in nanoseconds since the epoch; 0 if that is not known.
     began: int = 0
     #: The identity of the cluster in which the numbers were stored.  After a restore, the cluster has another one.
     cluster: int = 0

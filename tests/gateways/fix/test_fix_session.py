@@ -411,3 +411,19 @@ def test_the_first_rejections_by_the_client_are_kept_for_the_log():
         "45=7 372=8 380=3 58=not wanted",
         *["45=1 371=851 58=Invalid tag number"] * 9,
     ]
+
+
+def test_a_second_logon_resets_nothing_unless_its_number_is_1():
+    line = Line()
+    line.say("q", 2, *CANCEL_ALL)
+    assert line.say("A", 3, (98, 0), (108, 30), (141, "Y")) == ["5 2"]
+    assert line.session.next_in == 3
+
+
+def test_after_a_reset_only_what_was_first_sent_later_is_executed():
+    line = Line()
+    line.say("A", 1, (98, 0), (108, 30), (141, "Y"))
+    line.now += SECOND
+    for number, first_sent, is_known in ((2, START - SECOND, True), (3, START, True), (4, START + SECOND, False)):
+        line.say("q", number, *CANCEL_ALL, flags=[(43, "Y"), (122, format_time(first_sent))])
+        assert [message.is_known for message in line.got] == [is_known]

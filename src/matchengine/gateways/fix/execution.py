@@ -2,28 +2,31 @@
 
 Rules of this file.  Answers say only what the feed of the account does not: rejections, the end of a mass cancellation,
 and how an order is.  Each comes behind the reports of earlier requests, and before those of later ones.  A message that
-was executed before is only answered.  An order that its sender calls a possible repetition is executed only if the
-journal does not have its ClOrdID.  No order is called unknown that may be beyond the retention.  A request that
-misses its window is rejected only when the log counts its number, so that no gateway can execute it afterwards.
+was processed before is only answered, and as a success only if a report shows one.  An order that its sender calls a
+possible repetition is executed only if its market does not know its ClOrdID.  No order is called unknown that may be
+beyond the retention.  A request that misses its window is rejected only when the log counts its number, so that no
+gateway can execute it afterwards.
 """
 
 from __future__ import annotations
 
+import logging
 import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from contextlib import aclosing, suppress
 from typing import Final
 
-from matchengine.errors import DeadlineError, ForbiddenError, GapError
+from matchengine.errors import DeadlineError, GapError
 from matchengine.exchange.client_ids import number_of
-from matchengine.exchange.full_reports import REJECTIONS
+from matchengine.exchange.full_reports import REJECTIONS, ReportStatus, ReportType
 from matchengine.exchange.types import MAX_INT64
 from matchengine.gateways.fix import reports
 from matchengine.gateways.fix.codec import Message
+from matchengine.gateways.fix.first_reports import FirstReports
 from matchengine.gateways.fix.fix_session import SECOND
-from matchengine.gateways.fix.messages import CANCEL, MASS_CANCEL, NEW_ORDER, REPLACE, STATUS_REQUEST
+from matchengine.gateways.fix.messages import CANCEL, MASS_CANCEL, NEW_ORDER, STATUS_REQUEST
+from matchengine.gateways.fix.order_lookup import is_open_as, read_order
 from matchengine.gateways.fix.order_terms import FixTerms, reported_terms
-from matchengine.gateways.fix.orders import command_of, id_in, is_in_contract, plain_request
+from matchengine.gateways.fix.orders import LIMIT, command_of, id_in, plain_request
 from matchengine.gateways.fix.pending_requests import FIRST_REPORTS, FixRequest
 from matchengine.gateways.fix.report_feed import ReportFeed
 from matchengine.gateways.fix.reports import OutgoingMessage
@@ -33,17 +36,16 @@ from matchengine.gateways.fix.times import parse_time
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.complete_reports import state_of
 from matchengine.venue.client.exchange import ExchangeReader
-from matchengine.venue.client.journal_queries import no_longer_kept
+from matchengine.venue.client.lost_outcomes import OutcomeLostError
 from matchengine.venue.client.order_tracker import client_id, is_open
-from matchengine.venue.client.packed_pages import page_rows
 from matchengine.venue.client.rejections import RejectionFacts, explain_rejection, known_text
 from matchengine.venue.client.windows import Window
 from matchengine.venue.typed_records import ReportRow
 
+logger = logging.getLogger(__name__)
+
 #: How much later than it was sent a message may be processed, at most.
 _DELAY: Final = 10 * SECOND
-#: OrdType (40).
-_LIMIT: Final = "2"
 #: How the exchange would answer a request about an order that has ended.
 _NOT_OPEN: Final = ReportRow(reason=reports.UNKNOWN_ORDER)
 
@@ -61,12 +63,14 @@ class MessageExecutor:
         pass_over: Callable[[], Awaitable[None]],
         reader: ExchangeReader,
         feed: ReportFeed,
+        first_reports: FirstReports,
         settings: SessionSettings,
     ) -> None:
         self._submit = submit
         self._pass_over = pass_over
         self._reader = reader
         self._feed = feed
+        self._first_reports = first_reports
         self._settings = settings
 
     def take_together(self, waiting: Iterable[Message]) -> list[FixRequest]:
@@ -170,13 +174,14 @@ class MessageExecutor:
         if message.type == MASS_CANCEL:
             return reports.mass_canceled(message, 0, reason)
         name = message.get(Tag.ClOrdID if message.type == NEW_ORDER else Tag.OrigClOrdID)
-        order = (feed.orders.find(name) or feed.just_ended(name)) if is_caught_up else None
+        symbol = message.get(Tag.Symbol)
+        order = (feed.orders.find(name) or feed.just_ended(name, symbol)) if is_caught_up else None
         cause = reports.name_in(reason)
         must_read = message.type != NEW_ORDER or cause == reports.DUPLICATE
         # The feed knows no earlier names and few ended orders.  A node would also report what later requests have done.
         if order is None and (not is_caught_up or (must_read and not feed.pending.naming(name))):
             try:
-                order = await self._as_heard(await self._order(name), is_caught_up=is_caught_up)
+                order = await self._as_heard(await self._namesake(name, symbol), is_caught_up=is_caught_up)
             except GapError as error:
                 # The client waits for an OrderCancelReject, which then does not give "unknown order" as its reason.
                 if message.type != NEW_ORDER:
@@ -186,6 +191,14 @@ class MessageExecutor:
         is_namesake = order is not None and client_id(order) == name and (is_open(order) or cause == reports.DUPLICATE)
         return reports.rejected_order(message, order if is_namesake else None, reason, feed.account)
 
+    async def _namesake(self, name: str, symbol: str) -> pb.OrderResponse:
+        """The order that a rejection shows: the open one with a ClOrdID in any market, or the newest in ``symbol``."""
+        order = await read_order(self._reader, name)
+        is_unused = not order.order_id and order.known_since > 0
+        if is_unused or is_open_as(order, name) or order.symbol == symbol:
+            return order
+        return await read_order(self._reader, name, symbol)
+
     # --- messages that depend on how an order is now -------------------------------------------
 
     async def query_and_execute(self, message: Message) -> None:
@@ -193,14 +206,15 @@ class MessageExecutor:
         try:
             if message.type == STATUS_REQUEST:
                 await self._answer_status_request(message)
-            elif (request := self._read(message)).reason:
-                await self.execute([request])
+            # Before any rejection: the gateway that got the message first may have had other settings.
             elif message.is_known:
                 await self._answer_again(message)
+            elif _is_repeated(message) and (order := await self._order_changed_by(message)).order_id:
+                await self._report_status(message, order)
+            elif (request := self._read(message)).reason:
+                await self.execute([request])
             elif message.type == MASS_CANCEL:
                 await self._cancel_all(request)
-            elif _is_repeated(message):
-                await self._execute_once(request)
             else:
                 await self._execute_alone(request)
         except GapError as error:
@@ -220,30 +234,32 @@ class MessageExecutor:
                 await self._refuse(message, str(error))
                 return
         if name or order_id:
-            await self._report_status(message, await self._order_asked_for(order_id, name))
+            await self._report_status(message, await self._order_asked_for(order_id, name, message.get(Tag.Symbol)))
         else:
             await self._refuse(message, "ClOrdID(11) is missing, and so is OrderID(37)")
 
-    async def _order_asked_for(self, order_id: int, name: str) -> pb.OrderResponse:
+    async def _order_asked_for(self, order_id: int, name: str, symbol: str) -> pb.OrderResponse:
         """The order with the OrderID, or else with the ClOrdID, which may be that of the request to cancel it."""
         gap = None
         keys: tuple[int | str, ...] = (order_id, name)
         for key in (each for each in keys if each):
             try:
-                if (order := await self._order(key)).order_id:
+                if (order := await read_order(self._reader, key, symbol)).order_id:
                     return order
             except GapError as error:
                 gap = gap or error
         await self._feed.catch_up()
         if name in self._feed.canceled:
-            return await self._order(self._feed.canceled[name])
+            return await read_order(self._reader, self._feed.canceled[name])
         if gap is not None:
             raise gap
         return pb.OrderResponse()
 
     async def _cancel_all(self, request: FixRequest) -> None:
-        _, answer = await self._submit_in_time([request])
-        if answer:
+        sent, answer = await self._submit_in_time([request])
+        if sent:
+            if not answer or answer[-1].exec_type not in (ReportType.ALL_CANCELED, *REJECTIONS):
+                raise OutcomeLostError("the response to a mass cancellation has no report of its outcome")
             last = answer[-1]
             await self._feed.catch_up([last])
             reason = last.reason and _reason(request, last)
@@ -257,9 +273,10 @@ class MessageExecutor:
     async def _execute_alone(self, request: FixRequest) -> None:
         """Execute a request, unless the order that it is about has ended or has other terms."""
         feed, name = self._feed, request.message.get(Tag.OrigClOrdID)
+        symbol = request.message.get(Tag.Symbol)
         # Another session may have given the name to a new order, of which the feed has yet to tell.
-        is_late = request.message.type != NEW_ORDER and feed.just_ended(name) and await feed.catch_up()
-        if is_late and (order := feed.just_ended(name)):
+        is_late = request.message.type != NEW_ORDER and feed.just_ended(name, symbol) and await feed.catch_up()
+        if is_late and (order := feed.just_ended(name, symbol)):
             feed.send(reports.rejected_change(request.message, order, _reason(request, _NOT_OPEN), feed.account))
             return
         if not self._fits_known_order(request):
@@ -271,75 +288,50 @@ class MessageExecutor:
     async def _fault_of_target(self, request: FixRequest) -> str:
         """Why a request cannot cancel or replace the order that it names, or ``""``."""
         name = request.message.get(Tag.OrigClOrdID)
-        order = await self._order(name, since=MAX_INT64)
-        if not _is_open_as(order, name):
+        order = await read_order(self._reader, name, since=MAX_INT64)
+        if not is_open_as(order, name):
             return _reason(request, _NOT_OPEN)
         named, terms = request.terms, reported_terms(state_of(order))
         # A triggered stop and a fixed peg stand in the book as limit orders, and may be called that.
-        if named.get(Tag.OrdType) == _LIMIT and not (order.stop_price or order.trail or order.peg):
+        if named.get(Tag.OrdType) == LIMIT and not (order.stop_price or order.trail or order.peg):
             del named[Tag.OrdType]
         return request.fit_to(named, terms)
 
     async def _answer_again(self, message: Message) -> None:
-        """Answer a message that was executed before, unless the client gets its report again."""
+        """Answer a message that may have been executed before, unless the client gets its report again."""
         if message.type == MASS_CANCEL:
-            # The orders that it has cancelled are in the reports.
-            await self._feed.catch_up()
-            self._feed.send(reports.mass_canceled(message, None))
-            return
-        order = pb.OrderResponse()
-        # The report of a cancellation does not name the request if another gateway has executed that.
-        if message.type != CANCEL:
-            order = await self._order(message.get(Tag.ClOrdID), since=_first_sent(message))
-            if order.order_id and await self._comes_again(message, order.order_id):
-                return
-        if message.type != NEW_ORDER and not order.order_id:
-            order = await self._order(message.get(Tag.OrigClOrdID))
-        if message.type != NEW_ORDER and _is_open_as(order, message.get(Tag.OrigClOrdID)):
-            # A status with the ClOrdID of the request would pass for its success.
-            await self.execute([FixRequest(message, reason="the request was not executed")])
-        else:
-            await self._report_status(message, order)
-
-    async def _comes_again(self, message: Message, order_id: int) -> bool:
-        """Whether the feed brings the first report of an order or a replacement."""
-        wanted, reader = (FIRST_REPORTS[message.type][0], message.get(Tag.ClOrdID)), self._reader
-        with suppress(GapError):
-            async with aclosing(reader.pages(reader.past_reports, order_id=order_id)) as pages:
-                async for page in pages:
-                    later = (report for report in page_rows(page) if report.sequence > self._feed.began)
-                    if any((report.exec_type, client_id(report)) == wanted for report in later):
-                        return True
-        return False
-
-    async def _execute_once(self, request: FixRequest) -> None:
-        """Execute a request that the exchange does not know; report the status of the order that it knows."""
-        message = request.message
-        order = await self._order(message.get(Tag.ClOrdID), since=_first_sent(message))
-        if order.order_id:
+            await self._report_unknown(message, "no report names a mass cancellation")
+        elif report := await self._first_reports.take_unread(message):
+            # The report of a cancellation does not name the request if another gateway has executed that.
+            if message.type == CANCEL:
+                await self._report_status(message, await read_order(self._reader, report.order_id))
+        elif not (order := await self._order_changed_by(message)).order_id:
+            await self._report_not_executed(message)
+        elif message.type == CANCEL or await self._first_reports.is_in_order(message, order.order_id):
             await self._report_status(message, order)
         else:
-            await self._execute_alone(request)
+            await self._report_unknown(message, f"another request has given its ClOrdID(11) to order {order.order_id}")
 
-    async def _order(self, key: int | str, since: int = 1) -> pb.OrderResponse:
-        """The account's order with an OrderID (a number), or that has or had a ClOrdID; empty if there is none.
+    async def _order_changed_by(self, message: Message) -> pb.OrderResponse:
+        """The order that has the ClOrdID of a repeated request, or is cancelled as it asks; empty if there is none."""
+        _, tag = FIRST_REPORTS[message.type]
+        name = message.get(tag)
+        order = await read_order(self._reader, name, message.get(Tag.Symbol), _first_sent(message))
+        is_canceled = order.ord_status == ReportStatus.CANCELED and order.cl_ord_id == number_of(name)
+        return order if message.type != CANCEL or is_canceled else pb.OrderResponse()
 
-        GapError if there may have been one after the time ``since``, which no node keeps.
-        """
-        if isinstance(key, int):
-            try:
-                order = await self._reader.order(order_id=key)
-            except ForbiddenError:
-                return pb.OrderResponse()
-            if order.order_id and order.account != self._reader.account:
-                return pb.OrderResponse()
+    async def _report_not_executed(self, message: Message) -> None:
+        reason = self._read(message).reason
+        if message.type == NEW_ORDER and not reason:
+            await self._report_status(message, pb.OrderResponse())
         else:
-            order = await self._reader.order(cl_ord_id=key) if number_of(key) else pb.OrderResponse()
-        if is_in_contract(order):
-            return pb.OrderResponse()
-        if not order.order_id and order.known_since > max(1, since):
-            raise no_longer_kept(f"order {key}", order.known_since)
-        return order
+            # A status with the ClOrdID of a request to change an order would pass for its success.
+            await self.execute([FixRequest(message, reason=reason or "the request was not executed")])
+
+    async def _report_unknown(self, message: Message, why: str) -> None:
+        fields = {"client": message.get(Tag.SenderCompID), "number": message.number, "why": why}
+        logger.warning("%(client)s: the outcome of resent message %(number)d is unknown: %(why)s", fields)
+        await self._refuse(message, f"this is not executed now, and whether it was executed before is unknown: {why}")
 
     async def _report_status(self, request: Message, read: pb.OrderResponse) -> None:
         """Answer with the state of an order that was read just now."""
@@ -367,7 +359,7 @@ class MessageExecutor:
         if (heard := feed.orders.find(read.order_id)) is not None or not read.found:
             return heard or order
         # It has ended since it was read.
-        return state_of(await self._order(read.order_id))
+        return state_of(await read_order(self._reader, read.order_id))
 
 
 def _reason(request: FixRequest, rejection: ReportRow) -> str:
@@ -380,14 +372,9 @@ def _reason(request: FixRequest, rejection: ReportRow) -> str:
     return f"{rejection.reason}: {text}" if text else rejection.reason
 
 
-def _is_open_as(order: pb.OrderResponse, name: str) -> bool:
-    """Whether an order is open, and was not found by a ClOrdID that it had before."""
-    return order.found and order.cl_ord_id == number_of(name)
-
-
 def _is_repeated(message: Message) -> bool:
     """Whether an order, or a change of one, may have been executed with another number."""
-    return message.values.get(Tag.PossResend) == "Y" and message.type in (NEW_ORDER, REPLACE)
+    return message.values.get(Tag.PossResend) == "Y" and message.type in FIRST_REPORTS
 
 
 def _first_sent(message: Message) -> int:

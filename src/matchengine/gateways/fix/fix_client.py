@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from matchengine.errors import ForbiddenError, MatchEngineError, NoLeaderError, RefusedError
 from matchengine.exchange.full_reports import ReportType
 from matchengine.gateways.fix.codec import pack
-from matchengine.gateways.fix.fix_session import SECOND, FixSession, too_low
+from matchengine.gateways.fix.fix_session import SECOND, FixSession, just_after, too_low
 from matchengine.gateways.fix.logon import LogonRefusedError, check_logon
 from matchengine.gateways.fix.market_data import MarketData
 from matchengine.gateways.fix.messages import DICTIONARY, MARKET_DATA
@@ -27,7 +27,8 @@ from matchengine.gateways.fix.session_log import MUST_RESET, SessionLog, Session
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.trader import OUTLIVED_S, FixTrader
 from matchengine.v1 import exchange_pb2 as pb
-from matchengine.venue.client.gateway_client import GatewayClient, OutcomeLostError
+from matchengine.venue.client.gateway_client import GatewayClient
+from matchengine.venue.client.lost_outcomes import OutcomeLostError
 
 if TYPE_CHECKING:
     from matchengine.gateways.fix.client_connection import ClientLink
@@ -127,11 +128,11 @@ class FixClient:
         self._period = self._period_at(now)
         begins_again = logon.get(Tag.ResetSeqNumFlag) == "Y" or self._is_over(stored)
         if not begins_again:
-            await self._check_number(logon.number, stored, now)
+            await self._check_number(logon, stored)
         if self._trader is not None:
             await self._go_on(self._trader, logon.number, begins_again=begins_again)
         if self._trader is None:
-            self._trader = await self._take_over(logon, now)
+            self._trader = await self._take_over(logon)
             self._running = [self.start(run) for run in (self._trader.trade(), self._trader.keep())]
         self._cancels = logon.get(_CANCEL_ON_DISCONNECT) == "Y" and not self.settings.is_read_only
         return self._trader.session
@@ -141,7 +142,7 @@ class FixClient:
         return 0 if self.settings.schedule is None else self.settings.schedule.period_at(now)
 
     def _is_over(self, stored: pb.GatewaySession) -> bool:
-        """Whether these numbers belong to an earlier period.  Those from before there was a schedule do not."""
+        """Whether these numbers belong to an earlier period.  Those whose beginning is not known do not."""
         return 0 < stored.began < (self._period or 0)
 
     @property
@@ -153,11 +154,22 @@ class FixClient:
         """Whether these numbers come from the backup of another cluster."""
         return bool(self._cluster) and stored.cluster not in (0, self._cluster)
 
-    def _began(self, stored: pb.GatewaySession, now: int) -> int:
-        """When these numbers began, as far as a schedule needs that."""
-        return 0 if self.settings.schedule is None else stored.began or now
+    def _began(self, stored: pb.GatewaySession, logon: Message) -> int:
+        """When these numbers began.  A schedule needs a time, so the Logon's stands in for one that is not known."""
+        if stored.began or self.settings.schedule is None:
+            return stored.began
+        return just_after(logon)
 
-    async def _check_number(self, number: int, stored: pb.GatewaySession, now: int) -> None:
+    def _since(self, stored: pb.GatewaySession, logon: Message) -> int:
+        """The time before which the client's messages may belong to an earlier numbering."""
+        # A client that has missed the new period may have sent its last orders after the old one's end.
+        may_have_counted_on = self._is_over(stored) and logon.number >= stored.next_in
+        is_new = not stored.next_in
+        if is_new or may_have_counted_on or self._is_restored(stored):
+            return just_after(logon)
+        return max(stored.began, self._period or 0)
+
+    async def _check_number(self, logon: Message, stored: pb.GatewaySession) -> None:
         """Refuse a Logon whose number is too low, and all after it until the numbers begin again.
 
         Otherwise the client would be let in when its attempts have used up the difference, and the orders that it has
@@ -170,15 +182,15 @@ class FixClient:
             raise LogonRefusedError(f"MsgSeqNum was too low in an earlier Logon; {_REMEDY}", stored.next_out)
         trader = self._trader
         expected = stored.next_in if trader is None else trader.session.next_in
-        if number >= expected:
+        if logon.number >= expected:
             return
         if trader is not None:
             await self._hand_back(trader, begins_again=True)
             stored = await self._log.read(self._name)
         # Without a claim: another gateway at which the client is connected goes on, and stores its numbers again.
-        stored.next_in, stored.began = MUST_RESET, self._began(stored, now)
+        stored.next_in, stored.began = MUST_RESET, self._began(stored, logon)
         await self._log.store(stored)
-        raise LogonRefusedError(f"{too_low(expected, number)}; {_REMEDY}", stored.next_out)
+        raise LogonRefusedError(f"{too_low(expected, logon.number)}; {_REMEDY}", stored.next_out)
 
     async def _go_on(self, trader: FixTrader, number: int, *, begins_again: bool) -> None:
         """Keep the session for a Logon, unless something that the client has not read cannot come with its number."""
@@ -209,13 +221,14 @@ class FixClient:
         while self._trader is trader and trader.has_waiting:
             await trader.store()
 
-    async def _take_over(self, logon: Message, now: int) -> FixTrader:
+    async def _take_over(self, logon: Message) -> FixTrader:
         """Go on where another gateway, or an earlier process, has left the session."""
         claimed = await self._log.claim(self._name)
         if not claimed.epoch:
             raise RefusedError("the exchange has no room for another session; see `matchengine fix-session`")
         self._epoch = claimed.epoch
         last_known = await self._reader.last_report()
+        since = self._since(claimed, logon)
         is_new = not claimed.next_in
         if is_new:
             claimed.next_in, claimed.next_out, claimed.answered, claimed.reported = logon.number, 1, 1, last_known
@@ -227,11 +240,11 @@ class FixClient:
             self._untold.append((kind, pack(body)))
         if claimed.cluster != self._cluster and await self._log.can_name_cluster():
             claimed.cluster = self._cluster
-        claimed.began = self._began(claimed, now)
+        claimed.began = self._began(claimed, logon)
         # It is higher if the client had another account.
         claimed.reported = min(claimed.reported, last_known)
         numbers = {"next_in": claimed.next_in, "next_out": claimed.next_out, "answered": claimed.answered}
-        session = FixSession(self._own_id, self.comp_id, DICTIONARY, since=self._period or 0, **numbers)
+        session = FixSession(self._own_id, self.comp_id, DICTIONARY, since=since, **numbers)
         if is_new:
             # What the client has sent before may have been executed by a session that was forgotten.
             session.doubt()
@@ -273,6 +286,7 @@ class FixClient:
         elif isinstance(error, ForbiddenError):
             self.dismiss(str(error))
         elif isinstance(error, NoLeaderError | OutcomeLostError):
+            logger.error("%(client)s: no answer of the exchange: %(error)s", {"client": self.comp_id, "error": error})
             self.dismiss(lost_exchange(error))
         elif isinstance(error, MatchEngineError) and not isinstance(error, RefusedError):
             return False  # the cluster does not serve the gateway any more

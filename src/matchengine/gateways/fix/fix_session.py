@@ -21,7 +21,7 @@ from matchengine.gateways.fix.client_clock import ClientClock
 from matchengine.gateways.fix.codec import BEGIN, Fields, Message, frame, pack
 from matchengine.gateways.fix.dictionary import COMP_ID, INVALID_TYPE, SENDING_TIME, WRONG_VALUE, Dictionary, Problem
 from matchengine.gateways.fix.fix42 import FIX_42, TYPES_42, from_42, to_42
-from matchengine.gateways.fix.messages import MASS_CANCEL, REQUEST_IDS
+from matchengine.gateways.fix.messages import REQUEST_IDS
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time, parse_time
 
@@ -132,7 +132,8 @@ class FixSession:
         self._ids = f"49={own_id}\x0156={peer_id}\x01"
         #: From the first of these numbers up to the second one, answers may be lost.
         self._answered, self._known = next_in if answered is None else answered, next_in
-        self._since = since
+        #: When the present numbering began, by the other side's clock; 0 if that is not known.
+        self.since = since
         #: Whether the messages from ``_answered`` on may never have been processed; see :meth:`doubt`.
         self._is_in_doubt = False
         #: The number that was expected when the connection began; 0 if the other side cannot have begun again unseen.
@@ -217,6 +218,7 @@ class FixSession:
             self._sent.clear()
             self._kept = self._kept_bytes = 0
             self.numbering += 1
+            self.since = max(self.since, just_after(logon))
         if number < self.next_in:
             self._end_too_low(number, now)
             return
@@ -426,9 +428,9 @@ class FixSession:
             self._answer(message, number, now)
             return []
         message.numbering = self.numbering
-        may_be_earlier = self._since and message.is_correct and message.get(Tag.PossDupFlag) == "Y"
-        is_earlier = may_be_earlier and parse_time(message.get(Tag.OrigSendingTime)) < self._since
-        return self._pass_on_doubtful(message, now) if is_earlier else self._pass_on(message, now)
+        may_be_earlier = message.values.get(Tag.PossDupFlag) == "Y" and message.is_correct
+        message.is_known = may_be_earlier and parse_time(message.get(Tag.OrigSendingTime)) < self.since
+        return self._pass_on(message, now)
 
     def _take_again(self, message: Message, number: int, now: int) -> list[Message]:
         """Take a message that was processed before; the application gets it if the answer may be lost."""
@@ -443,16 +445,6 @@ class FixSession:
             return []
         self._answered = number + 1
         if message.type in _SESSION_TYPES:
-            return []
-        message.is_known = True
-        return self._pass_on_doubtful(message, now) if self._is_in_doubt else self._pass_on(message, now)
-
-    def _pass_on_doubtful(self, message: Message, now: int) -> list[Message]:
-        """Have a message answered, but not executed, of which it is not known whether it has been."""
-        # The status of an order tells what has become of a request for it.  Nothing tells that of a mass cancellation.
-        if message.type == MASS_CANCEL:
-            text = "this was sent before the numbers of the session were agreed, and may not have been executed"
-            self.send(BUSINESS_REJECT, business_reject(message, 0, text), now, is_kept=True)
             return []
         message.is_known = True
         return self._pass_on(message, now)
@@ -478,10 +470,16 @@ class FixSession:
             if text := message.get(58):
                 self.reason = f"{self.reason or 'logged out'}; the client says: {text[:_MAX_LOGGED]}"
             self.is_connected = False
-        elif kind == LOGON and _is_reset(message):
-            self._answer_logon(message, now)
         elif kind == LOGON:
+            self._answer_second_logon(message, now)
+
+    def _answer_second_logon(self, logon: Message, now: int) -> None:
+        if not _is_reset(logon):
             self.log_out("already logged on; a second Logon must have ResetSeqNumFlag(141)=Y", now)
+        elif fault := _number_fault(logon):
+            self.log_out(fault, now)
+        else:
+            self._answer_logon(logon, now)
 
     def _pass_on(self, message: Message, now: int) -> list[Message]:
         """The message for the application, if that can have such a message."""
@@ -596,7 +594,21 @@ def logon_fault(logon: Message, dictionary: Dictionary, now: int) -> str:
         return f"EncryptMethod(98) {logon.get(Tag.EncryptMethod)} is not 0"
     if int(logon.get(Tag.HeartBtInt)) < 0:
         return f"HeartBtInt(108) {logon.get(Tag.HeartBtInt)} is below 0"
-    return f"MsgSeqNum(34) {logon.get(Tag.MsgSeqNum)} is below 1" if logon.number < 1 else ""
+    return _number_fault(logon)
+
+
+def _number_fault(logon: Message) -> str:
+    if logon.number < 1:
+        return f"MsgSeqNum(34) {logon.get(Tag.MsgSeqNum)} is below 1"
+    # Such a client has kept its messages, and would be asked for all of them.
+    if logon.number > 1 and _is_reset(logon):
+        return f"MsgSeqNum(34) {logon.number} is not 1, as ResetSeqNumFlag(141)=Y requires; reset the message store"
+    return ""
+
+
+def just_after(logon: Message) -> int:
+    """When a numbering begins with a Logon.  A message with the same timestamp may have been sent before it."""
+    return parse_time(logon.get(Tag.SendingTime)) + 1
 
 
 def too_low(expected: int, number: int) -> str:

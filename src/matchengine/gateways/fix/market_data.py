@@ -7,6 +7,7 @@ fewer and larger changes.  Market data is never sent again: a client that has mi
 from __future__ import annotations
 
 import asyncio
+import logging
 import math
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Iterator
@@ -24,8 +25,11 @@ from matchengine.gateways.fix.orders import is_offered
 from matchengine.gateways.fix.reports import Body
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import format_time, parse_time
+from matchengine.replication.client.refusals import UnknownNameError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
+
+logger = logging.getLogger(__name__)
 
 _STATUS_REQUEST: Final = "e"
 _STATUS: Final = "f"
@@ -200,14 +204,18 @@ class MarketData:
         """Publish the status of each instrument that is listed now."""
         symbols = [each.symbol for each in (await self._reader.instruments()).instruments if is_offered(each)]
         if not symbols:
-            raise RefusedError("no instrument is listed")
+            self._refuse(request, None, "no instrument is listed")
+            return
         if request.get(Tag.SubscriptionRequestType) == _ONCE:
             for symbol in symbols:
                 await self._publish_status(request, symbol)
                 await self._until_read()
             return
         if not self._has_room(len(symbols) - 1):
-            raise RefusedError(f"a client can follow {_MAX_STREAMS} streams; name a TradingSessionID(336)")
+            self._refuse(
+                request, _TOO_SLOW, f"a client can follow {_MAX_STREAMS} streams; name a TradingSessionID(336)"
+            )
+            return
         tasks = self._subscriptions[_name_of(request)].tasks
         tasks.update(self._run(request, [partial(self._publish_status, request, symbol) for symbol in symbols]))
         self._subscriptions[_name_of(request)] = _Subscription(tasks, len(symbols))
@@ -235,7 +243,7 @@ class MarketData:
         try:
             await publish()
         except RefusedError as error:
-            self._refuse(request, _TOO_SLOW if isinstance(error, GapError) else _UNKNOWN_SYMBOL, str(error))
+            self._refuse(request, self._reason_for(error), str(error))
             self._end(name)
         else:
             # It was a snapshot only, or the beginning of a subscription.
@@ -244,9 +252,19 @@ class MarketData:
             if not tasks:
                 del self._subscriptions[name]
 
-    def _refuse(self, request: Message, reason: int, text: str) -> None:
+    def _reason_for(self, error: RefusedError) -> int | None:
+        """MDReqRejReason (281), if one applies.  A symbol is unknown only if a node has said so."""
+        if isinstance(error, GapError):
+            return _TOO_SLOW
+        if isinstance(error, UnknownNameError):
+            return _UNKNOWN_SYMBOL
+        logger.error("%(client)s: no market data: %(error)s", {"client": self._session.peer_id, "error": error})
+        return None
+
+    def _refuse(self, request: Message, reason: int | None, text: str) -> None:
         if request.type not in _STATUSES:
-            self._send(_REFUSED, [(262, request.get(262)), (281, reason), (58, text)])
+            code: Body = [] if reason is None else [(281, reason)]
+            self._send(_REFUSED, [(262, request.get(262)), *code, (58, text)])
         elif request.type == _STATUS_REQUEST and reason == _UNKNOWN_SYMBOL:
             names = [(tag, request.get(tag)) for tag in (324, 55)]
             self._send(_STATUS, [*names, (326, market.UNKNOWN_STATUS), (58, text)])

@@ -54,6 +54,7 @@ PEGGED: Final = "P"
 #: OrdType (40): market if touched, a take-profit order.  FIX 4.4 has no type for one with a limit, so this is both.
 IF_TOUCHED: Final = "J"
 _MARKET: Final = "1"
+LIMIT: Final = "2"
 #: ExecInst (18), which may have the first of these beside a peg.
 POST_ONLY: Final = "6"
 PEGS: Final = {"R": pb.PEG_PRIMARY, "P": pb.PEG_MARKET, "M": pb.PEG_MIDPOINT}

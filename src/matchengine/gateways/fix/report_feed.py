@@ -75,8 +75,6 @@ class ReportFeed:
         self.account = account
         #: Of the last report in the account's feed that was sent.
         self.position = position
-        #: The client gets all reports behind this one from this gateway.
-        self.began = position
         self._last_known = last_known
         self._on_change = on_change
         self._market_ns = market_ns
@@ -95,10 +93,10 @@ class ReportFeed:
         self._session.send(message.kind, reports.dated(message, self._market_ns()), time.time_ns(), is_kept=True)
         self._on_change()
 
-    def just_ended(self, name: str) -> ReportRow | None:
-        """The last report of the order that had a ClOrdID last, if that is a recent one and has ended the order."""
+    def just_ended(self, name: str, symbol: str) -> ReportRow | None:
+        """The last report of the order that had a ClOrdID last, if that has just ended in this market."""
         last = next((report for report in reversed(self._recent) if client_id(report) == name), None)
-        return None if last is None or is_open(last) else last
+        return None if last is None or is_open(last) or last.symbol != symbol else last
 
     # --- waiting for the feed ------------------------------------------------------------------
 

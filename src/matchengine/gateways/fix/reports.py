@@ -179,15 +179,15 @@ def rejected_change(message: Message, order: ReportRow | None, reason: str, acco
     return OutgoingMessage(CANCEL_REJECT, [*body, (102, code), (58, reason)])
 
 
-def mass_canceled(message: Message, count: int | None, reason: str = "") -> OutgoingMessage:
-    """The OrderMassCancelReport, without a count if that is not known; with a ``reason``, the request was rejected."""
+def mass_canceled(message: Message, count: int, reason: str = "") -> OutgoingMessage:
+    """The OrderMassCancelReport; with a ``reason``, the request was rejected."""
     rejection: Body = [(532, _MASS_CANCEL_REASONS.get(name_in(reason), 0)), (58, reason)]
     body: Body = [
         (37, new_id()),
         (11, message.get(11)),
         (530, message.get(530)),
         (531, "0" if reason else message.get(Tag.MassCancelRequestType)),
-        *(rejection if reason else [] if count is None else [(533, count)]),
+        *(rejection if reason else [(533, count)]),
         *((tag, message.get(tag)) for tag in (55, 54) if message.get(tag)),
     ]
     return OutgoingMessage(_MASS_CANCEL_REPORT, body)

@@ -20,6 +20,7 @@ from matchengine.exchange.types import Reason
 from matchengine.gateways.fix.client_connection import ClientLink
 from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.execution import MessageExecutor
+from matchengine.gateways.fix.first_reports import FirstReports
 from matchengine.gateways.fix.fix_session import SECOND, FixSession
 from matchengine.gateways.fix.messages import QUERIES
 from matchengine.gateways.fix.orders import account_of
@@ -86,7 +87,8 @@ class FixTrader:
         self.feed = ReportFeed(
             session, reader, all_reports, account_of(settings), claimed.reported, last_known, on_change, market_ns
         )
-        self._execution = MessageExecutor(self._submit, self._pass_over, reader, self.feed, settings)
+        first_reports = FirstReports(reader, claimed.reported, last_known)
+        self._execution = MessageExecutor(self._submit, self._pass_over, reader, self.feed, first_reports, settings)
         self.queries = Queries(reader, self._execution, settings, market_ns)
         self._waiting: deque[Message] = deque()
         self._has_waiting = asyncio.Event()
@@ -188,6 +190,8 @@ class FixTrader:
         if len(self._waiting) > self._executing:
             new = (message.number for message in self._of_this_numbering(self._executing) if not message.is_known)
             next_in = next(new, next_in)
+        # Both fields need the same feature level.
+        can_be_dated = stored.began or stored.cluster
         return pb.GatewaySession(
             name=stored.name,
             epoch=stored.epoch,
@@ -195,7 +199,7 @@ class FixTrader:
             next_out=session.next_out + _RESERVE * session.is_connected,
             answered=min(next_in, read.answered) if read.numbering == session.numbering else 1,
             reported=read.reported,
-            began=stored.began,
+            began=max(stored.began, session.since) if can_be_dated else 0,
             cluster=stored.cluster,
         )
 
