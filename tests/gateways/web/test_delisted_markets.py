@@ -8,10 +8,10 @@ from kept_trades import START_MS, KeptTrades
 from running_gateway import acme_trader, another_gateway, trade
 from websockets.asyncio.client import connect
 
-from matchengine.errors import RefusedError
 from matchengine.gateways.web.market import market_feeds
 from matchengine.gateways.web.market.market_history import MarketHistory
 from matchengine.gateways.web.server import shared_feed
+from matchengine.replication.client.refusals import UnknownNameError
 from matchengine.venue.client.exchange import ExchangeClient
 
 
@@ -62,7 +62,7 @@ async def test_the_past_of_a_market_stays_and_its_streams_are_closed(monkeypatch
 
 async def test_dropped_trades_of_a_delisted_market_are_reported_as_dropped():
     async def instrument_status(_symbol):
-        raise RefusedError("it was delisted")
+        raise UnknownNameError("it was delisted")
 
     nodes = KeptTrades()
     nodes.instrument_status = instrument_status

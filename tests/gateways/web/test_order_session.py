@@ -43,6 +43,9 @@ class Cluster:
     async def open(self):
         await self.has_leader.wait()
 
+    async def ask_leader(self, ask):
+        return await ask(self.leader)
+
     async def close(self):
         pass
 

@@ -215,9 +215,10 @@ async def test_with_an_expired_certificate_no_read_becomes_an_answer(market, mon
             expiry, "time", SimpleNamespace(**vars(time) | {"time": lambda: time.time() + 101 * 86_400})
         )
         query = market.sign("GET order", **NAMED)
+        # The node notices the expiry on an open stream of reads within half a second.
         async with asyncio.timeout(TIMEOUT_S):
             while (await query(gateway))["status"] == "NEW":
-                await asyncio.sleep(0.1)
+                pass
         for request in (
             query,
             market.sign("GET order", symbol="ACME", orderId=order_id),

@@ -333,9 +333,11 @@ class GatewayClient:
         )
         try:
             await client.open()
-            leader = client.session.leader
-            if (status := await self._wire.read_leader(client.channels.get(leader), self._timeout_s)) is None:
-                raise NoLeaderError(f"the leader at {leader} has not told its feature level")
+            status = await client.session.ask_leader(
+                lambda leader: self._wire.read_leader(client.channels.get(leader), self._timeout_s)
+            )
+            if status is None:
+                raise NoLeaderError(f"the leader at {client.session.leader} has not told its feature level")
         except BaseException:
             await self._close_session()
             raise

@@ -7,6 +7,7 @@ import math
 from collections.abc import Sequence
 from typing import Final, Protocol
 
+from matchengine.errors import RefusedError
 from matchengine.gateways.web.market.all_markets_feed import AllMarketsFeed
 from matchengine.gateways.web.market.binance_feeds import BinanceAllMarketsFeed, BinanceBookFeed, BinanceTradeFeed
 from matchengine.gateways.web.market.charts import Charts
@@ -16,7 +17,6 @@ from matchengine.gateways.web.market.markets import is_spot
 from matchengine.gateways.web.server.api_errors import not_listed
 from matchengine.gateways.web.server.server import Server
 from matchengine.gateways.web.server.shared_feed import SharedFeeds
-from matchengine.replication.client.refusals import UnknownNameError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.order_tracker import changes_order
 from matchengine.venue.typed_records import ReportRow, ReportType
@@ -151,7 +151,7 @@ class MarketData:
             return None
         try:
             book = await feed.depth(1, self.server.accounts_reader.read_index)
-        except UnknownNameError:  # the feed has outlived its market, whose history is still there
+        except RefusedError:  # the feed has outlived its market, whose history is still there
             return None
         trades = self.trades.find(symbol)
         # A stream may have sent a trade that has not reached the book yet.

@@ -10,7 +10,7 @@ from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeVar
 
-from matchengine.errors import ForbiddenError
+from matchengine.errors import RefusedError
 from matchengine.gateways.web.server.binance_sockets import BinanceSockets
 from matchengine.gateways.web.server.binance_weights import AddressWeights
 from matchengine.gateways.web.server.call import Call
@@ -22,7 +22,6 @@ from matchengine.gateways.web.server.order_session import OrderSession
 from matchengine.gateways.web.server.strict import StrictRules
 from matchengine.gateways.web.server.turns import Turns
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
-from matchengine.replication.client.refusals import UnknownNameError
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import GATEWAY_UNREAD_BYTES
 from matchengine.venue.client.reader import ExchangeReader
@@ -139,7 +138,7 @@ class Server:
         """``act(feed)`` for each feed that the cluster still serves, a few at a time."""
 
         async def unless_refused(feed: K) -> None:
-            with suppress(UnknownNameError, ForbiddenError):  # its market was delisted, or its account revoked
+            with suppress(RefusedError):  # its market was delisted, or its account revoked
                 await act(feed)
 
         await self.read_each(feeds, unless_refused)
