@@ -1309,7 +1309,7 @@ class OrderRequest(_message.Message):
     def __init__(self, order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., text_id: _Optional[str] = ..., trader: _Optional[str] = ..., symbol: _Optional[str] = ...) -> None: ...
 
 class OrderResponse(_message.Message):
-    __slots__ = ("found", "order_id", "account", "cl_ord_id", "symbol", "side", "price", "leaves_qty", "cum_qty", "index", "stop_price", "ord_status", "reason", "known_since", "text_id", "peg", "peg_offset", "time_in_force", "expire_time", "display_quantity", "trail", "self_trade", "partner_order_id", "last_report", "take_profit", "activation_price")
+    __slots__ = ("found", "order_id", "account", "cl_ord_id", "symbol", "side", "price", "leaves_qty", "cum_qty", "index", "stop_price", "ord_status", "reason", "known_since", "text_id", "peg", "peg_offset", "time_in_force", "expire_time", "display_quantity", "trail", "self_trade", "partner_order_id", "last_report", "take_profit", "activation_price", "filtered")
     FOUND_FIELD_NUMBER: _ClassVar[int]
     ORDER_ID_FIELD_NUMBER: _ClassVar[int]
     ACCOUNT_FIELD_NUMBER: _ClassVar[int]
@@ -1336,6 +1336,7 @@ class OrderResponse(_message.Message):
     LAST_REPORT_FIELD_NUMBER: _ClassVar[int]
     TAKE_PROFIT_FIELD_NUMBER: _ClassVar[int]
     ACTIVATION_PRICE_FIELD_NUMBER: _ClassVar[int]
+    FILTERED_FIELD_NUMBER: _ClassVar[int]
     found: bool
     order_id: int
     account: int
@@ -1362,7 +1363,8 @@ class OrderResponse(_message.Message):
     last_report: Report
     take_profit: bool
     activation_price: str
-    def __init__(self, found: _Optional[bool] = ..., order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., price: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., stop_price: _Optional[str] = ..., ord_status: _Optional[str] = ..., reason: _Optional[str] = ..., known_since: _Optional[int] = ..., text_id: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., expire_time: _Optional[int] = ..., display_quantity: _Optional[str] = ..., trail: _Optional[str] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner_order_id: _Optional[int] = ..., last_report: _Optional[_Union[Report, _Mapping]] = ..., take_profit: _Optional[bool] = ..., activation_price: _Optional[str] = ...) -> None: ...
+    filtered: bool
+    def __init__(self, found: _Optional[bool] = ..., order_id: _Optional[int] = ..., account: _Optional[int] = ..., cl_ord_id: _Optional[int] = ..., symbol: _Optional[str] = ..., side: _Optional[_Union[Side, str]] = ..., price: _Optional[str] = ..., leaves_qty: _Optional[str] = ..., cum_qty: _Optional[str] = ..., index: _Optional[int] = ..., stop_price: _Optional[str] = ..., ord_status: _Optional[str] = ..., reason: _Optional[str] = ..., known_since: _Optional[int] = ..., text_id: _Optional[str] = ..., peg: _Optional[_Union[Peg, str]] = ..., peg_offset: _Optional[str] = ..., time_in_force: _Optional[_Union[TimeInForce, str]] = ..., expire_time: _Optional[int] = ..., display_quantity: _Optional[str] = ..., trail: _Optional[str] = ..., self_trade: _Optional[_Union[SelfTrade, str]] = ..., partner_order_id: _Optional[int] = ..., last_report: _Optional[_Union[Report, _Mapping]] = ..., take_profit: _Optional[bool] = ..., activation_price: _Optional[str] = ..., filtered: _Optional[bool] = ...) -> None: ...
 
 class OpenOrdersRequest(_message.Message):
     __slots__ = ("account", "after_order_id", "trader", "packed")

@@ -156,6 +156,18 @@ async def test_an_order_is_found_in_its_own_market(market):
         assert await fills(here) == ["ACME", "BETA"]
 
 
+@pytest.mark.parametrize("symbol", ["ACME", "BETA"])
+async def test_a_rejected_namesake_does_not_let_an_order_execute_again(market, symbol):
+    async with market() as here:
+        alice = here.alice
+        alice.order("x", 1, "0.1", PRICE)
+        alice.order("x", 1, "0.1", "2.001", symbol=symbol)
+        alice.header.append((97, "Y"))
+        alice.order("x", 1, "0.1", PRICE)
+        assert await answers(here) == ["8: 8 8 x", "8: I 2 x"]
+        assert await fills(here) == ["ACME"]
+
+
 # --- earlier numberings ------------------------------------------------------------------------
 
 

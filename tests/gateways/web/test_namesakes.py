@@ -23,21 +23,29 @@ def bot(bots):
     return next(bots)
 
 
+def reader_of(bot):
+    return ExchangeReader(bot.venue.address, account=int(bot.name.removeprefix("bot")))
+
+
 def ended_order(bot, path):
     return bot(f"POST {path}", **BID | {"timeInForce": "IOC"})["orderId"]
 
 
-@pytest.mark.parametrize(("own", "other"), [(SPOT, "order"), ("order", SPOT)])
-@pytest.mark.parametrize("is_node_older", [False, True])
-def test_an_order_in_another_market_hides_nothing(bot, own, other, is_node_older, monkeypatch):
+@pytest.fixture(params=["today", "0.7.0"])
+def node(request, monkeypatch):
     look_up = MarketDataService._order
 
-    def ignore_symbol(service, request):
-        request.ClearField("symbol")
-        return look_up(service, request)
+    def ignore_symbol(service, asked):
+        asked.ClearField("symbol")
+        return look_up(service, asked)
 
-    if is_node_older:
+    if request.param == "0.7.0":
         monkeypatch.setattr(MarketDataService, "_order", ignore_symbol)
+
+
+@pytest.mark.usefixtures("node")
+@pytest.mark.parametrize(("own", "other"), [(SPOT, "order"), ("order", SPOT)])
+def test_an_order_in_another_market_hides_nothing(bot, own, other):
     ended_order(bot, own)
     order_id = ended_order(bot, own)
     assert bot.code(f"GET {other}", **NAMED) == -2013
@@ -47,11 +55,21 @@ def test_an_order_in_another_market_hides_nothing(bot, own, other, is_node_older
     assert [bot(f"GET {path}", **NAMED)["orderId"] for path in (own, other)] == [order_id, namesake_id]
 
 
+@pytest.mark.usefixtures("node")
 @pytest.mark.parametrize("other", [SPOT, "order"])
 def test_a_rejected_order_hides_nothing(bot, other):
     order_id = ended_order(bot, SPOT)
     assert bot.code(f"POST {other}", **BID | {"quantity": "10"}) in (-2010, -2019)
     assert bot(f"GET {SPOT}", **NAMED)["orderId"] == order_id
+
+
+@pytest.mark.usefixtures("node")
+def test_an_order_is_found_by_its_earlier_id(bot):
+    bot(f"POST {SPOT}", **BID)
+    bot(f"PUT {SPOT}/amend/keepPriority", newQty="0.005", newClientOrderId="renamed", **NAMED)
+    ended_order(bot, "order")
+    with reader_of(bot) as reader:
+        assert reader.order(symbol="BTCUSDT", cl_ord_id="same").text_id == "renamed"
 
 
 def test_a_conditional_order_is_found_without_its_market(bot):
@@ -73,6 +91,6 @@ def test_a_list_is_found_without_its_market(bot):
 def test_the_journal_filters_by_market_before_it_chooses_the_newest(bot):
     ended_order(bot, SPOT)
     ended_order(bot, "order")
-    with ExchangeReader(bot.venue.address, account=int(bot.name.removeprefix("bot"))) as reader:
+    with reader_of(bot) as reader:
         for symbol in ("BTCUSDT", "BTCUSDT-PERP"):
             assert [order.symbol for order in reader.past_orders(symbol=symbol, cl_ord_id="same").reports] == [symbol]

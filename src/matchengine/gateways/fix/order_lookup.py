@@ -1,7 +1,7 @@
 """Reads the order that a client's message names.
 
 Rules of this file.  An order is unknown only if a node has said so: a failed read raises its error.  A ClOrdID is
-unique only among open orders, so the order of one market does not hide that of another.
+unique only among open orders, so neither a rejection nor an order in another market hides an order.
 """
 
 from __future__ import annotations
@@ -32,7 +32,9 @@ async def read_order(reader: ExchangeReader, key: int | str, symbol: str = "", s
 
 async def _named(reader: ExchangeReader, name: str, symbol: str) -> pb.OrderResponse:
     newest = await find_order(reader, "", 0, name)
-    if not newest.order_id or symbol in ("", newest.symbol):
+    is_accepted_there = bool(newest.order_id) and newest.symbol == symbol
+    may_hide_another = bool(symbol and newest.ord_status) and not is_accepted_there
+    if not may_hide_another:
         return newest
     # FIX requires a Symbol, which some clients fill with "[N/A]".
     is_market = any(each.symbol == symbol for each in (await reader.instruments()).instruments)

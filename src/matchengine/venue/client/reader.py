@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import copy
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from types import TracebackType
 from typing import ParamSpec, Self, Unpack
 
 from matchengine import compat
+from matchengine.errors import GapError
 from matchengine.exchange.client_ids import number_of
 from matchengine.replication.client.channel_pool import Channels, ClusterIdentity, TlsPath
 from matchengine.replication.client.known_nodes import KnownNodes
@@ -157,21 +158,29 @@ class ExchangeReader:
         found: pb.OrderResponse = await self._reads.read_remembered(
             lambda stub: stub.Order(request, timeout=self._timeout_s), forgotten
         )
-        is_in_other_market = bool(found.ord_status) and symbol not in ("", found.symbol)
-        if is_in_other_market and not order_id:
-            return await self._search_orders(symbol, request.cl_ord_id or number_of(request.text_id))
+        is_accepted_there = bool(found.order_id) and found.symbol == symbol
+        is_unfiltered = bool(symbol and cl_ord_id) and not found.filtered
+        if is_unfiltered and found.ord_status and not is_accepted_there:
+            return await self._order_hidden_by(found, symbol, request.cl_ord_id or number_of(request.text_id))
         return found
 
-    async def _search_orders(self, symbol: str, cl_ord_id: int) -> pb.OrderResponse:
+    async def _order_hidden_by(self, namesake: pb.OrderResponse, symbol: str, cl_ord_id: int) -> pb.OrderResponse:
         """The newest order with a client id in a symbol, from nodes up to 0.7.0, which cannot look for both."""
         order_id = 0
         known_since = 1
-        with suppress(UnknownNameError):
-            async for page in self.pages(self.past_orders, symbol=symbol):
-                known_since = max(known_since, page.complete_since)
-                namesakes = [order.order_id for order in page.reports if order.cl_ord_id == cl_ord_id]
-                order_id = max(namesakes, default=order_id)
-        return await self.order(order_id=order_id) if order_id else pb.OrderResponse(known_since=known_since)
+        try:
+            # Most rejections hide nothing, which the journal's index tells without a search.
+            if (await self.past_orders(cl_ord_id=cl_ord_id)).reports:
+                async for page in self.pages(self.past_reports, symbol=symbol):
+                    known_since = max(known_since, page.complete_since)
+                    order_id = max([order_id, *(each.order_id for each in page.reports if each.cl_ord_id == cl_ord_id)])
+        except GapError as error:
+            known_since = error.complete_since
+        except UnknownNameError:
+            pass  # no order was ever in that symbol
+        if order_id:
+            return await self.order(order_id=order_id)
+        return namesake if namesake.symbol == symbol else pb.OrderResponse(known_since=known_since)
 
     async def open_orders(self) -> list[pb.OrderResponse]:
         """Return the account's open orders, oldest first."""

@@ -104,7 +104,9 @@ class MarketDataService(MarketDataServicer):
             raise InvalidArgumentError(
                 f"order_id: {request.order_id}, with cl_ord_id {request.cl_ord_id}; exactly one of the two is above 0"
             )
-        return await self._order(request)
+        response = await self._order(request)
+        response.filtered = bool(request.symbol and request.cl_ord_id)
+        return response
 
     async def _order(self, request: pb.OrderRequest) -> pb.OrderResponse:
         index = await self._node.read_index()

@@ -140,10 +140,10 @@ class _Batches:
         table = checked_table(request)
         await require_level(self._node, "batches of requests", library=REQUEST_TABLES, machine=PACKING_GATEWAYS)
         await self.caught_up()
-        if self._knows_later_listing(request.listing):
-            return await self._requests.propose(request, request.packed, table=all_late(table))
         if (delay_s := self._rate.take(request.session_id, sum(table.sizes))) > 0:
             await asyncio.sleep(delay_s)
+        if self._knows_later_listing(request.listing):
+            return await self._requests.propose(request, request.packed, table=all_late(table))
         table = replace(table, deadlines=self._node.group.clock.deadlines_in_log(table.deadlines))
         table = sessions_of(self._node).with_keys_in_use(table)
         return await self._requests.propose(request, request.packed, table=table)
