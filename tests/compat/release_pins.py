@@ -14,6 +14,7 @@ from pathlib import Path
 import surface_of_code as code
 import surface_of_output as output
 from exchange_under_test import Exchange
+from surface_of_backtests import backtest_answers
 from surface_of_futures import futures_answers
 
 PINS = Path(__file__).with_name("pins")
@@ -34,6 +35,7 @@ SECTIONS = {
     "venue": lambda: running(output.venue_answers),
     "control": lambda: running(output.control_answers),
     "futures": lambda: running(futures_answers),
+    "backtest": lambda: running(backtest_answers),
 }
 
 

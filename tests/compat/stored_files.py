@@ -16,6 +16,7 @@ import tempfile
 import tomllib
 from pathlib import Path
 
+import stored_candles
 import stored_futures
 import stored_machines
 import stored_venue
@@ -186,6 +187,7 @@ def write(folder):
         stored_venue.write(folder, engine)
         stored_machines.write(folder, engine)
     stored_futures.write(folder)
+    stored_candles.write(folder)
     stored_venue.write_test_venue(folder)
     stored_venue.write_extended_venue(folder)
     (folder / "issued.json").write_text(json.dumps(keys))
@@ -256,6 +258,7 @@ KINDS = {
     "settings": settings,
     **stored_venue.KINDS,
     **stored_futures.KINDS,
+    **stored_candles.KINDS,
     **stored_machines.KINDS,
 }
 

@@ -12,6 +12,9 @@ import stored_venue
 from exchange_under_test import Exchange, lines_of, must
 from surface_of_futures import FUTURES_VENUE
 
+from matchengine.sync import ExchangeClient
+from matchengine.v1 import exchange_pb2 as pb
+
 TOPICS = {"matchengine.futures": "delete", **stored_venue.TOPICS}
 
 #: The snapshot and the exports have these.  Account 1 is isolated, 2 is in hedge mode, and 3 makes the market.
@@ -33,6 +36,8 @@ submit BTCUSDT-PERP buy 0.2 --position-side long --id long --account 2
 submit BTCUSDT-PERP sell 0.1 --position-side short --id short --account 2
 submit BTCUSDT-PERP sell --stop 47000 --close-position --by-mark --position-side long --id stop --account 2
 submit BTCUSDT-PERP buy 0.1 --trail 2% --by-mark --position-side short --id trailing --account 2
+futures exempt 5
+submit BTCUSDT-PERP buy 0.01 49000 --id timed --account 5
 """
 #: Only the log and the journal have these.
 LATER = """
@@ -51,6 +56,8 @@ QUESTIONS = [
 #: The first triggers the trailing stop only if it has kept its lowest price.  The second triggers the other stop, and
 #: the third liquidates account 1.
 NEXT_MARKS = (50_500, 46_900, 44_000)
+#: Account 5's cancel timer in the contract is stored while it runs, and ends before the next marks.
+TIMER_S = 12 * 3600
 
 
 def pass_a_funding_time(exchange):
@@ -70,6 +77,10 @@ def write(folder):
     with Exchange(directory) as exchange:
         stored_venue.start(exchange)
         play(exchange, EARLIER)
+        with ExchangeClient(exchange.address) as client:
+            timer = pb.CancelAll(symbol="BTCUSDT-PERP", after=TIMER_S * 10**9)
+            (report,) = client.send([pb.Command(account=5, cancel_all=timer)])
+        assert not report.reason
         must(exchange.run("raftadmin @ snapshot"))
         stored_venue.write_exports(exchange, TOPICS)
         play(exchange, LATER)

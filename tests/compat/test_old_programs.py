@@ -93,7 +93,11 @@ def ports_of(addresses):
 
 EVERYDAY = [kind.__name__ for kind in everyday_machines.MACHINES]
 #: 0.4.0 would change the other states in a snapshot, and 0.5.0 would stop there, so they only write their logs.
-EXACT_SNAPSHOTS = {"0.4.0": [], "0.5.0": ["IntegersAmongFloats", "SumOfNoDecimals"], "0.6.0": EVERYDAY}
+EXACT_SNAPSHOTS = {
+    "0.4.0": [],
+    "0.5.0": ["IntegersAmongFloats", "SumOfNoDecimals"],
+    **dict.fromkeys(releases_since("0.6.0"), EVERYDAY),
+}
 
 
 def everyday_responses(directory, first, last, with_snapshot=(), sources=None):

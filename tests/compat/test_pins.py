@@ -12,6 +12,7 @@ import git_history
 import matchengine
 from matchengine import compat
 from matchengine.cli.main import app
+from missing import require_packages
 from tiers import ci
 
 RELEASES = sorted(PINS.glob("*.tsv"))
@@ -54,7 +55,7 @@ ACCEPTED = {
         for default in defaults
     ),
 }
-OF_PROCESSES = ("output", "slow", "venue", "control", "futures")
+OF_PROCESSES = ("output", "slow", "venue", "control", "futures", "backtest")
 
 
 def offered(section, old):
@@ -66,6 +67,8 @@ def offered(section, old):
 
 @pytest.mark.parametrize("section", [*(name for name in SECTIONS if name not in OF_PROCESSES), *ci(OF_PROCESSES)])
 def test_nothing_of_a_release_is_gone(section):
+    if section == "backtest":
+        require_packages("ccxt", "time_machine")
     promised = {release.stem: pinned(release, section) for release in RELEASES}
     assert any(promised.values())
     new = offered(section, {name for old in promised.values() for name in old})

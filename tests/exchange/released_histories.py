@@ -34,6 +34,8 @@ COUNTS = {
     (8, 9): 8,
     (10, 10): 24,
     (9, 10): 8,
+    (11, 11): 24,
+    (10, 11): 8,
 }
 #: (first level, last level, seed)
 HISTORIES = [
