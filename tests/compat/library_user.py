@@ -53,10 +53,10 @@ MACHINES = {"bills": Bills, "store": Store}
 
 
 @asynccontextmanager
-async def customer(name, clusters):
+async def customer(name, clusters, tls):
     """Yields ``write(number)``, which writes to both clusters under one lock, and waits until its watches show that."""
-    bills = MachineClient(Bills, list(clusters["bills"].values()), timeout_s=TIMEOUT_S)
-    store = StoreClient(list(clusters["store"].values()), timeout_s=TIMEOUT_S)
+    bills = MachineClient(Bills, list(clusters["bills"].values()), timeout_s=TIMEOUT_S, tls=tls)
+    store = StoreClient(list(clusters["store"].values()), timeout_s=TIMEOUT_S, tls=tls)
     async with (
         bills,
         store,
@@ -80,18 +80,20 @@ async def customer(name, clusters):
         yield write
 
 
-async def run_client(name, clusters):
-    async with customer(name, clusters) as write:
+async def run_client(name, clusters, tls):
+    async with customer(name, clusters, tls) as write:
         while line := await asyncio.to_thread(sys.stdin.readline):
             print(json.dumps(await write(int(line))), flush=True)
 
 
-async def run_nodes(name, clusters, engine):
+async def run_nodes(name, clusters, engine, tls):
     """One process has a node of each cluster, which halves the number of starts."""
 
     def node(kind):
         members = clusters[kind]
-        config = NodeConfig(name, members[name], f"{kind}-{name}", members=members, engine=engine, timing=PATIENT)
+        config = NodeConfig(
+            name, members[name], f"{kind}-{name}", members=members, engine=engine, timing=PATIENT, tls=tls
+        )
         return Node(config, MACHINES[kind]())
 
     async with node("bills"), node("store"):

@@ -1,14 +1,14 @@
 """FIX gateways of a release and of today serve one session in turn, before a node of either version."""
 
-import sys
+from contextlib import ExitStack
 
 import pytest
-from exchange_under_test import COMMAND, Exchange, must
+from deployment import command_of, deployed_node
+from exchange_under_test import COMMAND
 
-from fix_client import FixClient
-from git_history import RELEASES, program_at
-from matchengine.cluster.processes import free_addresses
-from tiers import nightly
+from git_history import RELEASES, program_at, releases_since
+from matchengine.replication.client.version_window import OLDEST_RELEASE
+from tiers import nightly, nightly_but_last
 
 pytestmark = pytest.mark.ci
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.ci
 @pytest.fixture
 def released(tmp_path_factory, release):
     """The command of the release."""
-    return ["env", f"PYTHONPATH={program_at(RELEASES[release], tmp_path_factory)}", sys.executable, *COMMAND[1:]]
+    return command_of(program_at(RELEASES[release], tmp_path_factory))
 
 
 def hear(client, count):
@@ -43,34 +43,33 @@ def trade(alice, bob, prefix):
     assert hear(alice, 3) == ["8 F 2 0", "9 2 0", "8 0 0 1"]
 
 
-@pytest.mark.parametrize(
-    ("release", "is_node_released"),
-    [
-        ("0.6.0", True),
-        *nightly(
-            [("0.6.0", False), ("0.5.0", True), ("0.5.0", False), ("0.4.0", True), ("0.4.0", False), ("0.3.0", False)]
-        ),
-    ],
-)
-def test_a_session_moves_between_the_gateways_of_both_versions(tmp_path, released, is_node_released):
-    with Exchange(tmp_path) as exchange:
-        node = f"node --id a --bootstrap --data-dir data --address {exchange.address}"
-        running = exchange.start(node, released if is_node_released else COMMAND)
-        exchange.until(lambda: exchange.call("instrument list").code == 0, running)
-        must(exchange.call("instrument add ACME --tick 1 --lot 1"))
-        options = f"fix --session ALICE=1 --session BOB=2 --addresses {exchange.address} --listen"
-        addresses = free_addresses(2)
-        gateways = [
-            exchange.start(f"{options} {at}", each) for at, each in zip(addresses, (released, COMMAND), strict=True)
-        ]
-        alice, bob = FixClient("", "ALICE"), FixClient("", "BOB")
-        for turn in range(3):
+def take_turns(deployment, gateways):
+    alice = deployment.fix_client("ALICE")
+    bob = deployment.fix_client("BOB")
+    with ExitStack() as at_end:
+        for turn, address in enumerate(gateways):
             for client in (alice, bob):
-                client.address = addresses[turn % 2]
-                exchange.callback(client.disconnect)
-                exchange.until(client.log_on, gateways[turn % 2])
+                client.address = address
+                at_end.callback(client.disconnect)
+                client.log_on()
             trade(alice, bob, f"{turn}-")
             if turn:
                 alice.cancel(f"{turn}-earlier", f"{turn - 1}-rests", 1)
                 assert hear(alice, 1) == ["8 4 4 0"]
-        assert [len(client.reported("F")) for client in (alice, bob)] == [3, 3]
+    assert [len(client.reported("F")) for client in (alice, bob)] == [len(gateways)] * 2
+
+
+@pytest.mark.parametrize(
+    ("release", "is_node_released"),
+    [
+        *nightly_but_last([(release, True) for release in releases_since(OLDEST_RELEASE)]),
+        *nightly([(release, False) for release in releases_since("0.3.0")]),
+    ],
+)
+async def test_a_session_moves_between_the_gateways_of_both_versions(tmp_path, released, is_node_released):
+    async with (
+        deployed_node(tmp_path, released if is_node_released else COMMAND) as deployment,
+        deployment.fix_gateway(released) as old,
+        deployment.fix_gateway(COMMAND) as new,
+    ):
+        take_turns(deployment, [old, new, old])

@@ -2,47 +2,39 @@
 
 import asyncio
 import json
-import sys
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
-from exchange_under_test import COMMAND, TIMEOUT_S, Exchange, get
-from running_gateway import KEYS, LIMIT, Trader
+from deployment import command_of, deployed_node
+from exchange_under_test import COMMAND, TIMEOUT_S
+from running_gateway import LIMIT, Trader
 from websockets.asyncio.client import connect
 
-from fix_client import FixClient
 from git_history import RELEASES, program_at, releases_since
-from matchengine.cluster.processes import free_addresses
 from matchengine.replication.client.admin import Admin
 from matchengine.replication.client.channel_pool import Channels
 from matchengine.replication.client.version_window import OLDEST_RELEASE
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.sessions import SessionMachine
-from matchengine.venue.client.exchange import ExchangeClient
 from matchengine.venue.exchange_machine import RecordedExchange
 from tiers import nightly_but_last
 
 pytestmark = pytest.mark.ci
 
 #: The newest feature level of each release; 5.8 is the last one without deadlines.
-LEVELS = {"0.4.0": Levels(5, 8), "0.5.0": Levels(6, 9), "0.6.0": Levels(7, 10)}
+LEVELS = {"0.4.0": Levels(5, 8), "0.5.0": Levels(6, 9), "0.6.0": Levels(7, 10), "0.7.0": Levels(7, 11)}
 NEWEST_LEVEL = SessionMachine(RecordedExchange()).newest_levels
 
 
 @pytest.fixture
 def released(tmp_path_factory, release):
     """The command of the release."""
-    return ["env", f"PYTHONPATH={program_at(RELEASES[release], tmp_path_factory)}", sys.executable, *COMMAND[1:]]
+    return command_of(program_at(RELEASES[release], tmp_path_factory))
 
 
-async def open_market(exchange, program, options=""):
-    exchange.start(f"node --id a --bootstrap --data-dir data --address {exchange.address} {options}", program)
-    async with ExchangeClient(exchange.address, timeout_s=TIMEOUT_S) as operator:
-        await operator.add_instrument("ACME", "1", "1")
-
-
-async def raise_level(address, level):
-    channels = Channels()
+async def raise_level(deployment, level):
+    (address,) = deployment.addresses
+    channels = Channels(deployment.operator_tls)
     try:
         admin = Admin(channels)
         await admin.upgrade(address, level)
@@ -87,17 +79,15 @@ class Clients:
 
 
 @asynccontextmanager
-async def gateways(node, program):
+async def gateways(deployment, program):
     """The clients of two new gateways."""
-    web_address, fix_address = free_addresses(2)
-    bot = Trader(node.directory, web_address, node.address)
-    alice = FixClient(fix_address, "ALICE")
-    with Exchange(node.directory) as processes:
-        web = processes.start(f"web --listen {web_address} --addresses {node.address} --keys {KEYS}", program)
-        fix = processes.start(f"fix --listen {fix_address} --addresses {node.address} --session ALICE=1", program)
-        processes.callback(alice.disconnect)
-        processes.until(lambda: get(web_address, "/api/v3/ping")[0] == 200, web)
-        processes.until(lambda: alice.log_on((141, "Y")), fix)
+    async with AsyncExitStack() as stack:
+        web_address = await stack.enter_async_context(deployment.web_gateway(program))
+        fix_address = await stack.enter_async_context(deployment.fix_gateway(program))
+        bot = Trader(deployment.directory, web_address, *deployment.addresses)
+        alice = deployment.fix_client("ALICE", fix_address)
+        stack.callback(alice.disconnect)
+        alice.log_on((141, "Y"))
         alice.send("V", (262, "bids"), (263, 1), (264, 0), (265, 1), (267, 1), (269, 0), (146, 1), (55, "ACME"))
         while alice.expect(1)[0].type != "W":
             pass
@@ -109,34 +99,33 @@ async def gateways(node, program):
             yield Clients(bot, depth, events, alice)
 
 
-async def trade_at_each_level(exchange, clients):
+async def trade_at_each_level(deployment, clients):
     await clients.trade(10)
-    for price, level in enumerate((LEVELS["0.5.0"], LEVELS["0.6.0"], NEWEST_LEVEL), start=11):
-        await raise_level(exchange.address, level)
+    _, *higher_levels = dict.fromkeys([*LEVELS.values(), NEWEST_LEVEL])
+    for price, level in enumerate(higher_levels, start=11):
+        await raise_level(deployment, level)
         await clients.trade(price)
 
 
 @pytest.mark.parametrize("release", nightly_but_last(releases_since("0.4.0")))
 async def test_released_gateways_serve_todays_node_at_each_level(tmp_path, released):
-    with Exchange(tmp_path) as exchange:
-        await open_market(exchange, COMMAND, f"--feature-level {LEVELS['0.4.0']}")
-        async with gateways(exchange, released) as clients:
-            await trade_at_each_level(exchange, clients)
-        async with gateways(exchange, released) as clients:
+    async with deployed_node(tmp_path, COMMAND, f"--feature-level {LEVELS['0.4.0']}") as deployment:
+        async with gateways(deployment, released) as clients:
+            await trade_at_each_level(deployment, clients)
+        async with gateways(deployment, released) as clients:
             await clients.trade(20)
 
 
 @pytest.mark.nightly
 async def test_todays_gateways_follow_each_raise_of_the_level(tmp_path):
-    with Exchange(tmp_path) as exchange:
-        await open_market(exchange, COMMAND, f"--feature-level {LEVELS['0.4.0']}")
-        async with gateways(exchange, COMMAND) as clients:
-            await trade_at_each_level(exchange, clients)
+    async with (
+        deployed_node(tmp_path, COMMAND, f"--feature-level {LEVELS['0.4.0']}") as deployment,
+        gateways(deployment, COMMAND) as clients,
+    ):
+        await trade_at_each_level(deployment, clients)
 
 
 @pytest.mark.parametrize("release", nightly_but_last(releases_since(OLDEST_RELEASE)))
 async def test_todays_gateways_serve_a_released_node(tmp_path, released):
-    with Exchange(tmp_path) as exchange:
-        await open_market(exchange, released)
-        async with gateways(exchange, COMMAND) as clients:
-            await clients.trade(10)
+    async with deployed_node(tmp_path, released) as deployment, gateways(deployment, COMMAND) as clients:
+        await clients.trade(10)

@@ -11,6 +11,7 @@ from functools import partial
 import grpc
 import library_user
 import pytest
+from deployment import issue_certificates
 from library_user import MACHINES, TIMEOUT_S, customer
 
 from async_waiting import until
@@ -43,9 +44,9 @@ async def pause(event):
 class Cluster:
     """What an operator does with one cluster.  Each method may be repeated, and returns whether it has succeeded."""
 
-    def __init__(self, members):
+    def __init__(self, members, tls):
         self.members = members
-        self.channels = Channels()
+        self.channels = Channels(tls)
         self.admin = Admin(self.channels)
 
     async def statuses(self, **options):
@@ -130,11 +131,12 @@ async def test_a_rolling_upgrade_keeps_answers_hashes_watches_and_locks(
         release /= "src"
     addresses = iter(free_addresses(len(MACHINES) * len(NAMES)))
     members = {kind: {name: next(addresses) for name in NAMES} for kind in MACHINES}
-    clusters = {kind: Cluster(each) for kind, each in members.items()}
+    certificates = issue_certificates(tmp_path, NAMES)
+    clusters = {kind: Cluster(each, certificates / "operator") for kind, each in members.items()}
     stack = AsyncExitStack()
 
     async def start(sources, role, *arguments):
-        command = [sys.executable, library_user.__file__, role, json.dumps(arguments)]
+        command = [sys.executable, library_user.__file__, role, json.dumps(arguments, default=str)]
         environment = {**os.environ, "PYTHONPATH": str(sources)}
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
         process = await asyncio.create_subprocess_exec(*command, cwd=tmp_path, env=environment, **pipes)
@@ -151,16 +153,16 @@ async def test_a_rolling_upgrade_keeps_answers_hashes_watches_and_locks(
 
     async def replace(name, leader):
         await end(nodes[name])
-        nodes[name] = await start(ROOT / "src", "nodes", name, members, engine)
+        nodes[name] = await start(ROOT / "src", "nodes", name, members, engine, certificates / name)
         await in_both(Cluster.let_lead, leader)
 
     async with stack:
         for cluster in clusters.values():
             stack.push_async_callback(cluster.channels.close)
-        nodes = {name: await start(release, "nodes", name, members, engine) for name in NAMES}
+        nodes = {name: await start(release, "nodes", name, members, engine, certificates / name) for name in NAMES}
         await in_both(Cluster.leader)
-        old_client = await start(release, "client", "old", members)
-        async with customer("new", members) as write_with_today:
+        old_client = await start(release, "client", "old", members, certificates / "ALICE")
+        async with customer("new", members, certificates / "BOB") as write_with_today:
             writers = Writers(write_with_release, write_with_today)
             await writers.write()
             for kind, cluster in clusters.items():

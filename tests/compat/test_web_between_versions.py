@@ -1,20 +1,18 @@
 """This web gateway with the node of a release, and the gateway of a release with this node at its newest level."""
 
-import asyncio
 import json
 import re
-import sys
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager
 from decimal import Decimal
 
 import pytest
 from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, A, bot_day, code_of, essence, open_market, sign
-from exchange_under_test import Exchange, get
-from running_gateway import KEYS, Trader, acme_trader, another_gateway
+from deployment import command_of, deployed_node
+from exchange_under_test import COMMAND
+from running_gateway import Trader, acme_trader
 
 from git_history import RELEASES, program_at, releases_since
 from matchengine.replication.client.version_window import OLDEST_RELEASE
-from matchengine.venue.client.exchange import ExchangeClient
 from tiers import nightly, nightly_but_last
 
 pytestmark = pytest.mark.ci
@@ -23,26 +21,23 @@ pytestmark = pytest.mark.ci
 @pytest.fixture
 def release(tmp_path_factory, version):
     """The command that runs it."""
-    sources = program_at(RELEASES[version], tmp_path_factory)
-    return ["env", f"PYTHONPATH={sources}", sys.executable, "-m", "matchengine.cli.main"]
-
-
-@contextmanager
-def old_node(release, directory):
-    with Exchange(directory) as exchange:
-        node = exchange.start(f"node --id a --address {exchange.address} --data-dir data --bootstrap", release)
-        exchange.until(exchange._leads, node)
-        yield exchange.address
+    return command_of(program_at(RELEASES[version], tmp_path_factory))
 
 
 @asynccontextmanager
-async def old_gateway(release, trader):
-    """The same account at a gateway of the release, before the same node."""
-    with Exchange(trader.directory) as exchange:
-        old = Trader(trader.directory, exchange.web, trader.node)
-        process = exchange.start(f"web --listen {exchange.web} --addresses {trader.node} --keys {KEYS}", release)
-        await asyncio.to_thread(exchange.until, lambda: get(exchange.web, "/api/v3/ping")[0] == 200, process)
-        yield old
+async def market(directory, program):
+    """A node with the market of ``acme_trader``."""
+    async with deployed_node(directory, program, tick="0.01") as deployment:
+        async with deployment.operator() as operator:
+            await operator.set_rules("ACME", positions=True, maker_fee=1000, taker_fee=2000)
+        yield deployment
+
+
+@asynccontextmanager
+async def gateway(deployment, program):
+    """Account 7 at a new gateway."""
+    async with deployment.web_gateway(program) as address:
+        yield Trader(deployment.directory, address, *deployment.addresses)
 
 
 def by_value(answer):
@@ -53,13 +48,17 @@ def by_value(answer):
 
 
 @pytest.mark.parametrize("version", nightly(["0.3.0"]))
-async def test_a_bot_gets_the_same_answers_from_a_released_gateway(release):
+async def test_a_bot_gets_the_same_answers_from_a_released_gateway(release, tmp_path):
     async with acme_trader() as trader:
         expected = await bot_day(trader)
-    async with acme_trader() as trader, old_gateway(release, trader) as old:
+    async with (
+        market(tmp_path, COMMAND) as deployment,
+        gateway(deployment, COMMAND) as trader,
+        gateway(deployment, release) as old,
+    ):
         # The release named every price "price" in its errors.
         renamed = json.loads(json.dumps(expected).replace("'stopPrice' has too", "'price' has too"))
-        assert by_value(await bot_day(old)) == by_value(renamed)
+        assert by_value(await bot_day(old, tls=deployment.operator_tls)) == by_value(renamed)
         first_ms = (await old.ask("trades"))[0]["time"] // 1000 * 1000
         seconds = {"interval": "1s", "startTime": first_ms, "endTime": (await old.ask("trades"))[-1]["time"]}
         for path, values in (
@@ -80,18 +79,19 @@ async def test_a_bot_gets_the_same_answers_from_a_released_gateway(release):
 async def test_a_bot_gets_the_same_answers_before_a_released_node(release, tmp_path):
     async with acme_trader() as trader:
         expected = await bot_day(trader)
-    with old_node(release, tmp_path) as node:
-        async with ExchangeClient(node) as operator, another_gateway(tmp_path, node) as trader:
-            await operator.add_instrument("ACME", "0.01", "1")
-            await operator.set_rules("ACME", positions=True, maker_fee=1000, taker_fee=2000)
-            assert await bot_day(trader) == expected
+    async with market(tmp_path, release) as deployment, gateway(deployment, COMMAND) as trader:
+        assert await bot_day(trader, tls=deployment.operator_tls) == expected
 
 
 @pytest.mark.parametrize("version", nightly_but_last(releases_since("0.3.0")))
-async def test_a_request_that_is_repeated_at_the_other_version_takes_effect_once(release, version):
+async def test_a_request_that_is_repeated_at_the_other_version_takes_effect_once(release, version, tmp_path):
     market_order = {"type": "MARKET", "side": "BUY", "quantity": 1, "cancelOrigClientOrderId": "a"}
-    async with acme_trader() as new, old_gateway(release, new) as old:
-        await open_market(new.node)
+    async with (
+        market(tmp_path, COMMAND) as deployment,
+        gateway(deployment, COMMAND) as new,
+        gateway(deployment, release) as old,
+    ):
+        await open_market(new.node, deployment.operator_tls)
         for first, second in ((old, new), (new, old)):
             for route, values in (
                 ("POST order", BID | NAMED),
@@ -110,3 +110,21 @@ async def test_a_request_that_is_repeated_at_the_other_version_takes_effect_once
                     assert by_value(again["data"]["cancelResponse"]) == by_value(answer["cancelResponse"])
                 else:
                     assert by_value(again) == by_value(answer), route
+
+
+@pytest.mark.parametrize("version", nightly_but_last(releases_since(OLDEST_RELEASE)))
+async def test_orders_that_a_release_has_filled_are_not_filled_again_by_this_gateway(release, tmp_path):
+    """Before its own node, a gateway of 0.7.0 gives only its first order the second key."""
+    async with (
+        market(tmp_path, release) as deployment,
+        gateway(deployment, release) as old,
+        gateway(deployment, COMMAND) as new,
+    ):
+        await open_market(old.node, deployment.operator_tls)
+        taker = BID | {"price": 100, "quantity": 1}
+        requests = [sign(old, "POST order", newClientOrderId=name, **taker) for name in ("first", "next")]
+        responses = [await request(old) for request in requests]
+        assert [response.get("status") for response in responses] == ["FILLED"] * 2, responses
+        # In the same order, a gateway with that fault would happen to choose the same keys.
+        assert [await request(new) for request in reversed(requests)] == responses[::-1]
+        assert len(await new.ask("myTrades")) == 2

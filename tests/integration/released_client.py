@@ -42,11 +42,11 @@ def value_in(line):
 
 
 @asynccontextmanager
-async def released_client(sources, addresses):
+async def released_client(sources, addresses, tls):
     """An open client of the release with these ``sources``."""
     environment = {**os.environ, "PYTHONPATH": str(sources)}
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    process = await asyncio.create_subprocess_exec(sys.executable, __file__, *addresses, env=environment, **pipes)
+    process = await asyncio.create_subprocess_exec(sys.executable, __file__, tls, *addresses, env=environment, **pipes)
     try:
         yield ReleasedClient(process)
     except BaseException:
@@ -59,11 +59,12 @@ async def released_client(sources, addresses):
     assert process.returncode == 0
 
 
-async def serve(addresses):
+async def serve(tls, *addresses):
     # The one place where every release has it.
     from matchengine.client.exchange import ExchangeClient
 
-    async with ExchangeClient(addresses, timeout_s=TIMEOUT_S) as client:
+    options = {"tls": tls} if tls else {}  # 0.1.0 lacks the argument
+    async with ExchangeClient(addresses, timeout_s=TIMEOUT_S, **options) as client:
         while line := await asyncio.to_thread(sys.stdin.buffer.readline):
             client.account, method, arguments, options = value_in(line)
             sys.stdout.buffer.write(line_of(await getattr(client, method)(*arguments, **options)))
@@ -71,4 +72,4 @@ async def serve(addresses):
 
 
 if __name__ == "__main__":
-    asyncio.run(serve(sys.argv[1:]))
+    asyncio.run(serve(*sys.argv[1:]))

@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 import grpc
+from deployment import grant_accounts, issue_certificates, node_options
 from released_client import TIMEOUT_S, released_client
 
 from git_history import releases_since
@@ -56,13 +57,25 @@ class RunningNode(NodeProcess):
         return self.exit_code
 
 
-def cluster_of(program, size, directory, engine=ClusterEngine.MATCHENGINE):
-    """A cluster whose nodes all begin with ``program``."""
-    cluster = LocalCluster(size, directory, engine)
-    cluster.nodes = [
-        RunningNode(node.id, node.address, directory, program=program, bootstrap=not number, engine=node.engine)
-        for number, node in enumerate(cluster.nodes)
-    ]
+def certificates_for(release, directory):
+    """Those of three nodes, two more that may join, and the clients; None for the release without TLS."""
+    if release == "0.1.0":
+        return None
+    return issue_certificates(directory, [f"node{number}" for number in range(1, 6)])
+
+
+def tls_of(cluster, name):
+    """The directory of the certificate with this name; empty if the cluster has no certificates."""
+    return str(Path(cluster.tls).with_name(name)) if cluster.tls else ""
+
+
+def cluster_of(program, size, directory, engine=ClusterEngine.MATCHENGINE, certificates=None):
+    """A cluster whose nodes all begin with ``program``.  With ``certificates``, they have the guides' settings."""
+    cluster = LocalCluster(size, directory, engine, certificates=certificates)
+    for number, node in enumerate(cluster.nodes):
+        options = node_options() if certificates else []
+        settings = {"bootstrap": not number, "engine": node.engine, "tls": tls_of(cluster, node.id)}
+        cluster.nodes[number] = RunningNode(node.id, node.address, directory, *options, program=program, **settings)
     return cluster
 
 
@@ -75,11 +88,22 @@ async def started(cluster):
         await cluster.stop()
 
 
-def client_for(release, sources, addresses):
+def client_for(release, sources, addresses, tls=""):
     """Today's client if it works with nodes of the release, and else the client in the release's ``sources``."""
     if release in releases_since(OLDEST_RELEASE):
-        return ExchangeClient(addresses, timeout_s=TIMEOUT_S)
-    return released_client(sources, addresses)
+        return ExchangeClient(addresses, tls=tls, timeout_s=TIMEOUT_S)
+    return released_client(sources, addresses, tls)
+
+
+@asynccontextmanager
+async def acme_client(cluster, release, sources):
+    """A trader's client for account 1, after the operator has listed ACME."""
+    async with client_for(release, sources, cluster.addresses, cluster.tls) as operator:
+        await operator.add_instrument("ACME", "0.01", "1")
+        if cluster.tls:
+            await grant_accounts(operator)
+    async with client_for(release, sources, cluster.addresses, tls_of(cluster, "ALICE")) as client:
+        yield client
 
 
 async def upgrade(cluster, node):

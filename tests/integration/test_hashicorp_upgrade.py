@@ -1,7 +1,7 @@
 """Nodes of a release on HashiCorp Raft are upgraded one by one.  Before 0.3.0, timeouts were five times as long."""
 
 import pytest
-from running_nodes import client_for, cluster_of, started, upgrade
+from running_nodes import acme_client, certificates_for, cluster_of, started, tls_of, upgrade
 
 from git_history import RELEASES, program_at
 from go_programs import build
@@ -18,9 +18,9 @@ ORDERS = 50
 async def test_old_and_new_nodes_lead_each_other(tmp_path, tmp_path_factory, go_programs, release):
     old = program_at(RELEASES[release], tmp_path_factory, ".")
     build(old / "build" / "engine", "./cmd/matchengine-hashicorp", module=old / "engines" / "hashicorp")
-    cluster, sent = cluster_of(old / "src", 3, tmp_path, ClusterEngine.HASHICORP), 0
-    async with started(cluster), client_for(release, old / "src", cluster.addresses) as client:
-        await client.add_instrument("ACME", "1", "1")
+    cluster = cluster_of(old / "src", 3, tmp_path, ClusterEngine.HASHICORP, certificates_for(release, tmp_path))
+    sent = 0
+    async with started(cluster), acme_client(cluster, release, old / "src") as client:
         for node in cluster.nodes:
             await upgrade(cluster, node)
             assert (node.data_dir / "raft").exists()
@@ -30,7 +30,10 @@ async def test_old_and_new_nodes_lead_each_other(tmp_path, tmp_path_factory, go_
                     sent += 1
                     await client.new_order("ACME", BUY, "1", "1", cl_ord_id=sent)
         await cluster.admin.upgrade((await cluster.leader()).address)
-        async with ExchangeClient(cluster.addresses) as operator, ExchangeReader(cluster.addresses) as reader:
+        async with (
+            ExchangeClient(cluster.addresses, tls=cluster.tls) as operator,
+            ExchangeReader(cluster.addresses, tls=tls_of(cluster, "viewer")) as reader,
+        ):
             await operator.add_asset("USD", 2)  # it needs level 4.7
             assert [int(bid.quantity) for bid in (await reader.depth("ACME")).bids] == [sent]
         assert len({status.state_hash for status in await cluster.state_hashes()}) == 1

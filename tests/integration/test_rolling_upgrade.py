@@ -15,7 +15,18 @@ from itertools import product
 import grpc
 import msgspec
 import pytest
-from running_nodes import SOURCES, RunningNode, client_for, cluster_of, started, upgrade
+from running_nodes import (
+    SOURCES,
+    TIMEOUT_S,
+    RunningNode,
+    acme_client,
+    certificates_for,
+    client_for,
+    cluster_of,
+    started,
+    tls_of,
+    upgrade,
+)
 from tests.integration.conftest import run_process
 
 from matchengine.cluster.local import LocalCluster
@@ -23,8 +34,10 @@ from matchengine.cluster.processes import free_addresses
 from matchengine.errors import RefusedError
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
 from matchengine.exchange.matching_engine import IS_COMPILED
+from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.client.version_window import OLDEST_LIBRARY_LEVEL, OLDEST_RELEASE
 from matchengine.replication.contracts.levels import Levels, newest_levels
+from matchengine.replication.transport.grpc_endpoints import service_channel
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1 import machine_pb2
 from matchengine.v1.cluster_pb2 import ReadClockRequest, StatusRequest
@@ -46,6 +59,7 @@ LEVELS = {
     "0.4.0": Levels(5, 8),
     "0.5.0": Levels(6, 9),
     "0.6.0": Levels(7, 10),
+    "0.7.0": Levels(7, 11),
 }
 BATCH = 5
 #: Between two batches: orders come in all the while, and leave the machine to the nodes that start.
@@ -60,6 +74,12 @@ class Feature(msgspec.Struct, frozen=True):
     name: str
     level: Levels
     is_there: Callable[[LocalCluster, grpc.aio.Channel], Awaitable[bool]]
+
+
+def channel_to(cluster, address, name):
+    """A channel that shows the certificate with this name."""
+    tls = tls_of(cluster, name)
+    return service_channel(address, TlsDirectory(tls) if tls else None, connect_s=TIMEOUT_S)
 
 
 async def level_is_told(cluster, _channel):
@@ -125,7 +145,7 @@ async def large_commands_are_compressed(cluster, _channel):
     """Before, the leader's log has the bytes of the batch."""
     unknown = 2**62 + max(status.last_index for status in await cluster.statuses())
     cancels = COMMAND.pack(ord("F"), 0, 0, 0, 0, 9, 0, 0, unknown, 0, 0) * PROBES
-    async with ExchangeClient(cluster.addresses) as client:
+    async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
         for _ in range(2):
             response = await client.apply(BATCH_HEADER.pack(VERSION, KIND_ORDERS, 0, PROBES) + cancels)
             assert len(response.packed) == ANSWER_HEADER.size + PROBES * REPORT.size
@@ -197,9 +217,12 @@ async def deadlines_are_enforced(_cluster, channel):
     return not response.reports
 
 
-async def replicas_are_judged(_cluster, channel):
+async def replicas_are_judged(cluster, _channel):
     """Before, a node tells no checksums by which a majority could outvote its responses."""
-    return "results" in (await PeerStub(channel).ReadClock(ReadClockRequest())).checksums
+    leader = await cluster.leader()
+    follower = next(node for node in cluster.nodes if node is not leader)
+    async with channel_to(cluster, leader.address, follower.id) as channel:
+        return "results" in (await PeerStub(channel).ReadClock(ReadClockRequest())).checksums
 
 
 async def keys_belong_to_accounts(_cluster, channel):
@@ -226,7 +249,7 @@ async def gateways_have_sessions(_cluster, channel):
 
 async def assets_are_added(cluster, _channel):
     """Before, the request is refused with the level that it needs."""
-    async with ExchangeClient(cluster.addresses) as client:
+    async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
         try:
             await client.add_asset("USD", 2)
         except RefusedError as error:
@@ -236,7 +259,7 @@ async def assets_are_added(cluster, _channel):
 
 async def calendars_have_special_days(cluster, _channel):
     """Before, the request is refused with the level that it needs."""
-    async with ExchangeClient(cluster.addresses) as client:
+    async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
         try:
             await client.set_calendar("FX", phases=["17:00 day-end", "fri: 16:00 day-end"])
         except RefusedError as error:
@@ -246,7 +269,7 @@ async def calendars_have_special_days(cluster, _channel):
 
 async def accounts_are_frozen(cluster, _channel):
     """Before, the request is refused with the level that it needs."""
-    async with ExchangeClient(cluster.addresses) as client:
+    async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
         try:
             await client.freeze(77)
         except RefusedError as error:
@@ -256,13 +279,13 @@ async def accounts_are_frozen(cluster, _channel):
 
 async def commands_have_conditions(cluster, _channel):
     """Before, old and new nodes reject the command; none ignores its conditions."""
-    async with ExchangeClient(cluster.addresses) as client:
+    async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
         (report,) = await client.cancel(conditions=pb.Conditions(order_id=2**62))
     return report.reason != "UNKNOWN_COMMAND"
 
 
 async def conditions_limit_open_orders(cluster, _channel):
-    async with ExchangeClient(cluster.addresses) as client:
+    async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
         (report,) = await client.cancel(conditions=pb.Conditions(order_id=2**62, max_orders=1))
     # Only a new order may have this condition.
     return report.reason == "TERMS_NOT_ALLOWED"
@@ -270,7 +293,7 @@ async def conditions_limit_open_orders(cluster, _channel):
 
 async def contracts_are_listed(cluster, _channel):
     """Before, the request is refused with the level that it needs."""
-    async with ExchangeClient(cluster.addresses) as client:
+    async with ExchangeClient(cluster.addresses, tls=cluster.tls) as client:
         try:
             await client.add_asset("USD", 2)
             await client.list_contract("ACME-PERP", "0.01", "1", asset="USD", fund_account=78)
@@ -285,7 +308,7 @@ async def the_house_limits_positions(cluster, channel):
     """The house checks before the books do.  The order is rejected at each level, so it takes no order id."""
     if not await contracts_are_listed(cluster, channel):
         return False
-    async with ExchangeClient(cluster.addresses, account=78) as fund:
+    async with ExchangeClient(cluster.addresses, tls=cluster.tls, account=78) as fund:
         await fund.set_limits(78, "ACME-PERP", max_position="1", max_order_quantity="1")
         (report,) = await fund.new_order("ACME-PERP", pb.SIDE_BUY, "2", "5", cl_ord_id=1)
     return report.reason == "POSITION_OUT_OF_LIMITS"
@@ -390,15 +413,20 @@ class Trader:
         assert trades == 2 * (self.orders // 3)
 
 
+async def run_as_operator(cluster, *words):
+    options = ["--addresses", ",".join(cluster.addresses), "--tls", cluster.tls]
+    return await asyncio.to_thread(run_process, *words, *options)
+
+
 async def raise_level(cluster):
     """What today's command prints."""
-    done = await asyncio.to_thread(run_process, "cluster", "upgrade", "--addresses", ",".join(cluster.addresses))
+    done = await run_as_operator(cluster, "cluster", "upgrade")
     assert done.code == 0, done.out + done.err
     return done.out
 
 
 async def features_there(cluster):
-    async with grpc.aio.insecure_channel((await cluster.leader()).address) as channel:
+    async with channel_to(cluster, (await cluster.leader()).address, "operator") as channel:
         return {feature.name for feature in FEATURES if await feature.is_there(cluster, channel)}
 
 
@@ -418,7 +446,7 @@ async def agree(cluster, trader):
     await trader.pause()
     hashes = await cluster.state_hashes()
     assert len({status.state_hash for status in hashes}) == 1
-    async with ExchangeReader(cluster.addresses) as reader:
+    async with ExchangeReader(cluster.addresses, tls=tls_of(cluster, "viewer")) as reader:
         (level,) = (await reader.depth("ACME")).bids
     assert int(level.quantity) == trader.orders - 2 * (trader.orders // 3)
     trader.resume()
@@ -427,7 +455,7 @@ async def agree(cluster, trader):
 async def old_nodes_are_passed_over(cluster, trader):
     """Today's reader uses the one upgraded node, and today's command shows the operator all nodes."""
     await agree(cluster, trader)
-    done = await asyncio.to_thread(run_process, "cluster", "status", "--addresses", ",".join(cluster.addresses))
+    done = await run_as_operator(cluster, "cluster", "status")
     assert "3 voters, quorum 2; 3 answer" in done.out, done.out + done.err
 
 
@@ -508,9 +536,9 @@ async def stand(client):
         assert accepted.exec_type == "0", accepted
 
 
-async def standing(address):
+async def standing(cluster, address):
     """The book, the positions and the open orders at a node of any release, without what depends on the moment."""
-    async with grpc.aio.insecure_channel(address) as channel:
+    async with channel_to(cluster, address, "operator") as channel:
         stub = MarketDataStub(channel)
         depth = await stub.Depth(pb.DepthRequest(symbol="WIDGET"))
         found = [*depth.bids, *depth.asks, depth.sequence]
@@ -525,13 +553,17 @@ async def standing(address):
 
 async def given_money(cluster):
     """The instrument gets assets once its orders are gone, and its positions go on."""
-    async with ExchangeClient(cluster.addresses) as client, ExchangeReader(cluster.addresses, account=BUYER) as reader:
+    async with (
+        ExchangeClient(cluster.addresses, tls=cluster.tls) as client,
+        ExchangeClient(cluster.addresses, tls=tls_of(cluster, "payments")) as funder,
+        ExchangeReader(cluster.addresses, tls=cluster.tls, account=BUYER) as reader,
+    ):
         await client.add_asset("WIDGET", 0)
         with pytest.raises(RefusedError, match="ORDERS_ARE_OPEN"):
             await client.set_assets("WIDGET", "WIDGET", "USD", fee_account=FEES, max_fee=500)
         await client.set_rules("WIDGET", cancel_orders=True)
         await client.set_assets("WIDGET", "WIDGET", "USD", fee_account=FEES, max_fee=500)
-        await client.fund([fundings.deposit(BUYER, "USD", "2000"), fundings.deposit(SELLER, "WIDGET", "40")])
+        await funder.fund([fundings.deposit(BUYER, "USD", "2000"), fundings.deposit(SELLER, "WIDGET", "40")])
         for client.account, *order in (SELLER, SELL, "40", "9.90"), (BUYER, BUY, "100", "10.00"):
             await client.new_order("WIDGET", *order, cl_ord_id=100)
         assert {(each.account, each.asset, each.free, each.locked) async for each in reader.all_balances()} == {
@@ -550,8 +582,8 @@ async def shut_out(cluster, old_program, before):
     last_words = f"executes up to {before}" if before != Levels() else "version 2"
     leader = await cluster.leader()
     asked, silent = (
-        RunningNode(name, address, leader.data_dir.parent, program=old_program)
-        for name, address in zip(("asked", "silent"), free_addresses(2), strict=True)
+        RunningNode(name, address, leader.data_dir.parent, program=old_program, tls=tls_of(cluster, name))
+        for name, address in zip(("node4", "node5"), free_addresses(2), strict=True)
     )
     asked.start()
     try:
@@ -584,25 +616,27 @@ def test_the_window_of_versions_begins_at_a_level_that_no_earlier_release_has():
 @pytest.mark.parametrize(
     ("release", "order"),
     [
+        ("0.7.0", "leader last"),
+        # The last release from which the upgrade raises the level.
         ("0.6.0", "leader first"),
-        *nightly([("0.6.0", "leader last")]),
+        *nightly([("0.7.0", "leader first"), ("0.6.0", "leader last")]),
         *nightly(product(["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"], ["leader first", "leader last"])),
     ],
 )
 async def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(tmp_path, sources_of, release, order):
     program, before = sources_of(release), LEVELS[release]
     has_positions = before != Levels()
-    cluster = cluster_of(program, 3, tmp_path)
-    async with started(cluster), client_for(release, program, cluster.addresses) as client:
-        await client.add_instrument("ACME", "0.01", "1")
+    cluster = cluster_of(program, 3, tmp_path, certificates=certificates_for(release, tmp_path))
+    async with started(cluster), acme_client(cluster, release, program) as client:
         if has_positions:
-            await stand(client)
-            stood = await standing((await cluster.leader()).address)
+            async with client_for(release, program, cluster.addresses, cluster.tls) as operator:
+                await stand(operator)
+            stood = await standing(cluster, (await cluster.leader()).address)
         async with trading(client, len(STANDING) * has_positions) as trader:
             await journey(cluster, trader, before, leader_first=order == "leader first")
         if has_positions:
             for address in cluster.addresses:
-                assert await standing(address) == stood
+                assert await standing(cluster, address) == stood
             await given_money(cluster)
         if order == "leader last" and before != NEWEST:
             await shut_out(cluster, program, before)
@@ -611,7 +645,7 @@ async def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(
 @pytest.mark.nightly
 @pytest.mark.skipif(not IS_COMPILED, reason="the kernel is not compiled; run `make kernel`")
 async def test_kernel_reference_book_and_release_agree_while_the_level_rises(tmp_path, sources_of):
-    cluster = cluster_of(SOURCES, 3, tmp_path)
+    cluster = cluster_of(SOURCES, 3, tmp_path, certificates=certificates_for("0.2.0", tmp_path))
     kernel, reference, released = cluster.nodes
     kernel.words += ["--feature-level", "3.5"]
     reference.program = shutil.copytree(SOURCES, tmp_path / "plain", ignore=shutil.ignore_patterns("*.so"))
@@ -627,8 +661,7 @@ async def test_kernel_reference_book_and_release_agree_while_the_level_rises(tmp
         await trader.progress()
         await agree(cluster, trader)
 
-    async with started(cluster), client_for("0.2.0", released.program, cluster.addresses) as client:
-        await client.add_instrument("ACME", "0.01", "1")
+    async with started(cluster), acme_client(cluster, "0.2.0", released.program) as client:
         await cluster.until("the node says why it is slow", is_warned)
         async with trading(client) as trader:
             await rise(Levels(3, 6))

@@ -81,15 +81,15 @@ def essence(answer):
     return {name: essence(value) for name, value in answer.items() if name != "detail" and "time" not in name.lower()}
 
 
-async def open_market(node):
-    async with ExchangeClient(node, account=8) as other:
+async def open_market(node, tls=""):
+    async with ExchangeClient(node, account=8, tls=tls) as other:
         await other.new_order("ACME", SELL, "6", "100", cl_ord_id=1)
         await other.new_order("ACME", BUY, "1", "100", cl_ord_id=2)
 
 
-async def bot_day(trader, day=DAY):
-    """The essence of all answers, at a new market with ACME."""
-    await open_market(trader.node)
+async def bot_day(trader, day=DAY, tls=""):
+    """The essence of all answers, at a new market with ACME.  ``tls`` is for the other account's orders."""
+    await open_market(trader.node, tls)
     answers = []
     for route, values, code in day:
         answers.append(answer := await sign(trader, route, **values)())
