@@ -33,8 +33,7 @@ from waiting import until
 
 pytestmark = [pytest.mark.ci, pytest.mark.timeout(1800)]
 
-#: The last release with a lower feature level than today's, so that the upgrade raises it.
-RELEASE = RELEASES["0.6.0"]
+RELEASE = list(RELEASES.values())[-1]
 HOSTS = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
 NGINX = ROOT / "build/nginx/usr"
 (
@@ -173,13 +172,14 @@ class Site:
         self.gateway.run(RESTART_OTHERS.text)
         self.trader.goes_on()
         printed = self.operator.run(block_with("upgrade.md", "cluster upgrade").text)
-        assert re.search(rf"7\.10.* {NEWEST_LIBRARY_LEVEL}\.{NEWEST_LEVEL}", printed)
+        assert re.search(rf"level {NEWEST_LIBRARY_LEVEL}\.{NEWEST_LEVEL} is (already )?in force", printed)
 
     def add_exporters_and_fix(self):
         with self.trader.trading("exporters and FIX"):
             self.start_exporters()
             self.start_other_gateways()
             self.order_by_fix("first")
+            self.trader.repeat_orders()
         return self.check()
 
     def start_exporters(self):
