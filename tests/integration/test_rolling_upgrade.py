@@ -652,7 +652,7 @@ async def test_kernel_reference_book_and_release_agree_while_the_level_rises(tmp
     released.program = sources_of("0.2.0")
 
     async def is_warned():
-        return "the cluster is at 5; run matchengine cluster upgrade" in kernel.log.read_text()
+        return 'run matchengine cluster upgrade","fields":{"needed":6,"level":5}' in kernel.log.read_text()
 
     async def rise(level):
         await trader.progress()
@@ -667,6 +667,6 @@ async def test_kernel_reference_book_and_release_agree_while_the_level_rises(tmp
             await rise(Levels(3, 6))
             await upgrade(cluster, released)
             await rise(NEWEST)
-    assert "kernel of the exchange: plain Python" in reference.log.read_text()
+    assert '"kernel":"plain Python' in reference.log.read_text()
     # A higher level is of no use to the one, and the other is at 6 once it has read its log again.
     assert "cluster upgrade" not in reference.log.read_text() + released.log.read_text()
