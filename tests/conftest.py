@@ -21,6 +21,7 @@ from matchengine.cli.kernel_build import is_stale
 from matchengine.replication.host.run_node import tune_interpreter
 from matchengine.tools.chaos.sandbox import what_is_missing
 from matchengine.util.scratch import scratch_path
+from searches import VARIABLE, Search, first_seed
 from tiers import Cost, broken_rule, tier_of
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -56,6 +57,11 @@ def pytest_configure(config: pytest.Config) -> None:
     # What a script starts in the background ignores SIGINT, and so would every process that a test interrupts.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     tune_interpreter()  # most nodes of the tests run in this process
+    first_seed()  # before the workers start
+
+
+def pytest_report_header() -> str:
+    return f"searches begin at {VARIABLE}={first_seed()}"
 
 
 @pytest.hookimpl(wrapper=True)
@@ -121,6 +127,15 @@ def tmp_path(tmp_path: Path, request: pytest.FixtureRequest) -> Path:
     scratch = scratch_path(tmp_path / "tmp")
     scratch.mkdir(0o700)
     return scratch
+
+
+@pytest.fixture
+def search(request: pytest.FixtureRequest) -> Iterator[Search]:
+    """Yields fresh seeds; see ``searches.py``."""
+    search = Search(lambda text: request.node.user_properties.append(("counted", text)))
+    yield search
+    if search.seed is not None:
+        print(f"the search has stopped at the seed {search.seed}; {VARIABLE}={search.seed} begins there")
 
 
 @pytest.fixture(autouse=True)

@@ -95,7 +95,6 @@ def each_limit_once(requests, limits_of, is_command):
 
 def drawn_cases(seed, count, requests, limits_of, is_command):
     """Each has one to three changes.  Most are commands, and few have TEXTS, which seldom get past the gateway."""
-    print(f"seed {seed}")
     chance = random.Random(seed)
 
     def limit(field):
@@ -109,10 +108,6 @@ def drawn_cases(seed, count, requests, limits_of, is_command):
         fields = chance.choices(valid.fields, k=chance.choice((1, 1, 2, 3)))
         cases.append(Case(valid, {field: limit(field) for field in fields}))
     return cases
-
-
-def fresh_seed():
-    return random.SystemRandom().getrandbits(32)
 
 
 # --- the venue -----------------------------------------------------------------------------

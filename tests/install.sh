@@ -14,8 +14,9 @@ usage: tests/install.sh NAME...        for example: tests/install.sh clients fre
                  Debian's programs, unpacked and not started; etcd is for make bench
   kubernetes, compose
                  Helm with a control plane, and Docker Compose, from conda-forge; needs micromamba
+  pythons        Python 3.12 to 3.14 with the package's dependencies, from conda-forge; needs micromamba
   freqtrade, nautilus, hummingbot
-                 a trading program in an environment of its own; the last two need Python 3.12 (set PYTHON312)
+                 a trading program in an environment of its own; the last two need micromamba for Python 3.12
   node-binance, xchange
                  Binance clients for JavaScript and for Java
   wine, qemu     a Python for Windows that Wine runs, and one for Linux on ARM that qemu runs, each with a compiler and
@@ -75,7 +76,19 @@ unpack() {
 # Two at once would compete for micromamba's cache.
 from_conda_forge() {
     mkdir -p build
-    [[ -d build/$1/bin ]] || flock build micromamba create -y -q -p "$PWD/build/$1" -c conda-forge "${@:2}"
+    {
+        flock 9
+        [[ -d build/$1/bin ]] || micromamba create -y -q -p "$PWD/build/$1" -c conda-forge "${@:2}"
+    } 9<build
+}
+
+install_pythons() {
+    local version
+    for version in 3.12 3.13 3.14; do
+        from_conda_forge "pythons/$version" "python=$version"
+        .venv/bin/uv pip install --quiet --python "build/pythons/$version/bin/python" -c constraints.txt -r pyproject.toml
+    done
+    touch build/pythons/.installed
 }
 
 # Takes the directory in build/, the platform as conda and as uv name it, and the place of packages in that Python.
@@ -138,11 +151,11 @@ install_guest() {
 }
 
 # The requirements of the trading programs conflict. Where hummingbot has no wheel it is compiled, which is several
-# times faster without optimization. pyenv runs only the versions that are selected.
+# times faster without optimization.
 install_bot() {
     local directory=build/bots/$1 requirements=tests/bots/$1.txt
     [[ ! $directory/.installed -nt $requirements ]] || return 0
-    PYENV_VERSION=3.12 "$2" -m venv --clear --without-pip "$directory"
+    "$2" -m venv --clear --without-pip "$directory"
     CFLAGS=-O0 CXXFLAGS=-O0 "${pip[@]}" --python "$directory/bin/python" install --no-compile -r "$requirements"
     touch "$directory/.installed"
 }
@@ -165,7 +178,11 @@ install() {
             ;;
         compose) from_conda_forge compose docker-compose ;;
         freqtrade) install_bot freqtrade .venv/bin/python ;;
-        nautilus | hummingbot) install_bot "$1" "${PYTHON312:-python3.12}" ;;
+        pythons) install_pythons ;;
+        nautilus | hummingbot)
+            from_conda_forge pythons/3.12 python=3.12
+            install_bot "$1" build/pythons/3.12/bin/python
+            ;;
         node-binance)
             npm install --silent --ignore-scripts --no-package-lock --no-audit --no-fund --prefix build/node-binance \
                 binance@3.6.5

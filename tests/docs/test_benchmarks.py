@@ -444,7 +444,6 @@ async def test_polling_has_a_figure_for_each_request_and_their_sum():
 
 
 @pytest.mark.nightly
-@pytest.mark.timeout(1800)
 def test_the_parts_run():
     """Except those that need other programs, and the counted ones, which have their own tests."""
     parts = [part for part in bench.PARTS if part not in ("etcd", "exchange_core", *bench.COUNTED)]

@@ -1,4 +1,4 @@
-"""What runs under the sanitizers.  As a program, it prints the digests for so many seeds: sanitized.py SEEDS"""
+"""What runs under the sanitizers.  As a program, it prints the fixed digest, and one for each seed on its input."""
 
 from __future__ import annotations
 
@@ -33,21 +33,30 @@ def _random_records(seed):
     yield b"".join(engine.snapshot())
 
 
-def _told(seeds):
+def _digest(*told):
+    return sha256(repr(told).encode()).hexdigest()[:16]
+
+
+def fixed_digest():
+    """The digest of what the kernel tells with thousands of orders, and when it forgets texts."""
     engine = MatchingEngine(is_recorded=True)
-    yield [play(engine, event, index) for index, event in enumerate(large_history())]
-    yield [told for *_, told in on_kernel(0, batches=16, forgets_texts=True)]
-    for seed in range(seeds):
-        yield [told for *_, told in on_kernel(seed)]
-        yield [outcome(MatchingEngine, damaged_snapshot(number)) for number in range(20 * seed, 20 * seed + 20)]
-        yield list(_random_records(seed))
+    return _digest(
+        [play(engine, event, index) for index, event in enumerate(large_history())],
+        [told for *_, told in on_kernel(0, batches=16, forgets_texts=True)],
+    )
 
 
-def digests(seeds):
-    """Those of all that the kernel tells in histories, after damaged snapshots, and about random bytes."""
-    return [sha256(repr(told).encode()).hexdigest()[:16] for told in _told(seeds)]
+def digest_of(seed):
+    """The digest of what the kernel tells in a history, after damaged snapshots, and about random bytes."""
+    return _digest(
+        [told for *_, told in on_kernel(seed)],
+        [outcome(MatchingEngine, damaged_snapshot(number)) for number in range(20 * seed, 20 * seed + 20)],
+        list(_random_records(seed)),
+    )
 
 
 if __name__ == "__main__":
     assert IS_COMPILED
-    print(*digests(int(sys.argv[1])))
+    print(fixed_digest(), flush=True)
+    for line in sys.stdin:
+        print(digest_of(int(line)), flush=True)

@@ -98,17 +98,30 @@ def test_the_histories_reach_every_report_about_an_order():
     assert {reason.name for reason in missing} <= of_gateways | of_definitions | of_millions | of_the_treasury
 
 
+def compare_after_damage(seed):
+    """Returns whether both have accepted the snapshot."""
+    snapshot = damaged_snapshot(seed)
+    told = outcome(MatchingEngine, snapshot)
+    assert told == outcome(ReferenceEngine, snapshot), f"seed {seed}"
+    return told is not None
+
+
 @needs_kernel
 @pytest.mark.parametrize("part", range(4))
 @pytest.mark.ci
 def test_after_a_damaged_snapshot(part):
-    accepted = 0
-    for seed in range(240 * part, 240 * (part + 1)):
-        snapshot = damaged_snapshot(seed)
-        told = outcome(MatchingEngine, snapshot)
-        assert told == outcome(ReferenceEngine, snapshot), f"seed {seed}"
-        accepted += told is not None
+    accepted = sum(map(compare_after_damage, range(240 * part, 240 * (part + 1))))
     assert 20 < accepted < 220
+
+
+@needs_kernel
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    ("check", "seconds"), [(compare, 300), (test_where_sweeps_activate_stops, 30), (compare_after_damage, 30)]
+)
+def test_with_fresh_seeds(search, check, seconds):
+    for seed in search(seconds=seconds, at_least=100):
+        check(seed)
 
 
 def _collecting(build, last_price, *rules):

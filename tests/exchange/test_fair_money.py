@@ -15,7 +15,7 @@ from matchengine.exchange.full_reports import Liquidity
 from matchengine.exchange.levels import NEWEST_LEVEL, PAYABLE_ORDERS, RUNNING_FEES
 from matchengine.exchange.money_codec import FundingRequest, pack_funding
 from matchengine.exchange.types import WHOLE_RATE, ExecType, MovementKind, OrdType, Phase, Rule, TimeInForce
-from tiers import ci, nightly
+from tiers import ci
 
 PAUPER = 5
 SEEDS = [range(5), *ci([range(5, 60)])]
@@ -101,10 +101,17 @@ def has_an_effect(build, seed, level):
     return alone != with_pauper
 
 
-@pytest.mark.parametrize("seeds", [range(5), *ci([range(5, 40)]), *nightly([range(40, 400)])])
+@pytest.mark.parametrize("seeds", [range(5), *ci([range(5, 40)])])
 @every_build
 def test_an_order_that_cannot_be_paid_for_changes_no_other_outcome(build, seeds):
     assert [seed for seed in seeds if has_an_effect(build, seed, NEWEST_LEVEL)] == []
+
+
+@pytest.mark.nightly
+@every_build
+def test_the_same_holds_with_fresh_seeds(build, search):
+    for seed in search(seconds=15, at_least=40):
+        assert not has_an_effect(build, seed, NEWEST_LEVEL)
 
 
 @every_build

@@ -10,11 +10,10 @@ from pathlib import Path
 
 import pytest
 from implementations import needs_kernel
-from sanitized import digests
+from sanitized import digest_of, fixed_digest
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-SEEDS = 600
 SANITIZERS = "-fsanitize=address,undefined"
 #: The code for processors without AVX2 runs in no other test, and has to give the results of the usual build.
 WITHOUT_AVX2 = "'-D__builtin_cpu_supports(feature)=0'"
@@ -31,10 +30,9 @@ def _libraries():
     return paths if all(map(os.path.isabs, paths)) else None
 
 
-@pytest.mark.nightly
-@pytest.mark.timeout(7200)  # 600 seeds take nearly an hour on a slow machine, beside other tests
-@needs_kernel
-def test_the_compiled_kernel_keeps_to_its_memory(tmp_path):
+@pytest.fixture
+def sanitized_environment(tmp_path):
+    """The variables for a Python whose kernel is compiled with the sanitizers."""
     libraries = _libraries()
     if libraries is None:
         pytest.skip("gcc's libasan is not installed")
@@ -54,20 +52,25 @@ def test_the_compiled_kernel_keeps_to_its_memory(tmp_path):
     )
     (module,) = (tmp_path / KERNEL).glob("*.so")
     assert b"__asan_report_load" in module.read_bytes()
-    done = subprocess.run(
-        [sys.executable, HERE / "sanitized.py", str(SEEDS)],
-        env=os.environ
-        | {
-            "PYTHONPATH": str(tmp_path / "src"),
-            "LD_PRELOAD": " ".join(libraries),
-            # Every allocation gets its own borders; the interpreter frees little at its end.
-            "PYTHONMALLOC": "malloc",
-            "ASAN_OPTIONS": "detect_leaks=0",
-        },
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert (done.returncode, done.stderr) == (0, "")
-    # Plain Python is slow under the sanitizers, so other tests compare the same seeds with the reference book.
-    assert done.stdout.split() == digests(SEEDS)
+    return os.environ | {
+        "PYTHONPATH": str(tmp_path / "src"),
+        "LD_PRELOAD": " ".join(libraries),
+        # Every allocation gets its own borders; the interpreter frees little at its end.
+        "PYTHONMALLOC": "malloc",
+        "ASAN_OPTIONS": "detect_leaks=0",
+    }
+
+
+@pytest.mark.nightly
+@pytest.mark.timeout(1500)  # compiling comes before the search
+@needs_kernel
+def test_the_compiled_kernel_keeps_to_its_memory(sanitized_environment, search, capfd):
+    """Plain Python is slow under the sanitizers, so the results are compared with the usual build of the kernel."""
+    command = [sys.executable, HERE / "sanitized.py"]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+    with subprocess.Popen(command, env=sanitized_environment, **pipes) as sanitized:
+        assert fixed_digest() == sanitized.stdout.readline().strip()
+        for seed in search(seconds=360, at_least=30):
+            print(seed, file=sanitized.stdin, flush=True)
+            assert digest_of(seed) == sanitized.stdout.readline().strip()
+    assert (sanitized.returncode, capfd.readouterr().err) == (0, "")

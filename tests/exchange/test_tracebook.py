@@ -22,8 +22,6 @@ CASES = 9
 DIFFERENCES = {
     "tick-grid": (1, "$.observation.outcome.reason", None, "INVALID_ORDER"),
 }
-#: The 200 traces of a profile are several campaigns, so that workers can share them.
-CAMPAIGNS = 4
 
 
 @pytest.mark.ci
@@ -40,10 +38,12 @@ def test_the_suite_differs_only_where_we_chose_other_rules(tmp_path):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("seed", range(CAMPAIGNS))
 @pytest.mark.parametrize("profile", campaign_profile_names())
-def test_generated_traces(profile, seed):
+def test_generated_traces(profile, search):
     """In this process, because to start one for each trace would take longer than the trace."""
-    result = run_campaign(TracebookAdapter, profile=profile, seed=seed, traces=200 // CAMPAIGNS)
-    assert result.failure is None, result.failure.minimization
-    assert result.semantic_coverage.uncovered_capabilities == ()
+    uncovered = []
+    for seed in search(seconds=20, at_least=2):
+        result = run_campaign(TracebookAdapter, profile=profile, seed=seed, traces=50)
+        assert result.failure is None, result.failure.minimization
+        uncovered.append(set(result.semantic_coverage.uncovered_capabilities))
+    assert not set.intersection(*uncovered)

@@ -2,7 +2,6 @@
 
 import math
 import random
-import secrets
 from decimal import Decimal
 from functools import lru_cache
 from itertools import count
@@ -106,7 +105,6 @@ def open_bystanders(venue, price):
 
 
 def play(source, seed, directory, starts, rounds):
-    print(f"seed {seed}")
     chance = random.Random(seed)
     ids = count(1)
     values = [60_000 if source == "traders" else chance.randint(LOW, HIGH) for _ in range(starts * rounds + 2)]
@@ -150,10 +148,10 @@ def test_colluding_accounts_do_not_move_the_mark_after_a_restart(source, tmp_pat
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("run", range(5))
 @pytest.mark.parametrize("source", SOURCES)
-def test_colluding_accounts_do_not_move_the_mark_with_fresh_seeds(source, run, tmp_path):
-    play(source, secrets.randbits(32) + run, tmp_path, starts=2, rounds=40)
+def test_colluding_accounts_do_not_move_the_mark_with_fresh_seeds(source, search, tmp_path_factory):
+    for seed in search(seconds=30, at_least=2):
+        play(source, seed, tmp_path_factory.mktemp("venue"), starts=2, rounds=40)
 
 
 @pytest.mark.ci

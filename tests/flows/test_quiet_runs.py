@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import aclosing
+from unittest.mock import patch
 
 import pytest
 from tests.flows import candle_story
@@ -10,7 +11,6 @@ from tests.flows.test_candle_flow import HOUR, MINUTE, START, Market, generated
 from matchengine.flows.candle_flow import FollowedCandles
 from matchengine.venue.client.exchange import BUY, SELL
 from matchengine.venue.server.node_exchange import engine_of
-from tiers import nightly
 
 pytestmark = pytest.mark.ci
 
@@ -20,19 +20,30 @@ def small(count):
     return [(*row[:4], 8) for row in generated(count)]
 
 
-@pytest.mark.parametrize("seed", [1, 2, *nightly([0, *range(3, 12)])])
+@pytest.mark.parametrize("seed", [1, 2])
 def test_one_advance_shows_the_same_as_many(tmp_path, seed):
     seen = candle_story.play(tmp_path, seed, "one")
     assert any(report[1] == "F" for user in candle_story.USERS for report in seen[f"reports {user}"])
     assert candle_story.play(tmp_path, seed, "many") == seen
 
 
-@pytest.mark.parametrize("pace", ["one", *nightly(["uneven"])])
-@pytest.mark.parametrize("seed", [4, *nightly(range(12, 24))])
-def test_writing_ahead_shows_the_same_as_waiting_for_each_turn(tmp_path, monkeypatch, seed, pace):
-    seen = candle_story.play(tmp_path, seed, pace)
-    monkeypatch.setattr(FollowedCandles, "write_ahead", lambda _: False)
-    assert candle_story.play(tmp_path, seed, pace) == seen
+def play_turn_by_turn(directory, seed, pace):
+    with patch.object(FollowedCandles, "write_ahead", lambda _: False):
+        return candle_story.play(directory, seed, pace)
+
+
+def test_writing_ahead_shows_the_same_as_waiting_for_each_turn(tmp_path):
+    assert candle_story.play(tmp_path, 4, "one") == play_turn_by_turn(tmp_path, 4, "one")
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    ("pace", "play_again", "other_pace"),
+    [("one", candle_story.play, "many"), ("one", play_turn_by_turn, "one"), ("uneven", play_turn_by_turn, "uneven")],
+)
+def test_both_hold_with_fresh_seeds(tmp_path, search, pace, play_again, other_pace):
+    for seed in search(seconds=60, at_least=3):
+        assert candle_story.play(tmp_path, seed, pace) == play_again(tmp_path, seed, other_pace)
 
 
 async def test_orders_beside_the_candles_cost_no_book_and_one_entry_for_each_candle(tmp_path):

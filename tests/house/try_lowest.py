@@ -10,7 +10,17 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 VENV = ROOT / "build" / "lowest"
-TOOLS = ("anyio", "hypothesis", "ipykernel", "nbclient", "pytest", "pytest-timeout", "pytest-xdist", "websockets")
+TOOLS = (
+    "anyio",
+    "hypothesis",
+    "ipykernel",
+    "nbclient",
+    "polars",
+    "pytest",
+    "pytest-timeout",
+    "pytest-xdist",
+    "websockets",
+)
 #: Between them, these use every such package as the program does.
 TESTS = (
     "tests/cli",
@@ -51,7 +61,7 @@ def main() -> int:
     print("make: installing", *lowest(), flush=True)
     subprocess.run([*pip, "install", "--no-compile", *lowest(), *TOOLS, "-e", ROOT], check=True, env=environment)
     # Old versions warn of what newer ones of other packages have deprecated.  The tools of other tests are not here.
-    options = ["-q", "-n", "3", "-m", "not nightly", "-W", "ignore::DeprecationWarning"]
+    options = ["-q", "-n", "3", "-m", "not nightly", "--no-skips", "-W", "ignore::DeprecationWarning"]
     return subprocess.run([python, "-m", "pytest", *options, *TESTS], cwd=ROOT, env=environment, check=False).returncode
 
 

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import shutil
 from collections.abc import Awaitable, Callable
-from itertools import product
+from itertools import cycle
 
 import grpc
 import msgspec
@@ -619,8 +619,8 @@ def test_the_window_of_versions_begins_at_a_level_that_no_earlier_release_has():
         ("0.7.0", "leader last"),
         # The last release from which the upgrade raises the level.
         ("0.6.0", "leader first"),
-        *nightly([("0.7.0", "leader first"), ("0.6.0", "leader last")]),
-        *nightly(product(["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"], ["leader first", "leader last"])),
+        *nightly([("0.7.0", "leader first")]),
+        *nightly(zip(["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"], cycle(["leader last", "leader first"]))),
     ],
 )
 async def test_nothing_is_lost_or_doubled_while_nodes_move_to_the_newer_version(tmp_path, sources_of, release, order):

@@ -203,8 +203,8 @@ SPOT, CONTRACTS = 1, (2, 3)
 SMALL_BRACKETS = ((2000, 50, 10_000), (10_000, 20, 25_000), (40_000, 5, 100_000))
 
 
-def seeds(quick, ci, nightly):
-    marks = [()] * quick + [pytest.mark.ci] * ci + [pytest.mark.nightly] * nightly
+def seeds(quick, ci):
+    marks = [()] * quick + [pytest.mark.ci] * ci
     return pytest.mark.parametrize("seed", [pytest.param(seed, marks=mark) for seed, mark in enumerate(marks)])
 
 

@@ -47,7 +47,7 @@ def check_reports(reports, sequences):
             assert report.futures.position * direction <= 0, "a reduce-only order has opened a position"
 
 
-@seeds(3, 12, 300)
+@seeds(3, 12)
 def test_kernel_reference_book_and_a_restored_replica_agree(seed):
     engine, reference = MatchingEngine(1, is_recorded=True), ReferenceEngine(2, is_recorded=True)
     replica, unrecorded = MatchingEngine(3, is_recorded=True), MatchingEngine(4)
@@ -66,7 +66,7 @@ def test_kernel_reference_book_and_a_restored_replica_agree(seed):
     assert b"".join(engine.snapshot()) == b"".join(replica.snapshot())
 
 
-@seeds(2, 6, 100)
+@seeds(2, 6)
 def test_the_result_does_not_depend_on_the_batching(seed):
     engine, single = MatchingEngine(1), MatchingEngine(2)
     for step in random_history(seed, engine, 100):
@@ -111,7 +111,7 @@ def test_the_histories_reach_every_stage():
     assert not expected - set(seen)
 
 
-@seeds(1, 4, 100)
+@seeds(1, 4)
 def test_a_changed_byte_in_a_batch_never_breaks_the_state(seed):
     engine, chance = MatchingEngine(seed, is_recorded=True), random.Random(seed)
     for place, step in enumerate(random_history(seed, engine, 200)):
@@ -124,8 +124,8 @@ def test_a_changed_byte_in_a_batch_never_breaks_the_state(seed):
     assert restored(engine).state_hash() == engine.state_hash()
 
 
-@seeds(1, 2, 30)
-def test_a_damaged_snapshot_is_refused_or_is_a_state_that_goes_on(seed):
+def restore_damaged_snapshots(seed):
+    """Returns how many of 40 were refused."""
     engine, chance = MatchingEngine(seed), random.Random(seed)
     history = random_history(seed, engine, 80)
     for _, step in zip(range(80), history, strict=False):
@@ -145,4 +145,24 @@ def test_a_damaged_snapshot_is_refused_or_is_a_state_that_goes_on(seed):
         for step in later:
             again.execute(step.batch, step.time)
         again.check()
-    assert 0 < refused < 40
+    return refused
+
+
+@seeds(1, 2)
+def test_a_damaged_snapshot_is_refused_or_is_a_state_that_goes_on(seed):
+    assert 0 < restore_damaged_snapshots(seed) < 40
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    "check",
+    [
+        test_kernel_reference_book_and_a_restored_replica_agree,
+        test_the_result_does_not_depend_on_the_batching,
+        test_a_changed_byte_in_a_batch_never_breaks_the_state,
+        restore_damaged_snapshots,
+    ],
+)
+def test_with_fresh_seeds(search, check):
+    for seed in search(seconds=45, at_least=10):
+        check(seed)

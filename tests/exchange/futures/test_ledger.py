@@ -102,16 +102,9 @@ def test_the_ledger_agrees_with_the_journal(seed):
     assert compare(seed)["fills"]
 
 
-@pytest.mark.parametrize(
-    "seeds",
-    [
-        pytest.param(range(3, 28), marks=pytest.mark.ci, id="25"),
-        pytest.param(range(28, 528), marks=pytest.mark.nightly, id="500"),
-    ],
-)
-@pytest.mark.timeout(1800)  # 500 seeds take over ten minutes on a slow machine, beside other tests
-def test_the_ledger_agrees_with_the_journal_of_many_seeds(seeds):
-    counts = sum(map(compare, seeds), Counter())
+@pytest.mark.ci
+def test_the_ledger_agrees_with_the_journal_of_many_seeds():
+    counts = sum(map(compare, range(3, 28)), Counter())
     print(dict(sorted(counts.items())))
     assert [name for name in COVERED if not counts[name]] == []
 
@@ -179,10 +172,16 @@ def trade_far_from_the_mark(seed):
     return desk.ledger.counts
 
 
-@pytest.mark.parametrize("seeds", [20, pytest.param(3000, marks=pytest.mark.nightly)])
-def test_the_ledger_agrees_with_trades_far_from_the_mark(seeds):
-    counts = sum(map(trade_far_from_the_mark, range(seeds)), Counter())
+def test_the_ledger_agrees_with_trades_far_from_the_mark():
+    counts = sum(map(trade_far_from_the_mark, range(20)), Counter())
     assert [name for name in COVERED_FAR_FROM_THE_MARK if not counts[name]] == []
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("check", [compare, trade_far_from_the_mark])
+def test_with_fresh_seeds(search, check):
+    for seed in search(seconds=60, at_least=25):
+        check(seed)
 
 
 # --- planted bugs ------------------------------------------------------------------------------

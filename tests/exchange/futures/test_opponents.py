@@ -150,7 +150,7 @@ def collude(seed, level):
     assert restored(desk.engine).state_hash() == desk.replica.state_hash()
 
 
-@seeds(4, 16, 600)
+@seeds(4, 16)
 def test_nobody_gains_by_trading_while_the_marks_stand_still(seed):
     collude(seed, levels.NEWEST_LEVEL)
 
@@ -198,7 +198,7 @@ def leave(seed, level):
     assert not held_lots(desk, FUND)
 
 
-@seeds(20, 40, 600)
+@seeds(20, 40)
 def test_no_limit_blocks_the_way_out(seed):
     leave(seed, levels.NEWEST_LEVEL)
 
@@ -234,7 +234,7 @@ def outgrow(seed, level):
     assert 0 < largest <= 10, "the position is beyond its limit"
 
 
-@seeds(2, 8, 300)
+@seeds(2, 8)
 def test_the_way_out_is_no_way_beyond_a_limit(seed):
     outgrow(seed, levels.NEWEST_LEVEL)
 
@@ -249,3 +249,10 @@ def test_the_opponents_win_at_the_first_level_of_futures(game, fault):
 
     with pytest.raises(AssertionError, match=fault):
         play()
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("game", [collude, leave, outgrow])
+def test_the_opponents_lose_with_fresh_seeds(search, game):
+    for seed in search(seconds=30, at_least=30):
+        game(seed, levels.NEWEST_LEVEL)

@@ -31,7 +31,6 @@ from generated_cases import (
     all_single_changes,
     drawn_cases,
     each_limit_once,
-    fresh_seed,
     watched_venue,
 )
 from matchengine.gateways.fix import dictionary, messages, orders
@@ -365,9 +364,8 @@ async def test_every_field_of_every_message_at_every_limit(caplog):
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("levels", [None, Levels(5, 8), Levels(4, 7)], ids=str)
-async def test_many_drawn_messages(caplog, monkeypatch, levels):
+async def test_many_drawn_messages(search, caplog, monkeypatch, levels):
     if levels:
         found_at(monkeypatch, levels)
-    await send_beside_innocent_orders(
-        caplog, drawn_cases(fresh_seed(), 2_000 if levels else 8_000, REQUESTS, limits_of, is_command)
-    )
+    for seed in search(seconds=30 if levels else 120, at_least=1):
+        await send_beside_innocent_orders(caplog, drawn_cases(seed, 2_000, REQUESTS, limits_of, is_command))

@@ -34,7 +34,6 @@ from generated_cases import (
     all_single_changes,
     drawn_cases,
     each_limit_once,
-    fresh_seed,
     watched_venue,
 )
 from matchengine.gateways import web
@@ -404,9 +403,10 @@ async def test_every_field_of_every_request_at_every_limit(caplog):
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("levels", [None, Levels(5, 8), Levels(4, 7)], ids=str)
-async def test_many_drawn_requests(caplog, monkeypatch, levels):
+async def test_many_drawn_requests(search, caplog, monkeypatch, levels):
     if levels:
         found_at(monkeypatch, levels)
-    cases = drawn_cases(fresh_seed(), 2_000 if levels else 8_000, REQUESTS, limits_of, is_command)
-    # At the older levels, each request is a batch of its own.
-    await send_beside_innocent_orders(caplog, cases, has_shared_batches=not levels)
+    for seed in search(seconds=30 if levels else 120, at_least=1):
+        cases = drawn_cases(seed, 2_000, REQUESTS, limits_of, is_command)
+        # At the older levels, each request is a batch of its own.
+        await send_beside_innocent_orders(caplog, cases, has_shared_batches=not levels)

@@ -19,7 +19,7 @@ import msgspec
 import pytest
 
 from matchengine import Machine, UnstorableStateError
-from tiers import ci, nightly
+from tiers import ci
 
 
 class Holder(Machine[int, None], dict=True):
@@ -180,7 +180,7 @@ def restored(items):
 
 
 @pytest.mark.parametrize("with_unlisted", [False, True])
-@pytest.mark.parametrize("seeds", [range(60), *ci([range(60, 400)]), *nightly([range(400, 10_000)])])
+@pytest.mark.parametrize("seeds", [range(60), *ci([range(60, 400)])])
 def test_a_snapshot_is_exact_and_fails_only_for_unlisted_classes(seeds, with_unlisted):
     refused = []
     for seed in seeds:
@@ -194,6 +194,12 @@ def test_a_snapshot_is_exact_and_fails_only_for_unlisted_classes(seeds, with_unl
         assert walk(items, {}) == wanted, seed
     assert bool(refused) == with_unlisted, refused
     assert SLOW.count == 1
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("with_unlisted", [False, True])
+def test_the_same_holds_with_fresh_seeds(search, with_unlisted):
+    test_a_snapshot_is_exact_and_fails_only_for_unlisted_classes(search(seconds=30, at_least=1000), with_unlisted)
 
 
 def test_unlisted_objects_that_are_made_again_keep_the_snapshot():

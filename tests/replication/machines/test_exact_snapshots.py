@@ -21,7 +21,7 @@ import pytest
 from matchengine import Levels, Machine, UnstorableStateError, migration
 from matchengine.replication.machines.machine import IS_CHECKED_SNAPSHOT
 from matchengine.replication.sessions import SessionMachine
-from tiers import ci, nightly
+from tiers import ci
 
 T = TypeVar("T")
 
@@ -298,13 +298,18 @@ def random_value(chance, made, depth):
     return made[-1]
 
 
-@pytest.mark.parametrize("seeds", [range(40), *ci([range(40, 400)]), *nightly([range(400, 10_000)])])
+@pytest.mark.parametrize("seeds", [range(40), *ci([range(40, 400)])])
 def test_a_random_state_comes_back_exactly(seeds):
     kind = holder(list[Any])
     for seed in seeds:
         chance, made = Random(seed), []
         machine = kind(field=[random_value(chance, made, 3) for _ in range(3)])
         assert anatomy(restored(machine)) == anatomy(machine), seed
+
+
+@pytest.mark.nightly
+def test_a_fresh_random_state_comes_back_exactly(search):
+    test_a_random_state_comes_back_exactly(search(seconds=30, at_least=1000))
 
 
 class Link(msgspec.Struct):

@@ -1,7 +1,6 @@
 """A replica equals a plain object that executed the acknowledged commands, or it stops and names the cause."""
 
 import asyncio
-import secrets
 from collections import Counter
 
 import pytest
@@ -55,9 +54,11 @@ async def test_the_same_holds_for_each_theme(tmp_path, record_property):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("_part", range(10))
-async def test_the_same_holds_on_fresh_seeds(_part, tmp_path):
-    first = secrets.randbits(40)
-    counts = await counts_of(range(first, first + len(THEMES)), tmp_path)
+async def test_the_same_holds_on_fresh_seeds(search, tmp_path):
+    """Each seed of the search stands for one program of each theme."""
+    counts = Counter()
+    for seed in search(seconds=120, at_least=2):
+        first = seed * len(THEMES)
+        counts += await counts_of(range(first, first + len(THEMES)), tmp_path)
     for outcome in (*SERVED, *REFUSED, *CONVERTED):
         assert counts[outcome], outcome

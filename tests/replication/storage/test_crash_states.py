@@ -36,12 +36,21 @@ def test_every_crash_of_a_workload_is_survived(name, effort, record_property):
     record_property("counted", str(explorer.counts))
 
 
-@pytest.mark.parametrize("seed", [0, *nightly(range(1, 24))])
-def test_every_crash_of_a_random_life_is_survived(seed, record_property):
-    explorer = Explorer(f"random life {seed}", EFFORT if seed < 4 else FURTHER)
+def crash_random_life(seed, effort):
+    explorer = Explorer(f"random life {seed}", effort)
     explorer.power_losses(random_life(seed))
     explorer.kills(random_life(seed))
-    record_property("counted", str(explorer.counts))
+    return explorer.counts
+
+
+def test_every_crash_of_a_random_life_is_survived(record_property):
+    record_property("counted", str(crash_random_life(0, EFFORT)))
+
+
+@pytest.mark.nightly
+def test_every_crash_of_a_fresh_random_life_is_survived(search):
+    for seed in search(seconds=120, at_least=4):
+        crash_random_life(seed, FURTHER)
 
 
 @each_effort

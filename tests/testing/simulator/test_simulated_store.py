@@ -1,6 +1,5 @@
 """The store, with its watches and timers, keeps its promises under faults, and each of its rules can fail."""
 
-import secrets
 from collections import Counter
 
 import pytest
@@ -39,10 +38,9 @@ def test_every_rule_holds_when_the_level_rises_to_the_checks_of_leases(seed, mon
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("_part", range(20))
-def test_every_rule_holds_on_fresh_seeds(_part):
-    for _ in range(15):
-        counts_of(Plan(secrets.randbits(40)))
+def test_every_rule_holds_on_fresh_seeds(search):
+    for seed in search(seconds=120, at_least=15):
+        counts_of(Plan(seed))
 
 
 @pytest.mark.ci

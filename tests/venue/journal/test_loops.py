@@ -13,7 +13,6 @@ from matchengine.exchange.types import MAX_INT64
 from matchengine.venue.journal import plain_loops
 from matchengine.venue.journal.loops import loops
 from matchengine.venue.journal.records import ANY, BOOKS, REPORTS, UNNUMBERED, Match
-from tiers import nightly
 
 pytestmark = pytest.mark.skipif(loops is plain_loops, reason="the loops are not compiled; run `make kernel`")
 
@@ -114,7 +113,7 @@ def test_short_reports_are_completed_in_their_order_and_keep_their_command(modul
     assert rest == (b"".join(wanted[2:]), len(wanted) - 2, len(records))
 
 
-@pytest.mark.parametrize("seed", [0, *nightly(range(1, 5))])
+@pytest.mark.parametrize("seed", [0])
 def test_changed_bytes_are_read_or_refused_alike(seed):
     chance, batches = random.Random(seed), history(seed)[20:32]
     columns = [b"".join(chunk for some in chunks_of(batches, column) for chunk in some) for column in (REPORTS, BOOKS)]
@@ -158,3 +157,9 @@ def test_changed_bytes_are_read_or_refused_alike(seed):
     assert outcomes == {True, False}
     trades = loops.trades(b"".join(batch.marks + b"".join(batch.updates) for batch in history(seed)), Match(key=1))
     assert same(lambda module: module.fold(trades, 3 * SECOND, SECOND))
+
+
+@pytest.mark.nightly
+def test_the_same_holds_with_fresh_seeds(search):
+    for seed in search(seconds=15, at_least=4):
+        test_changed_bytes_are_read_or_refused_alike(seed)

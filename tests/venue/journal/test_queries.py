@@ -22,9 +22,9 @@ from matchengine.venue.journal.pages import Page, Paging, ReportQuery, TradeQuer
 from matchengine.venue.journal.records import MARK
 from matchengine.venue.journal.retention import Retention
 from matchengine.venue.journal.trade_queries import TickCandle
-from tiers import nightly
 
-SEEDS = [*range(4), *nightly(range(4, 24))]
+#: In the last one, another instrument has a newer order with the query's client id.
+SEEDS = [*range(4), 1162207982]
 
 
 @pytest.fixture(autouse=True)
@@ -126,15 +126,11 @@ def is_in_time(query, time):
 def named(reports, query):
     """The reports of the query's account, instruments and orders."""
     found = [report for report in reports if report.sequence and query.account in (None, report.account)]
+    found = [report for report in found if query.instruments is None or report.instrument in query.instruments]
     order_id = query.order_id
     if query.cl_ord_id:
         order_id = next((r.order_id for r in reversed(found) if r.cl_ord_id == query.cl_ord_id and r.order_id), -1)
-    return [
-        report
-        for report in found
-        if order_id in (0, report.order_id) and report.order_id >= query.first_order_id
-        if query.instruments is None or report.instrument in query.instruments
-    ]
+    return [report for report in found if order_id in (0, report.order_id) and report.order_id >= query.first_order_id]
 
 
 def trades_of(reports, query):
@@ -150,9 +146,8 @@ def trades_of(reports, query):
     ]
 
 
-@pytest.mark.parametrize("seed", SEEDS)
-@pytest.mark.ci
-def test_reports_and_orders_are_those_of_a_search(seed):
+def compare_reports_and_orders(seed):
+    """Returns how much the queries have found."""
     case, count = Case(seed), 0
     for _ in range(25):
         some = case.chance.choice(case.all_reports)
@@ -184,7 +179,13 @@ def test_reports_and_orders_are_those_of_a_search(seed):
 
         count += len(case.check_pages(queries.orders, query, orders, unpack_full_report))
         count += len(case.check_pages(queries.orders, replace(query, executions=True), traded, unpack_full_report))
-    assert count > 20
+    return count
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.ci
+def test_reports_and_orders_are_those_of_a_search(seed):
+    assert compare_reports_and_orders(seed) > 20
 
 
 @pytest.mark.ci
@@ -242,8 +243,8 @@ def test_last_reports_and_parties_are_those_of_a_search(seed):
             check(page, lambda reports, some=some: [each for each in reports if each.trade_id == some.trade_id])
 
 
-@pytest.mark.parametrize("seed", SEEDS)
-def test_trades_and_candles_are_those_of_a_search(seed):
+def compare_trades_and_candles(seed):
+    """Returns how much the queries have found."""
     case, count = Case(seed), 0
     for _ in range(20):
         pick = case.chance.choice
@@ -267,7 +268,12 @@ def test_trades_and_candles_are_those_of_a_search(seed):
 
         count += len(case.check_pages(trade_queries.trades, query, trades, lambda row: (row[0], *TRADE.unpack(row[1]))))
         case.check_pages(trade_queries.candles, query, candles, lambda row: row, interval=interval, origin=origin)
-    assert count > 10
+    return count
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_trades_and_candles_are_those_of_a_search(seed):
+    assert compare_trades_and_candles(seed) > 10
 
 
 def test_the_short_search_for_the_latest_trades_finds_the_same_page_or_none():
@@ -417,3 +423,18 @@ def test_queries_say_that_they_lack_what_happened_at_machine_level_0(kept_as):
     assert ask(queries.reports, ReportQuery(account=1, from_time=since)) == (2, 0)
     assert ask(trade_queries.trades, TradeQuery(instruments=[1], first_trade_id=2)) == (1, 0)
     assert content(journal, 3)[1] == []
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    "check",
+    [
+        compare_reports_and_orders,
+        test_last_reports_and_parties_are_those_of_a_search,
+        compare_trades_and_candles,
+        test_cursors_go_on_from_any_position_and_show_each_gap,
+    ],
+)
+def test_with_fresh_seeds(search, check):
+    for seed in search(seconds=15, at_least=10):
+        check(seed)
