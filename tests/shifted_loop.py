@@ -22,6 +22,12 @@ class ShiftedLoop(GrpcLoop):
         for _ in range(5):
             await asyncio.sleep(0)
 
+    async def takes(self, seconds):
+        """For a stand-in: returns when the test has let this much time pass."""
+        has_passed = asyncio.Event()
+        self.call_later(seconds, has_passed.set)
+        await has_passed.wait()
+
 
 #: Runs an async test on such a loop.
 on_shifted_loop = pytest.mark.parametrize(

@@ -27,7 +27,7 @@ async def test_the_next_attempt_does_not_wait_until_the_old_session_is_closed(mo
 
     class WithoutLeader(SlowToClose):
         async def __aenter__(self):
-            await asyncio.sleep(10)
+            await asyncio.get_running_loop().takes(10)
             raise NoLeaderError("no leader")
 
     monkeypatch.setattr(gateway_module, "GatewayClient", lambda *_, **__: SlowToClose())

@@ -43,7 +43,7 @@ class StallingNodes(Channels):
     async def try_status(self, address, timeout_s=1):
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
-                await asyncio.sleep(self.delay_s)
+                await asyncio.get_running_loop().takes(self.delay_s)
                 while address in self.stalled:  # noqa: ASYNC110 - on the test's clock
                     await asyncio.sleep(STEP_S)
                 role = "leader" if address == self.leader else "follower"
@@ -54,7 +54,7 @@ class StallingNodes(Channels):
         return asyncio.timeout(None)
 
     async def explain_silence(self, _address):
-        await asyncio.sleep(TIMEOUT_S)
+        await asyncio.get_running_loop().takes(TIMEOUT_S)
 
 
 @pytest.fixture
