@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 from tests.gateways.fix.test_fix_sessions import exchange_node, stop  # noqa: F401 - a fixture
-from tests.gateways.fix.test_fix_windows import LATE, hear
+from tests.gateways.fix.test_fix_windows import hear
 
 from async_waiting import until
 from fix_client import FixClient
@@ -68,14 +68,14 @@ def refuse_batches_with(monkeypatch, text):
 
 
 @pytest.mark.parametrize("levels", LEVELS)
-async def test_an_order_from_any_time_in_the_past_is_stale(neighbours, levels):
+async def test_an_order_from_any_time_before_the_numbering_is_only_answered(neighbours, levels):
     async with neighbours(levels) as here:
         header = here.bob.header
         for day in ("20200101", "19700101", "19691231", "19000101", "00010101"):
             here.bob.header = [*header, (43, "Y"), (122, f"{day}-00:00:00")]
             here.bob.order(f"old-{day}", 1, "0.1", "1.00")
             here.alice.order(f"new-{day}", 1, "0.1", "1.00")
-            assert await hear(here.bob, 1) == [("8", "8", f"old-{day}", LATE)]
+            assert await hear(here.bob, 1) == [("8", "I", f"old-{day}", "the exchange has accepted no such order")]
             assert await hear(here.alice, 1) == [("8", "0", f"new-{day}", "")]
         assert not await here.reader.for_account(2).open_orders()
 
