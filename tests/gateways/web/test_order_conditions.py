@@ -107,8 +107,11 @@ async def test_a_request_takes_effect_once_across_the_rise_of_the_level(monkeypa
         await Admin(channels := Channels()).upgrade(trader.node)
         await channels.close()
         # The gateway learns the new level from the answer to the first one.
-        for _ in range(2):
-            assert [await request() for request in requests] == first
+        assert await requests[0]() == first[0]
+        again = [await request() for request in requests]
+        assert again[2:] == first[2:]
+        # A rejection after a read has left no reason in the cluster, and the gateway invents none.
+        assert [each["msg"] for each in again[:2]] == ["Order rejected: REFUSED_BEFORE."] * 2
         assert await sign(trader, "GET allOrders", **ACME)() == orders
 
 
