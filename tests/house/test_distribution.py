@@ -25,6 +25,7 @@ pytestmark = pytest.mark.ci
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 
 
+@pytest.mark.nightly
 def test_the_source_distribution_has_every_file(tmp_path):
     listed = subprocess.run(["git", "ls-files", "-z"], cwd=ROOT, capture_output=True, check=False)
     if listed.returncode != 0:
@@ -55,6 +56,7 @@ def licences_of(packed):
     return set(re.search("License-Expression: (.*)", metadata)[1].split(" AND "))
 
 
+@pytest.mark.nightly
 def test_a_wheel_for_any_platform_has_every_module(tmp_path):
     """``make wheel`` also installs what it builds; this test only looks into it."""
     wheel = build_wheel(tmp_path, "0")
@@ -94,6 +96,7 @@ PHRASES = {
 
 
 @pytest.mark.skipif(not IS_COMPILED, reason="there is no compiled kernel to copy")
+@pytest.mark.nightly
 def test_a_wheel_with_the_engine_names_its_platform_and_the_licence_of_each_module(tmp_path, go_programs):
     wheel = build_wheel(tmp_path, "copy")
     assert f"-cp3{sys.version_info.minor}-abi3-" in wheel.name

@@ -66,7 +66,8 @@ def test_the_demonstration_runs(reader):
     assert lines.splitlines()[-1] == demo.output.splitlines()[-1]
 
 
-@pytest.mark.parametrize("source", [pytest.param("checkout", marks=pytest.mark.nightly), "wheel"])
+@pytest.mark.nightly
+@pytest.mark.parametrize("source", ["checkout", "wheel"])
 def test_the_installation_of_the_readme_passes_its_tests_of_a_bot(reader, tmp_path, source):
     _, install, tests = run_by(__file__, "README.md")
     path = reader["cwd"]
