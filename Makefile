@@ -11,6 +11,8 @@ PREFIX ?= $(HOME)/.local
 EXTRAS ?= web
 # Paths and options for pytest.
 TESTS ?=
+# Parts of make nightly, and of make bench.
+PART ?=
 PARTS ?=
 BESIDE ?=
 WORKERS ?= $(shell getconf _NPROCESSORS_ONLN)
@@ -41,13 +43,14 @@ ENGINE := build/engine
 EXAMPLE_GO := Mmatchengine/wire/example.proto=matchengine/engines/hashicorp/examplepb
 
 # The tests start hundreds of interpreters, which need cached bytecode.
-PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest
+unexport PYTHONDONTWRITEBYTECODE
+PYTEST := $(BIN)/python -m pytest
 # Tests often wait for an election, a disk or a process, so each processor gets two workers.
 IN_PARALLEL = -n $$((2 * $(WORKERS))) --dist=worksteal
 # These tests need the machine to themselves.
-ALONE := tests/tools/chaos/test_chaos_run.py tests/integration/test_power_cuts.py
+ALONE := tests/tools/chaos/test_chaos_run.py
 
-.PHONY: help venv kernel up demo demo-web demo-notebook docs test test-ci test-nightly nightly sim chaos fuzz hostile \
+.PHONY: help venv kernel up demo demo-web demo-notebook docs test test-ci nightly sim chaos fuzz hostile \
 	check check-proto check-reference format proto reference proto-go engine notebook screenshot bench wheel lowest \
 	tags install clean
 
@@ -113,19 +116,13 @@ docs: $(COMPILED) ## Build the documentation site in build/docs
 test: $(COMPILED) ## Run the quick tests; TESTS="tests/replication/raft -k vote" runs some of them
 	$(PYTEST) $(IN_PARALLEL) $(TESTS)
 
-test-ci: SELECTION := ci and not nightly
-test-nightly: SELECTION := nightly
-test-ci test-nightly: $(COMPILED)
-	$(PYTEST) -m "$(SELECTION)" $(IN_PARALLEL) --durations=20 $(ALONE:%=--ignore=%) $(TESTS) || failed=1; \
-	$(PYTEST) -m "$(SELECTION)" --durations=5 $(ALONE) $(TESTS); \
+test-ci: $(COMPILED)
+	$(PYTEST) -m "ci and not nightly" $(IN_PARALLEL) --durations=20 --ignore=$(ALONE) $(TESTS) || failed=1; \
+	$(PYTEST) -m "ci and not nightly" --durations=5 $(ALONE) $(TESTS); \
 	exit $${failed:-0}
 
-nightly: $(COMPILED) ## Run fresh seeds, long chaos, more old versions, trading programs and other platforms; needs root
-	tests/install.sh system
-	tests/install.sh clients go java nginx kubernetes freqtrade nautilus hummingbot node-binance xchange
-	tests/install.sh wine qemu valgrind
-	tests/install.sh guest
-	$(MAKE) -j1 --keep-going sim test-nightly lowest hostile fuzz chaos
+nightly: $(COMPILED) ## Run the long checks, or with PART="rules flows" some of their parts; needs root
+	$(BIN)/python tests/night.py --processors $(WORKERS) $(PART)
 
 sim: $(COMPILED)
 	$(BIN)/matchengine simulate --seeds $(SEEDS) --steps 20000 --workers $(WORKERS)

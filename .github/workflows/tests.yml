@@ -39,10 +39,10 @@ jobs:
       - run: python -m pip install -c constraints.txt ".[data,web]" ccxt pytest
       - run: python -m pytest -c tests/platforms/laptop.ini tests/platforms/test_laptop.py
 
-  whole:
-    name: ${{ github.event_name == 'schedule' && 'nightly' || 'ci' }}
+  ci:
+    if: github.event_name != 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    timeout-minutes: 90
     # The tests create network namespaces and mount file systems, and the manual describes Debian 12.
     container:
       image: golang:1.26-bookworm
@@ -55,7 +55,34 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/run
-      - if: github.event_name == 'schedule'
-        run: |
-          micromamba create -y -q -p "$PWD/build/python312" -c conda-forge python=3.12
-          make nightly PYTHON312="$PWD/build/python312/bin/python"
+
+  parts:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    outputs:
+      names: ${{ steps.table.outputs.names }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: table
+        run: echo "names=$(python3 tests/night.py --names)" >>"$GITHUB_OUTPUT"
+
+  nightly:
+    needs: parts
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$PWD"
+      - uses: mamba-org/setup-micromamba@v2
+      # The image lacks the packages with which make builds .venv.
+      - run: tests/install.sh system
+      - run: make nightly PART=${{ matrix.part }}
