@@ -225,6 +225,37 @@ def test_a_constant_that_is_compared_by_value_is_no_sentinel():
     assert restored([USUAL]) == [USUAL]
 
 
+STANDARD = Frozen("standard")
+EXPRESS = Frozen("express")
+CANCELLED = Frozen("cancelled")
+RETURNED = Frozen("returned")
+
+
+def label(terms=STANDARD, *, speed=EXPRESS):
+    if terms is STANDARD:
+        terms = None
+    return terms, EXPRESS is speed
+
+
+def is_cancelled(order=STANDARD):
+    return order is CANCELLED
+
+
+def is_returned(orders, order=RETURNED):
+    order = orders[0]
+    return order is RETURNED
+
+
+def test_a_constant_that_only_shows_an_omitted_argument_is_no_sentinel():
+    assert restored([STANDARD, EXPRESS]) == [STANDARD, EXPRESS]
+
+
+@pytest.mark.parametrize("sentinel", [CANCELLED, RETURNED])
+def test_a_parameter_with_another_default_or_a_new_value_still_shows_a_sentinel(sentinel):
+    with pytest.raises(UnstorableStateError, match="compares by identity"):
+        restored([sentinel])
+
+
 @pytest.mark.parametrize("cache", [{}, {"size": 2}])
 def test_a_restore_replaces_what_the_machine_has_cached(cache):
     leader, follower = Holder([1, 2]), Holder([1])

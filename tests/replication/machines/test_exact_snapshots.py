@@ -15,7 +15,9 @@ from random import Random
 from typing import Any, Generic, NamedTuple, Self, TypedDict, TypeVar
 from zoneinfo import ZoneInfo
 
+import dateutil.tz
 import msgspec
+import pydantic
 import pytest
 
 from matchengine import Levels, Machine, UnstorableStateError, migration
@@ -185,6 +187,33 @@ def test_a_state_that_level_6_stores_gets_repairs_only_when_all_members_read_the
     sessions = SessionMachine(holder(kind)(field=value))
     sessions.levels = Levels(level, 0)
     assert (b"$repairs" in b"".join(sessions.snapshot())) == (level == 7)
+
+
+class Greenwich(tzinfo):
+    """UTC as pytz defines it: with a ``dst`` of zero instead of None."""
+
+    def utcoffset(self, moment):
+        return timedelta(0)
+
+    def dst(self, moment):
+        return timedelta(0)
+
+    def tzname(self, moment):
+        return "UTC"
+
+
+def parsed_zone(suffix):
+    return pydantic.TypeAdapter(datetime).validate_python(f"2027-01-01T00:00{suffix}").tzinfo
+
+
+@pytest.mark.parametrize(
+    "zone", [Greenwich(), dateutil.tz.UTC, dateutil.tz.tzoffset("JST", 32400), parsed_zone("Z"), parsed_zone("-03:00")]
+)
+def test_a_fixed_zone_of_another_library_comes_back_with_its_offset_and_name(zone):
+    moment = MARCH.astimezone(zone)
+    [back] = restored(holder(list[datetime])(field=[moment])).field
+    for days in (0, 200):
+        assert f"{back + timedelta(days):%c %z %Z}" == f"{moment + timedelta(days):%c %z %Z}"
 
 
 class Doubling(msgspec.Struct):

@@ -159,7 +159,7 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
             raise ValueError(f"{error}. {MIGRATE}") from error
         if reading.unknown:
             codec.on_newer_snapshot(reading.unknown)
-        take_state(self, reading.form.convert(reading.value))
+        take_state(self, reading.form.convert(reading.value), reading.caches)
 
     def state_hash(self) -> bytes:
         """Return the SHA-256 digest of the state; see :class:`matchengine.Hashable`."""

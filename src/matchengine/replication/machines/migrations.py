@@ -10,6 +10,7 @@ from typing import Any, NamedTuple, Self, TypeVar, get_type_hints
 import msgspec
 
 from matchengine.replication.machines.differences import differences
+from matchengine.replication.machines.places import Path
 from matchengine.replication.machines.round_trip import ENCODE_ERRORS
 from matchengine.replication.machines.shapes import Description, UnknownField, describe, has_post_init, unknown_fields
 from matchengine.util.decoded_types import prepared
@@ -62,6 +63,8 @@ class Reading(NamedTuple):
     form: Form
     value: Any
     unknown: Sequence[UnknownField]
+    #: The cached properties that were filled in a snapshot's state.
+    caches: Sequence[Path] = ()
 
 
 def read(forms: Sequence[Form], data: bytes) -> Reading:

@@ -165,6 +165,11 @@ def steps_of(repairs: Sequence[Repair]) -> set[Step]:
     return {step for path in paths for step in path}
 
 
+def caches_of(repairs: Sequence[Repair]) -> list[Path]:
+    """The cached properties that the repairs fill."""
+    return [each.path for each in repairs if isinstance(each, Share) and each.source == each.path]
+
+
 def in_rounds(repairs: list[Repair]) -> Iterator[list[Repair]]:
     """An object is shared after the repairs inside it, because those replace a frozen object with a copy."""
     while repairs:
@@ -287,7 +292,9 @@ def described(change: Change) -> str:
         return f"is {_shown(change.value)}, which the program compares by identity, and would come back as a copy"
     if not is_listed(change.value.__class__):
         return f"is a {type(change.value).__name__}, which a snapshot cannot hold"
-    if change.shared_with is not None:
+    if change.is_merged:
+        return "is a separate object, and would come back as the object of another place"
+    if change.shared_with is not None and not change.is_empty_cache:
         return "is a shared object, and would come back as a copy"
     return f"is {_shown(change.value)} and would come back as {_shown(change.restored)}"
 

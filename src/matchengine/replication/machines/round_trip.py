@@ -2,7 +2,8 @@
 
 Rules of this file.  ``==`` is not enough.  A restored state is the same if every object in it has the same class, the
 same attributes and the same contents in the same order, and if the same places share a record or a container.
-Only the order of a set may differ, on which a machine must not depend.  What cannot be compared counts as different.
+What cannot be compared counts as different.  A machine must not depend on the three things that may differ: the order
+of a set, the class of a time zone with a fixed offset, and the identity of a frozen object in a derived attribute.
 
 Commands wait for the comparison, so it takes no step in Python for a value that is the same.  It works on columns, such
 as the prices of all orders, in loops that run in C.
@@ -14,7 +15,7 @@ from array import array
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
-from datetime import datetime, time, timezone
+from datetime import datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
 from enum import Enum
 from functools import cache
@@ -54,6 +55,13 @@ class Change(NamedTuple):
     #: It is ``path`` itself for a cached property that only has to be computed again.
     shared_with: Path | None = None
     is_sentinel: bool = False
+    #: Whether the change is that a separate object has become the object of another place.
+    is_merged: bool = False
+
+    @property
+    def is_empty_cache(self) -> bool:
+        """Whether the place is a cached property that only has to be computed again."""
+        return self.shared_with == self.path
 
 
 class _Column(NamedTuple):
@@ -167,14 +175,20 @@ class _Comparison:
         self._first_places: dict[int, int] = {}
         self._first_restored_places: dict[int, int] = {}
         self._places = _Paths()
+        #: True for what ``__post_init__`` makes.  It decides there which frozen objects are one, and no repair can.
+        self._is_in_derived = False
+        self._frozen_pairs: set[tuple[int, int]] = set()
 
     def changes_of(self, state: object, restored: object) -> list[Change]:
         kind = type(state)
         root = self._with_same_sharing(_Column([state], [restored], lambda _: (), (kind, "")))
         self._learn_constants(kind)
         # An object that is also in a derived attribute must have its first place in a field.
+        fields = set(stored_names(kind).values())
         for attribute in self._attribute_columns(kind, root):
+            self._is_in_derived = attribute.field[1] not in fields
             self._compare_deeply(attribute)
+        self._is_in_derived = True
         # No repair reaches into an unlisted object, so those wait until all else is the same.
         return self._changes or self._change_of_unlisted()
 
@@ -235,7 +249,8 @@ class _Comparison:
         is_data = is_container or is_record(kind)
         if not is_data:
             column = column.without_identical()
-        column = self._without_other_constants(self._with_same_sharing(column))
+        column = self._with_new_pairs(column) if self._counts_by_value(kind) else self._with_same_sharing(column)
+        column = self._without_other_constants(column)
         if not column.values:
             return
         if is_container:
@@ -246,6 +261,16 @@ class _Comparison:
             self._unlisted.append(column)
         elif kind is object or issubclass(kind, bytearray):
             self._where_same(column, map(eq, column.values, column.restored))
+
+    def _counts_by_value(self, kind: Any) -> bool:
+        return self._is_in_derived and not is_edited_in_place(kind)
+
+    def _with_new_pairs(self, column: _Column) -> _Column:
+        """Objects that count by value may still refer to each other, so each pair is compared once."""
+        pairs = list(zip(map(id, column.values), map(id, column.restored), strict=True))
+        are_new = list(map(not_, map(self._frozen_pairs.__contains__, pairs)))
+        self._frozen_pairs.update(pairs)
+        return column.only(are_new)
 
     def _learn_constants(self, kind: Any) -> None:
         if kind not in self._known_classes and is_record(kind):
@@ -288,6 +313,8 @@ class _Comparison:
 
     def _where_cached(self, kind: type, name: str, holders: _Column, /) -> _Column:
         """A property that is computed later may get another value, so an empty cache is a change."""
+        if self._counts_by_value(kind):
+            return holders
         are_cached = [name in vars(each) for each in holders.restored]
         for row in compress(count(), map(not_, are_cached)):
             path = (*holders.path_of(row), name)
@@ -318,11 +345,8 @@ class _Comparison:
         if all(flags):
             return column
         for row in compress(count(), map(not_, flags)):
-            self._note(column, row)
+            self._changes.append(column.change_at(row))
         return column.only(flags)
-
-    def _note(self, column: _Column, row: int, shared_with: Path | None = None) -> None:
-        self._changes.append(column.change_at(row, shared_with))
 
     def _with_same_sharing(self, column: _Column) -> _Column:
         """The rows whose objects are met for the first time, on both sides.  Notes where the sides share otherwise."""
@@ -333,8 +357,10 @@ class _Comparison:
             return column
         are_new = []
         for row, (number, first, restored_first) in enumerate(zip(numbers, firsts, restored_firsts, strict=True)):
-            if first != restored_first:
-                self._note(column, row, None if first == number else self._places.path_of(first))
+            if first == number != restored_first:
+                self._changes.append(column.change_at(row)._replace(is_merged=True))
+            elif first != restored_first:
+                self._changes.append(column.change_at(row, self._places.path_of(first)))
             are_new.append(first == restored_first == number)
         return column.only(are_new)
 
@@ -342,10 +368,8 @@ class _Comparison:
 class _ComparisonByValue(_Comparison):
     """Accepts a copy of a frozen object, a cache that is filled later, and any zone with the same fixed offset."""
 
-    def _with_same_sharing(self, column: _Column) -> _Column:
-        kind = column.values[0].__class__ if column.values else list
-        is_frozen = issubclass(kind, tuple | frozenset) or (is_record(kind) and not is_edited_in_place(kind))
-        return column if is_frozen else super()._with_same_sharing(column)
+    def _counts_by_value(self, kind: Any) -> bool:
+        return not is_edited_in_place(kind)
 
     def _where_cached(self, _kind: type, _name: str, holders: _Column, /) -> _Column:
         return holders
@@ -357,8 +381,7 @@ class _ComparisonByValue(_Comparison):
 
 
 def _with_fixed_zone(moment: datetime | time) -> datetime | time:
-    # Only a zone with a fixed offset has an offset without a date.
-    offset = None if moment.tzinfo is None else moment.tzinfo.utcoffset(None)
+    offset = _fixed_offset(moment.tzinfo)
     return moment if offset is None else moment.replace(tzinfo=timezone(offset, str(moment.tzname())))
 
 
@@ -414,6 +437,21 @@ def _essence(value: object) -> object:
     if isinstance(value, float | Decimal):
         return repr(value)  # shows the sign of a zero and the exponent, and equals itself for NaN
     if isinstance(value, datetime | time):
-        zone = value.tzinfo.key if isinstance(value.tzinfo, ZoneInfo) else value.tzinfo
-        return value.isoformat(), value.fold, type(value.tzinfo), zone, value.tzname()
+        return value.isoformat(), value.fold, _essence_of_zone(value.tzinfo), value.tzname()
     return value
+
+
+def _essence_of_zone(zone: tzinfo | None) -> object:
+    if isinstance(zone, ZoneInfo):
+        return type(zone), zone.key
+    # Each library has its own class for UTC, and all of them compute alike.
+    offset = _fixed_offset(zone)
+    return (type(zone), zone) if offset is None else offset
+
+
+def _fixed_offset(zone: tzinfo | None) -> timedelta | None:
+    """Only a zone with a fixed offset has an offset without a date."""
+    try:
+        return None if zone is None else zone.utcoffset(None)
+    except (AttributeError, TypeError):  # a program's own zone may count on a date
+        return None

@@ -7,6 +7,7 @@ back and compared before it is used.  A state that needs no repair is written as
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any, Final, TypeAlias
 
@@ -18,11 +19,21 @@ from matchengine.replication.machines.conversions import Conversion
 from matchengine.replication.machines.fields import field_names, is_cached_property, set_field
 from matchengine.replication.machines.migrations import Form, Reading, first_complete, read
 from matchengine.replication.machines.placeholders import read_with_placeholders
-from matchengine.replication.machines.places import CONTAINERS, edited, in_place, named, stored_names
+from matchengine.replication.machines.places import (
+    CONTAINERS,
+    MISSING,
+    Path,
+    edited,
+    in_place,
+    named,
+    stored_names,
+    values_at,
+)
 from matchengine.replication.machines.repairs import (
     USE_AN_ENUM,
     Repair,
     Repairs,
+    caches_of,
     described,
     in_rounds,
     remedy_for,
@@ -102,7 +113,7 @@ def _repaired_snapshot(machine: object, form: Form, data: bytes, changes: list[C
             reading = read_state([form], snapshot, type(machine).__module__)
         except ValueError as error:
             raise _unrepaired(machine, changes[0], f"{error}; store a value of the declared type") from error
-        changes = changes_of(machine, _derived(reading.value))
+        changes = changes_of(machine, _derived(reading.value, reading.caches))
         if not changes:
             break
     if reading.unknown:
@@ -110,8 +121,8 @@ def _repaired_snapshot(machine: object, form: Form, data: bytes, changes: list[C
     return snapshot
 
 
-def _derived(restored: object) -> object:
-    take_state(restored, restored)
+def _derived(restored: object, caches: Sequence[Path] = ()) -> object:
+    take_state(restored, restored, caches)
     return restored
 
 
@@ -155,6 +166,7 @@ def _read_repaired(form: Form, fields: bytes, rounds: _Rounds, repairs: Repairs)
             if lacking := next((field for field in reading.unknown if field.key in steps), None):
                 raise ValueError(f"this program lacks the field {lacking}, so {error}") from error
             raise
+    reading = reading._replace(caches=[path for each in rounds for path in caches_of(each)])
     if not reading.unknown:
         return reading
     # The declared class lacks the fields of a subclass, which its repair has brought back.
@@ -163,8 +175,8 @@ def _read_repaired(form: Form, fields: bytes, rounds: _Rounds, repairs: Repairs)
     return reading._replace(unknown=[field for field in reading.unknown if (field.owner, field.key) not in held])
 
 
-def take_state(machine: Any, restored: Any) -> None:
-    """Gives ``machine`` the fields of ``restored``, and derives its other attributes from them afresh."""
+def take_state(machine: Any, restored: Any, caches: Sequence[Path]) -> None:
+    """Gives ``machine`` the fields of ``restored``, derives its other attributes afresh, and fills their ``caches``."""
     for name in machine.__struct_fields__:
         set_field(machine, name, getattr(restored, name))
     if not hasattr(machine, "__dict__"):
@@ -179,6 +191,8 @@ def take_state(machine: Any, restored: Any) -> None:
         machine.__post_init__()
     for name in cached:
         getattr(machine, name)
+    with suppress(TypeError, LookupError):  # another version of the program may derive other attributes
+        values_at(machine, [path for path in caches if path[0] in vars(machine)])
 
 
 def _read_back(machine: object, form: Form, data: bytes) -> object:
@@ -195,10 +209,17 @@ def _repairs_of(machine: Any, changes: list[Change]) -> list[Repair]:
     repairs = Repairs(type(machine).__module__)
     fields = set(stored_names(machine.__class__).values())
     # The other attributes are derived again after a restore, which undoes any repair except that of an empty cache.
-    lasting = [each for each in changes if each.path[0] in fields or each.shared_with == each.path]
+    lasting = [each for each in changes if each.path[0] in fields or each.is_empty_cache]
     if changes and not lasting:
-        raise _unrepaired(machine, changes[0], "declare it as a field, or derive it in __post_init__")
+        raise _unrepaired(machine, changes[0], _remedy_for_attribute(changes[0]))
     return [_repair_of(machine, repairs, change) for change in lasting]
+
+
+def _remedy_for_attribute(change: Change) -> str:
+    is_derived = len(change.path) > 1 or change.restored is not MISSING
+    if is_derived:
+        return "keep its data in fields, and let every command leave it as __post_init__ would derive it from them"
+    return "declare it as a field, or derive it in __post_init__"
 
 
 def _repair_of(machine: object, repairs: Repairs, change: Change) -> Repair:
