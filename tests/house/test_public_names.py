@@ -47,7 +47,7 @@ def private(source):
     ]
 
 
-@pytest.mark.parametrize("path", sorted((ROOT / "examples").glob("*.py")), ids=lambda path: path.name)
+@pytest.mark.parametrize("path", sorted((ROOT / "examples").rglob("*.py")), ids=lambda path: path.name)
 def test_examples_use_public_names_only(path):
     assert private(path.read_text()) == []
 

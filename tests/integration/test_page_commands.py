@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import shutil
-from dataclasses import replace
 
 import pytest
 from page_session import FIRST
@@ -32,7 +31,7 @@ def test_sessions_are_closed_and_the_log_of_the_stopped_node_is_read(run_blocks,
 
 
 def test_a_node_starts_on_the_other_engine(run_blocks, go_programs, matchengine):
-    block, _ = run_by(__file__, "docs/guides/engines.md")
+    (block,) = run_by(__file__, "docs/guides/engines.md")
     session = run_blocks([block])
     assert matchengine("instrument", "add", "ACME", "--addresses", session.addresses[FIRST]).code == 0
     assert "hashicorp" in (session.directory / "data" / "nodeA" / "node.json").read_text()
@@ -46,14 +45,6 @@ def test_certificates_are_converted_for_java(run_blocks):
         [make.changed({"matchengine fix": "# matchengine fix"}), *run_by(__file__, "docs/guides/fix.md")]
     )
     assert {path.name for path in session.directory.glob("*.p12")} == {"alice.p12", "ca.p12"}
-
-
-def test_the_word_tracker_takes_the_words_of_the_hammer(run_blocks):
-    _, block = run_by(__file__, "docs/guides/engines.md")
-    addresses = "localhost:50051,localhost:50052,localhost:50053"
-    block = block.changed({"hammer.py &": f"hammer.py --addresses {addresses} &"})
-    session = run_blocks([replace(block, text=f"{block.text}wait $!\n")])
-    assert "1,999 words" in session.printed(0)
 
 
 def block_with(text):

@@ -17,6 +17,7 @@ import pytest
 from tests.docs.page_blocks import ROOT, run_by
 from uv import find_uv_bin
 
+from matchengine.cluster.processes import free_addresses
 from waiting import until
 
 pytestmark = pytest.mark.ci
@@ -121,6 +122,34 @@ def test_the_notebook_opens(reader):
             assert b"From a cluster to a chart" in until(lambda: content_of(address), "Jupyter listens")
         finally:
             os.killpg(shell.pid, signal.SIGKILL)
+
+
+#: What a page has started ends with its script.
+END_JOBS = "trap 'kill $(jobs -p); wait' EXIT\n"
+
+
+def moved_to_free_ports(host, ports, *files):
+    """Changes the addresses in these files, and returns the changes."""
+    changes = dict(zip((f"{host}:{port}" for port in ports), free_addresses(len(ports)), strict=True))
+    for file in files:
+        file.write_text(re.sub("|".join(changes), lambda found: changes[found[0]], file.read_text()))
+    return changes
+
+
+def test_the_go_examples_session_runs_after_the_installation_of_its_page(reader):
+    install, session = run_by(__file__, "docs/guides/raft-grpc-example.md")
+    changes = moved_to_free_ports("localhost", (50051, 50052, 50053), reader["cwd"] / "examples" / "hammer.py")
+    assert "1,999 words" in printed(reader, install.text + END_JOBS + session.changed(changes).text)
+
+
+def test_the_bank_is_installed_and_survives_its_leader(reader, tmp_path):
+    install, session = run_by(__file__, "docs/guides/own-service.md")
+    checkout = reader["cwd"]
+    moved_to_free_ports("127.0.0.1", (7001, 7002, 7003), *checkout.glob("examples/bank/*.py"))
+    project = tmp_path / "project"
+    project.mkdir()
+    script = install.changed({"/path/to/matchengine": str(checkout)}).text + END_JOBS + session.text
+    assert printed(reader | {"cwd": project}, script).splitlines()[-1] == session.output.splitlines()[-1]
 
 
 def test_the_commands_for_contributors_change_nothing_in_a_clean_checkout(reader):

@@ -90,7 +90,7 @@ def client(
     name: str,
     /,
     *hosts: str,
-    role: Literal["viewer", "trader", "funder", "admin"],
+    role: Literal["viewer", "trader", "funder", "admin", "guest"],
     dir: Directory = _DIRECTORY,  # noqa: A002
     days: Days = 365,
 ) -> int:
@@ -107,7 +107,8 @@ def client(
         listens.
     role
         What the client may do: `viewer` reads market data, `trader` also trades, `funder` moves money and busts trades,
-        and `admin` does all of that and also changes instruments and members.
+        and `admin` does all of that and also changes instruments and members. A `guest` calls only those services of
+        your own program that admit guests.
 
     """
     return _issue(Identity(AccessRole[role.upper()], name), hosts, dir, days)

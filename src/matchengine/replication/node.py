@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+import asyncio
+from collections.abc import Callable, Coroutine, Sequence
 from types import TracebackType
-from typing import Any, Generic, Self, TypeVar, cast, overload
+from typing import Any, Concatenate, Generic, Literal, ParamSpec, Self, TypeVar, cast, overload
+
+import grpc
 
 from matchengine import compat
+from matchengine.errors import RefusedError, StoppedError
 from matchengine.replication.client.client import Client, MachineClient
 from matchengine.replication.client.session import TIMEOUT_S
 from matchengine.replication.config import NodeConfig
@@ -20,11 +24,15 @@ from matchengine.replication.machines.machine import Machine, codec_of
 from matchengine.replication.raft.proposals import ChangeKind, ChangeMembership
 from matchengine.replication.raft.types import Index
 from matchengine.replication.server import machine_services, serve
+from matchengine.replication.server.own_commands import OwnCommands
+from matchengine.replication.server.own_services import own_services
 from matchengine.replication.sessions import SessionMachine
+from matchengine.util.interruptible import is_on, run_on
 
 C = TypeVar("C")
 R = TypeVar("R")
 T = TypeVar("T")
+P = ParamSpec("P")
 M_co = TypeVar("M_co", bound=StateMachine, covariant=True)
 
 
@@ -32,9 +40,9 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
     """One server of a cluster that replicates ``machine``.  Use ``async with``, or :meth:`start` and :meth:`stop`.
 
     Send commands through a client (:meth:`client` or :class:`matchengine.Client`).  Its session makes each command take
-    effect exactly once, and is invisible to the machine.  ``services`` adds your own gRPC services.  They receive the
-    underlying :class:`matchengine.RaftNode`, whose ``machine`` is the session table that wraps your machine, and they
-    too send commands through a client.
+    effect exactly once, and is invisible to the machine.  :meth:`add_service` adds a gRPC service of your own, whose
+    handlers call :meth:`apply` and :meth:`query`.  ``services`` is as for :class:`matchengine.RaftNode`; there, the
+    node's ``machine`` is the session table that wraps your machine.
 
     Call all methods from the event loop that started the node.  Membership changes, :meth:`transfer_leadership` and
     :meth:`upgrade` raise NotLeaderError, which names the leader, unless this node is the leader.
@@ -50,8 +58,18 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
             )
         if isinstance(machine, Machine):
             codec_of(type(machine)).require_storable()
+        for each in services:
+            if not callable(cast("object", each)):
+                raise TypeError(f"services: {type(each).__name__} is not a function; pass a servicer to add_service")
         self._machine = machine
-        self._raft = RaftNode(config, SessionMachine(machine), (serve(machine_services, *services),))
+        self._services = [machine_services, *services]
+        self._raft = RaftNode(config, SessionMachine(machine), (self._add_services,))
+        self._commands = OwnCommands(self._raft)
+        #: The event loop in which it was started.
+        self._loop: asyncio.AbstractEventLoop | None = None
+
+    def _add_services(self, node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+        return serve(*self._services)(node, server)
 
     @property
     def config(self) -> NodeConfig:
@@ -73,6 +91,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         Raises StorageError if the directory is unusable, OSError if the address is unusable, MachineError if the
         machine's classes do not fit the stored data, and StoppedError if the node was started before.
         """
+        self._loop = self._loop or asyncio.get_running_loop()
         await self._raft.start()
 
     async def stop(self) -> None:
@@ -89,6 +108,7 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         Unlike :meth:`start`, it tunes the process: threads, garbage collector, malloc, open files and gRPC's log.
         Raises the same errors as :meth:`start` and :meth:`wait_stopped`.
         """
+        self._loop = self._loop or asyncio.get_running_loop()
         await run_node(self._raft)
 
     async def __aenter__(self) -> Self:
@@ -139,6 +159,74 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         Commands wait until it returns.  Raises BusyError while the machine is being restored from a snapshot.
         """
         return await self._raft.examine(look)
+
+    # --- your own service ------------------------------------------------------------------
+
+    def add_service(
+        self, servicer: object, *, role: Literal["guest", "viewer", "trader", "funder", "admin"] = "admin"
+    ) -> None:
+        """Serve ``servicer``, an instance of your subclass of a ``...Servicer`` that protoc has generated.
+
+        Call it before the start.  Handlers are as in ``grpc.aio``: ``async`` or plain, with ``context``, and with
+        streams.  An error of this package that leaves a handler becomes the call's status, and the service is healthy
+        only on the leader (``docs/guides/own-service.md``).  With ``tls``, callers need a certificate with ``role``.
+
+        Raises TypeError if ``servicer`` is not a servicer, ValueError for an unknown role, and RefusedError after the
+        start.
+        """
+        if self._loop is not None:
+            raise RefusedError(f"add_service: node {self.config.id} has started already; add services before that")
+        self._services.append(own_services(servicer, role))
+
+    def apply(self: Node[Machine[C, R]], command: C, *, request_id: str | None = None) -> Coroutine[Any, Any, R]:
+        """Execute one command on this node, which must be the leader.  Await the result.
+
+        A command with a ``request_id`` is executed once, however often and on whichever leader it is applied: a
+        repetition within 60 s gets the first result or rejection.  With ``tls``, each caller has ids of its own.
+
+        Raises RejectedError if the machine rejects the command, and InvalidArgumentError if the id is empty or was
+        used for another command.  After NotLeaderError, BusyError, StoppedError or UnknownOutcomeError, repeat the
+        command with the same id.  Without an id, a repetition after UnknownOutcomeError may execute it twice.
+        """
+        # Checked before the coroutine is made: a plain handler would drop it, and answer as if it had been executed.
+        self._require_loop("apply")
+        return self._commands.apply(command, request_id)
+
+    def query(
+        self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs
+    ) -> Coroutine[Any, Any, T]:
+        """Run a linearizable query on this node, which need not lead: ``await node.query(Bank.balance, "alice")``.
+
+        Raises what the query raises, TypeError unless ``method`` is marked with ``@query``, and NotLeaderError if no
+        leader is known.
+        """
+        self._require_loop("query")
+        return self._commands.query(method, *args, **kwargs)
+
+    def apply_blocking(self: Node[Machine[C, R]], command: C, *, request_id: str | None = None) -> R:
+        """Work like :meth:`apply` in a plain handler, or on any other thread than the node's."""
+        return run_on(self._loop_for_blocking("apply"), self._commands.apply(command, request_id)).result()
+
+    def query_blocking(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """Work like :meth:`query` in a plain handler, or on any other thread than the node's."""
+        return run_on(self._loop_for_blocking("query"), self._commands.query(method, *args, **kwargs)).result()
+
+    def _running_loop(self) -> asyncio.AbstractEventLoop:
+        if self._loop is None or self._loop.is_closed():
+            raise StoppedError(f"node {self.config.id} is not running; await its start() first")
+        return self._loop
+
+    def _require_loop(self, method: str) -> None:
+        if not is_on(self._running_loop()):
+            raise RefusedError(
+                f"{method}: this is not the node's event loop; make the handler `async def`, or call {method}_blocking"
+            )
+
+    def _loop_for_blocking(self, method: str) -> asyncio.AbstractEventLoop:
+        loop = self._running_loop()
+        if is_on(loop):
+            raise RefusedError(f"{method}_blocking: it would block the node's event loop; await {method} instead")
+        return loop
 
     # --- members ---------------------------------------------------------------------------
 
@@ -191,8 +279,17 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
         """Return this node's current role, term, members and log positions."""
         return await self._raft.status()
 
-    def on_leadership(self, callback: Callable[[bool], None]) -> None:
-        """Register ``callback(leading)`` to be called whenever this node gains or loses leadership."""
+    def on_leadership(self, callback: Callable[[bool], object]) -> None:
+        """Register ``callback(leading)`` to be called whenever this node gains or loses leadership.
+
+        A new leader has not applied its whole log yet.  After ``await`` of :meth:`read_index`, :meth:`query` or
+        :meth:`apply`, the machine has every acknowledged command.  A leader that is cut off learns of it late, so two
+        nodes may briefly both believe that they lead; only one can commit.
+
+        A plain callback must not block, and its exception stops the node.  An ``async`` callback runs as a task, and
+        its exception is logged.  The task is cancelled when the node stops, and with ``leading=True`` also when the
+        node loses that leadership.
+        """
         self._raft.on_leadership(callback)
 
     @property

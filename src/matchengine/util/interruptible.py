@@ -45,6 +45,14 @@ def run_on(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) -> Fut
     return future
 
 
+def is_on(loop: asyncio.AbstractEventLoop | None) -> bool:
+    """Whether this thread runs ``loop``, and so must not wait for it."""
+    try:
+        return asyncio.get_running_loop() is loop
+    except RuntimeError:
+        return False
+
+
 def join(thread: threading.Thread) -> None:
     """Wait for the end of a thread, if it has started."""
     while thread.is_alive():

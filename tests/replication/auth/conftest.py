@@ -9,6 +9,7 @@ import pytest
 from matchengine.replication.auth.identity import AccessRole, Identity
 
 CLIENTS = {
+    "gus": AccessRole.GUEST,
     "vera": AccessRole.VIEWER,
     "tom": AccessRole.TRADER,
     "eve": AccessRole.TRADER,

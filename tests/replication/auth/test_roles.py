@@ -166,6 +166,7 @@ async def called(services, certificates, nodes, monkeypatch, callers):
 @pytest.mark.ci
 async def test_every_method_is_open_to_its_role_and_those_above_it_and_to_no_one_else(certificates, nodes, monkeypatch):
     roles = {
+        "ours/gus": AccessRole.GUEST,
         "ours/vera": AccessRole.VIEWER,
         "ours/tom": AccessRole.TRADER,
         "ours/fay": AccessRole.FUNDER,
@@ -189,6 +190,8 @@ def is_open_to(role, path):
     if role in (AccessRole.ADMIN, AccessRole.NODE):
         return role is AccessRole.NODE or not path.startswith(NODE_ONLY)
     _, service, method = path.split("/")
+    if role is AccessRole.GUEST:
+        return service == "grpc.health.v1.Health" and method in ("Check", "Watch")
     own = {AccessRole.TRADER: TRADER, AccessRole.FUNDER: FUNDER}.get(role, {})
     return method in VIEWER.get(service, ()) or method in own.get(service, ())
 

@@ -151,7 +151,8 @@ func passRequests(client grpc.ServerStream, server grpc.ClientStream, cancel con
 
 func passAnswers(client grpc.ServerStream, server grpc.ClientStream) error {
 	head, err := server.Header()
-	if err == nil {
+	// A refusal has no header, and must not get one: gRPC's clients retry only calls without a header.
+	if err == nil && head != nil {
 		err = client.SendHeader(head)
 	}
 	for err == nil {

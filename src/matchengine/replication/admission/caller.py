@@ -19,6 +19,11 @@ CLIENT: Final[ContextVar[str]] = ContextVar("client", default="")
 REQUEST_MEMORY: Final[ContextVar[RequestMemory | None]] = ContextVar("request_memory", default=None)
 
 
+def caller_identity() -> str:
+    """Return the role and name in the certificate of a handler's caller, as in ``"guest shop"``; ``""`` without TLS."""
+    return CALLER.get()
+
+
 def client_name(given: str) -> str:
     """The name of the caller's session, for which it gives a name."""
     return session_name(CALLER.get(), given)

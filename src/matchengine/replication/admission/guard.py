@@ -7,8 +7,8 @@ would not do: gRPC does not show it the certificate.
 from __future__ import annotations
 
 import asyncio
-import inspect
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
+from functools import partial
 from typing import Any, Final, TypeAlias, cast
 
 import grpc
@@ -19,15 +19,13 @@ from matchengine.replication.admission.caller import CALLER, CLIENT, REQUEST_MEM
 from matchengine.replication.admission.carried_call import CarriedCall
 from matchengine.replication.admission.connections import OpenCalls
 from matchengine.replication.admission.expiring_calls import ExpiringCalls
+from matchengine.replication.admission.handlers import CallContext, Serve, coroutine_of
 from matchengine.replication.admission.quotas import CallLimits
 from matchengine.replication.auth.identity import AccessRole, Identity, parse_identity
 from matchengine.replication.auth.method_roles import LeastRole, least_role, roles_for
 from matchengine.replication.contracts.failures import FailureReason, failure_metadata
 
-CallContext: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
 FindIdentity: TypeAlias = Callable[[CallContext], Identity | None]
-#: Serves a call, with its stream of requests and its context.
-Serve: TypeAlias = Callable[[Any, CallContext], Awaitable[Any]]
 
 #: The metadata in which HashiCorp Raft's process names the caller; ``access.go`` overwrites what clients send there.
 _CALLER_KEY: Final = "matchengine-caller"
@@ -35,13 +33,11 @@ _CALLER_KEY: Final = "matchengine-caller"
 #: The time in which the only request of a call has to arrive, in seconds.  Until then no limit of its client applies.
 _REQUEST_S: Final = 10.0
 
-#: Where a handler has its method, by whether requests and responses are streams.
-_KINDS: Final = {
-    (False, False): "unary_unary",
-    (False, True): "unary_stream",
-    (True, False): "stream_unary",
-    (True, True): "stream_stream",
-}
+
+class OwnService(grpc.ServiceRpcHandler):
+    """A service of the user's program, whose methods need ``role``."""
+
+    role: AccessRole
 
 
 def caller(context: CallContext) -> Identity | None:
@@ -97,7 +93,8 @@ class Guard:
 
     def watch(self, service: grpc.ServiceRpcHandler) -> grpc.ServiceRpcHandler:
         """The same service, with the check before each of its methods."""
-        guarded = _GuardedService(service, self._guarded)
+        role = service.role if isinstance(service, OwnService) else AccessRole.ADMIN
+        guarded = _GuardedService(service, partial(self._guarded, role))
         self._services.setdefault(service.service_name(), guarded)
         return guarded
 
@@ -106,11 +103,11 @@ class Guard:
         service = self._services.get(method.split("/")[1])
         return None if service is None else service.service(_Named(method))
 
-    def _guarded(self, handler: Any, method: str) -> Any:
-        least = least_role(method, self._services)
+    def _guarded(self, role_of_service: AccessRole, handler: Any, method: str) -> Any:
+        least = least_role(method, self._services, role_of_service)
         if self._identify is None and least is AccessRole.NODE:
             return handler
-        behaviour = _as_coroutine(getattr(handler, _KINDS[handler.request_streaming, handler.response_streaming]))
+        behaviour = coroutine_of(handler)
 
         async def serve(requests: Any, context: CallContext) -> Any:
             found = None if self._identify is None else self._identify(context)
@@ -218,16 +215,6 @@ class _Call:
         self.client = self.connection if identity is None or self.is_node else str(identity)
         #: The size of the request, once the call counts against the limits of its client.
         self.counted_bytes: int | None = None
-
-
-def _as_coroutine(behaviour: Any) -> Serve:
-    """A method that writes its responses, for one that may yield them."""
-
-    async def write_all(request: Any, context: CallContext) -> None:
-        async for response in behaviour(request, context):
-            await context.write(response)
-
-    return write_all if inspect.isasyncgenfunction(behaviour) else cast("Serve", behaviour)
 
 
 def _connection(context: CallContext) -> str:

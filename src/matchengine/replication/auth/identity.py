@@ -31,16 +31,19 @@ class AccessRole(IntEnum):
     ADMIN = 3
     NODE = 4
     FUNDER = 5
+    GUEST = 6
 
     def includes(self, other: AccessRole) -> bool:
         """Whether this role may do all that ``other`` may.
 
-        Traders and funders are viewers, and an administrator is both.  A node may do everything: as a leader, it could
-        write any command into the log.
+        Everyone is a guest, traders and funders are viewers, and an administrator is both.  A node may do everything:
+        as a leader, it could write any command into the log.
         """
         if self is AccessRole.ADMIN:
             return other is not AccessRole.NODE
-        return self is AccessRole.NODE or other in (self, AccessRole.VIEWER)
+        if self is AccessRole.GUEST:
+            return other is AccessRole.GUEST
+        return self is AccessRole.NODE or other in (self, AccessRole.VIEWER, AccessRole.GUEST)
 
 
 class Identity(msgspec.Struct, frozen=True):

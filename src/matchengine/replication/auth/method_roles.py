@@ -1,7 +1,7 @@
 """Which role may call which method: one table for every service of a node.
 
 Rules of this file. A method that is not in the table needs an administrator, so one that was forgotten is closed to
-most, not open to all.
+most, not open to all.  Only a user's own service can name another role.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ Roles: TypeAlias = AccessRole | tuple[AccessRole, ...]
 #: The least role for a method, or a function that finds it for a single request.
 LeastRole: TypeAlias = Roles | Callable[[Any], Roles]
 
-_VIEWER, _TRADER, _ADMIN, _NODE, _FUNDER = AccessRole
+_VIEWER, _TRADER, _ADMIN, _NODE, _FUNDER, _GUEST = AccessRole
 _EITHER: Final = (_TRADER, _FUNDER)
 
 
@@ -92,7 +92,8 @@ _SERVICES: Final[dict[str, dict[LeastRole, str]]] = {
         _ADMIN: "AddNonvoter AddVoter ApplyLog Barrier DemoteVoter LeadershipTransfer LeadershipTransferToServer "
         "RemoveServer Shutdown Snapshot VerifyLeader Await Forget",
     },
-    "grpc.health.v1.Health": {_VIEWER: "Check List Watch"},
+    # A guest's channel finds the leader by its health.
+    "grpc.health.v1.Health": {_GUEST: "Check Watch", _VIEWER: "List"},
     "grpc.reflection.v1.ServerReflection": {_VIEWER: "ServerReflectionInfo"},
     "grpc.reflection.v1alpha.ServerReflection": {_VIEWER: "ServerReflectionInfo"},
 }
@@ -119,11 +120,14 @@ READS: Final = frozenset(f"/matchengine.v1.{each}/{name}" for each, names in _RE
 _RAW: Final = frozenset({"/matchengine.v1.Machine/Apply", "/matchengine.v1.Machine/ApplyStream"})
 
 
-def least_role(method: str, services: Collection[str]) -> LeastRole:
-    """Who may call ``method``, written as ``/SERVICE/METHOD``, on a node with these ``services``."""
+def least_role(method: str, services: Collection[str], otherwise: AccessRole = _ADMIN) -> LeastRole:
+    """Who may call ``method``, written as ``/SERVICE/METHOD``, on a node with these ``services``.
+
+    ``otherwise`` is the role for a method that is not in the table.
+    """
     if method in _RAW and "matchengine.v1.OrderEntry" in services:
         return _ADMIN
-    return _METHODS.get(method, _ADMIN)
+    return _METHODS.get(method, otherwise)
 
 
 def roles_for(least: LeastRole, request: Any) -> tuple[AccessRole, ...]:

@@ -22,6 +22,7 @@ class FailureReason(StrEnum):
     UNKNOWN_OUTCOME = "unknown-outcome"
     BUSY = "busy"
     REFUSED = "refused"
+    REJECTED = "rejected"
     STOPPED = "stopped"
     INVALID = "invalid"
     NOT_FOUND = "not-found"

@@ -24,6 +24,7 @@ from matchengine.replication.host.clock_watch import ClockWatch, GivenClock
 from matchengine.replication.host.diverged_mark import require_unmarked
 from matchengine.replication.host.feature_levels import FeatureLevels
 from matchengine.replication.host.first_contact import FirstContact
+from matchengine.replication.host.leadership_callbacks import LeadershipCallbacks
 from matchengine.replication.host.measurements import MeasuredMachine, Measurements
 from matchengine.replication.host.peer_calls import LeaderReader, settler, soon
 from matchengine.replication.host.replica_check import ReplicaCheck
@@ -83,7 +84,8 @@ class Group:
         self._copied = asyncio.Event()
         self._copied.set()
         self._read_floor = read_floor or (lambda: 0)
-        self._watchers: list[Callable[[bool], None]] = [self.clock.leadership_changed]
+        self._callbacks = LeadershipCallbacks(config.id)
+        self._callbacks.add(self.clock.leadership_changed)
         self._logged_leader: tuple[Term, ServerId] = (0, "")
         self._leading = self._has_left = self.has_opened = False
         #: Set by what makes this node a member, until it has its suffrage.
@@ -96,6 +98,7 @@ class Group:
         await asyncio.to_thread(require_unmarked, self.config)
         await self.backend.open()
         self.has_opened = True
+        self._callbacks.open()
 
     def tasks(self) -> Iterator[Coroutine[Any, Any, None]]:
         """What has to run beside the open group, until it is cancelled."""
@@ -110,7 +113,7 @@ class Group:
     def leave(self) -> None:
         """End Raft; what is in flight or comes later fails with StoppedError."""
         self.backend.stop(StoppedError("the node was asked to stop"))
-        asyncio.get_running_loop().call_soon(self._set_leading, False)  # an error in a watcher must not prevent this
+        asyncio.get_running_loop().call_soon(self._set_leading, False)  # an error in a callback must not prevent this
         self._has_left = True
 
     def _before_snapshot(self) -> None:
@@ -121,6 +124,7 @@ class Group:
 
     async def close(self) -> None:
         """Close the channels to peers, and the data directory."""
+        self._callbacks.close()
         try:
             await self._reader.close()
             await self.clock.close()
@@ -160,9 +164,8 @@ class Group:
         if leading is not self._leading:
             self._leading = leading
             if leading:
-                self.feature_levels.begin()  # before any watcher: it is the first command
-            for watcher in self._watchers:
-                watcher(leading)
+                self.feature_levels.begin()  # before any callback: it is the first command
+            self._callbacks.call(leading)
 
     # --- proposals and members -------------------------------------------------------------
 
@@ -177,7 +180,7 @@ class Group:
         if isinstance(self.machine, SessionMachine):
             raise RefusedError(
                 f"propose: node {self.config.id} executes commands in client sessions only; "
-                "send the command through Node.client() or a matchengine.Client"
+                "send the command with Node.apply or through a matchengine.Client"
             )
         return self._ask(lambda done: self._proposals.propose(data, done, extensions))
 
@@ -317,9 +320,9 @@ class Group:
         """Return this node's current status."""
         return await self._ask(self.backend.status)
 
-    def on_leadership(self, callback: Callable[[bool], None]) -> None:
-        """Register ``callback(leading)`` to be called whenever this node gains or loses leadership."""
-        self._watchers.append(callback)
+    def on_leadership(self, callback: Callable[[bool], object]) -> None:
+        """Register ``callback(leading)`` for changes of leadership; see :meth:`matchengine.Node.on_leadership`."""
+        self._callbacks.add(callback)
 
     @property
     def is_leader(self) -> bool:

@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 import grpc
 from google_crc32c import extend
 
-from matchengine.replication.admission.guard import Serve
+from matchengine.replication.admission.handlers import Serve
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
 from matchengine.replication.contracts.keeper import keeper_of
 from matchengine.replication.contracts.levels import MAJORITY_STATE

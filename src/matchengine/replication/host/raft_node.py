@@ -46,7 +46,10 @@ def _property(part: str, original: Any) -> Any:
 
 
 class RaftNode(compat.OldRaftNodeMembers):
-    """The low-level server that replicates ``machine``. gRPC services receive it; most programs use ``Node``.
+    """The low-level server that replicates ``machine``; most programs use ``Node``.
+
+    Each of the ``services`` is a function ``add(node, server)``.  At the start, it adds servicers to the ``grpc.aio``
+    server, and returns their full names, such as ``["bank.Bank"]``.
 
     Call all methods from the event loop that called :meth:`start`.  A fatal error, such as a disk failure or an
     exception from the state machine, stops the node, and :meth:`wait_stopped` raises it.

@@ -7,7 +7,7 @@ of every node (peers, status, administration, shared reads, health, reflection) 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, cast
 
 from matchengine.replication.server.admin import add_admin
 from matchengine.replication.server.checks import strict
@@ -34,7 +34,7 @@ def serve(*application: AddServices) -> AddServices:
     """
 
     def add(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
-        names = [name for group in application for name in group(node, server)]
+        names = [name for group in application for name in _names_from(group, node, server)]
         checked = strict(server)
         core = [*add_cluster(node, checked), *add_admin(node, checked), *add_health(node, checked, names)]
         core += add_reads(node, server)
@@ -46,6 +46,16 @@ def serve(*application: AddServices) -> AddServices:
         return [*names, *core]
 
     return add
+
+
+def _names_from(group: AddServices, node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
+    names = cast("Sequence[str] | None", group(node, server))
+    if names is None:
+        raise TypeError(
+            f"services: {getattr(group, '__qualname__', group)} has returned None; "
+            'return the full names of the services that it adds, such as ["bank.Bank"]'
+        )
+    return names
 
 
 def machine_services(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:

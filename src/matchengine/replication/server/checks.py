@@ -10,6 +10,7 @@ from matchengine.errors import NotLeaderError, RefusedError
 from matchengine.replication.contracts.levels import Levels
 from matchengine.replication.ingress.request_errors import InvalidArgumentError
 from matchengine.replication.server.errors import abort
+from matchengine.replication.transport.strict import checked_handler
 from matchengine.replication.transport.strict import strict as strict_for
 
 if TYPE_CHECKING:
@@ -72,6 +73,11 @@ async def require_level(node: RaftNode, what: str, *, library: int = 0, machine:
 def strict(server: grpc.aio.Server) -> grpc.aio.Server:
     """``server``, for adding services whose unary methods refuse unparsable requests with INVALID_ARGUMENT."""
     return strict_for(server, _refuse)
+
+
+def strict_handler(handler: Any) -> Any:
+    """The same for the handler of one method."""
+    return checked_handler(handler, _refuse)
 
 
 def unparsable() -> InvalidArgumentError:

@@ -17,8 +17,10 @@ from matchengine.errors import (
     BusyError,
     ForbiddenError,
     MatchEngineError,
+    NoLeaderError,
     NotLeaderError,
     RefusedError,
+    RejectedError,
     StoppedError,
     UnknownOutcomeError,
     UnstorableStateError,
@@ -61,6 +63,8 @@ _CODES: Final[tuple[tuple[type[MatchEngineError], grpc.StatusCode, FailureReason
     (UnknownOutcomeError, grpc.StatusCode.UNKNOWN, FailureReason.UNKNOWN_OUTCOME),
     (BusyError, grpc.StatusCode.RESOURCE_EXHAUSTED, FailureReason.BUSY),
     (RefusedError, grpc.StatusCode.FAILED_PRECONDITION, FailureReason.REFUSED),
+    (RejectedError, grpc.StatusCode.FAILED_PRECONDITION, FailureReason.REJECTED),
+    (NoLeaderError, grpc.StatusCode.UNAVAILABLE, FailureReason.NO_QUORUM),
     (UnstorableStateError, grpc.StatusCode.FAILED_PRECONDITION, FailureReason.REFUSED),
     (StoppedError, grpc.StatusCode.UNAVAILABLE, FailureReason.STOPPED),
 )
@@ -113,29 +117,38 @@ def unary(
     return handler
 
 
-# --- retriable -----------------------------------------------------------------------------
-# Handlers of services without sessions: clients may send a request again although it may have taken effect.
+# --- users' services -----------------------------------------------------------------------
+# Their callers are stock gRPC clients, which retry UNAVAILABLE and nothing else.
 #
 # The codes are those of ``MarkRetriable`` in github.com/Jille/raft-grpc-leader-rpc, on which its users' retries rely.
+
+#: A status may take three times as many bytes on the wire.  Above 8 KiB, clients report a temporary error in its place.
+_MAX_TEXT_BYTES: Final = 2000
+
+
+async def abort_for_stock_client(context: grpc.aio.ServicerContext[Any, Any], error: MatchEngineError) -> NoReturn:
+    """End the call with the status of ``error``, which is UNAVAILABLE if a retry may help."""
+    failure = failure_of(error)
+    is_temporary = isinstance(error, BusyError | UnknownOutcomeError)
+    code = grpc.StatusCode.UNAVAILABLE if is_temporary else failure.code
+    text = failure.text.encode(errors="replace")[:_MAX_TEXT_BYTES].decode(errors="ignore")
+    await context.abort(code, text, failure.metadata())
 
 
 def retriable(
     method: Callable[[S, Q], Awaitable[R]],
 ) -> Callable[[S, Q, grpc.aio.ServicerContext[Q, R]], Coroutine[Any, Any, R]]:
-    """Wrap a unary handler so that library errors become gRPC statuses, and clients retry the temporary errors.
+    """Turn ``async def Method(self, request)``, which gets no ``context``, into a unary handler for a ``RaftNode``.
 
-    UnknownOutcomeError and BusyError become UNAVAILABLE.  Use it only for requests that are safe to execute twice; send
-    other requests in a session.
+    Library errors become gRPC statuses, and the temporary ones UNAVAILABLE, even if the outcome is unknown.  So use it
+    only for requests that are safe to execute twice.  Handlers of :meth:`matchengine.Node.add_service` do not need it.
     """
 
     @wraps(method)
     async def handler(self: S, request: Q, context: grpc.aio.ServicerContext[Q, R]) -> R:
         try:
             return await method(self, request)
-        except (BusyError, UnknownOutcomeError) as error:
-            failure = failure_of(error)
-            await context.abort(grpc.StatusCode.UNAVAILABLE, failure.text, failure.metadata())
         except MatchEngineError as error:
-            await abort(context, error)
+            await abort_for_stock_client(context, error)
 
     return handler

@@ -9,7 +9,8 @@ from typing import Any, Final
 
 import grpc
 
-from matchengine.replication.admission.guard import CallContext, caller
+from matchengine.replication.admission.guard import caller
+from matchengine.replication.admission.handlers import CallContext
 from matchengine.replication.auth.identity import AccessRole
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.host import open_tls

@@ -13,7 +13,8 @@ from google.protobuf.message import DecodeError
 from matchengine.errors import MatchEngineError, StoppedError
 from matchengine.replication.admission.caller import CLIENT
 from matchengine.replication.admission.carried_call import CarriedCall, Carrier
-from matchengine.replication.admission.guard import CallContext, Guard
+from matchengine.replication.admission.guard import Guard
+from matchengine.replication.admission.handlers import CallContext
 from matchengine.replication.auth.method_roles import READS
 from matchengine.replication.contracts.reads import MAX_MESSAGE_BYTES, MAX_READS
 from matchengine.replication.ingress.read_stream import ReadStream

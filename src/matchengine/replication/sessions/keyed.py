@@ -43,6 +43,8 @@ from matchengine.util.answers import Answer, behind, chunks_of, size_of, whole
 #: No command that can be executed acknowledges so many answers.
 KEYED: Final = 1 << 63
 _KEY: Final = Struct(f"<{KEY_BYTES}sq")
+#: What a key adds to the size of its command.
+KEY_SIZE: Final = _KEY.size
 #: The web gateway accepts a signature for 61 s, and sends its commands within 8 s more.
 KEPT_NS: Final = 90 * 10**9
 #: A later time counts as this far ahead of the log's.  Otherwise one wrong clock would have all requests refused.
@@ -150,7 +152,7 @@ class FirstAnswers:
         """The key under which the answer to a command of this owner is kept, or will be."""
         if owner is None:
             return key
-        first = self._first_answer(key.name)
+        first = self.kept_for(key.name)
         second = second_name(key.name, owner)
         # The other owner's key is older, and may be forgotten already.
         if second in self._by_name or (first is not None and not first.is_for(owner)):
@@ -159,11 +161,12 @@ class FirstAnswers:
 
     def find(self, key: IdempotencyKey, owner: int | None, index: int, place: int) -> Answer | None:
         """The answer to the command at this place of the log, or None if it has to be executed."""
-        if (first := self._first_answer(key.name)) is not None:
+        if (first := self.kept_for(key.name)) is not None:
             return first.answer if first.is_for(owner) else _forgotten(index, place)
         return _forgotten(index, place) if key.made_ns <= self.forgotten_ns else None
 
-    def _first_answer(self, name: bytes) -> FirstAnswer | None:
+    def kept_for(self, name: bytes) -> FirstAnswer | None:
+        """The first answer to the key with this name, unless the key is unknown."""
         kept = self._by_name.get(name)
         if not isinstance(kept, SharedAnswer):
             return kept

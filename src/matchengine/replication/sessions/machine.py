@@ -63,7 +63,7 @@ from matchengine.replication.sessions.envelopes import (
     expanded_size,
 )
 from matchengine.replication.sessions.grouped import GroupedExecution, decode_commands
-from matchengine.replication.sessions.keyed import KEYED, FirstAnswers, IdempotencyKey, split_key
+from matchengine.replication.sessions.keyed import KEYED, FirstAnswer, FirstAnswers, IdempotencyKey, split_key
 from matchengine.replication.sessions.request_table import (
     TABLED,
     RequestTable,
@@ -187,9 +187,21 @@ class SessionMachine:
 
     def checked(self, command: SessionCommand) -> SessionCommand:
         """What the leader logs for ``command``: itself, or a refusal if the machine cannot read it completely."""
-        if self.codec is None or self.context.run(self.codec.refusal_of, command.payload) is None:
+        if self.codec is None:
             return command
-        return msgspec.structs.replace(command, payload=REFUSAL)
+        bare, _ = split_key(command) if self.levels.library >= KEYED_COMMANDS else (command, None)
+        if self.context.run(self.codec.refusal_of, bare.payload) is None:
+            return command
+        return msgspec.structs.replace(bare, payload=REFUSAL)
+
+    def first_answer(self, name: bytes) -> FirstAnswer | None:
+        """What is kept for the idempotency key with this name."""
+        return self._first_answers.kept_for(name)
+
+    @property
+    def forgotten_ns(self) -> int:
+        """When the latest request was made whose idempotency key is forgotten; 0 if none is."""
+        return self._first_answers.forgotten_ns
 
     def with_keys_in_use(self, table: RequestTable) -> RequestTable:
         """What the leader logs for ``table``, so that a request with an answer under its second key gets KEY_USED.

@@ -10,7 +10,7 @@ from typing import Any, Final, NoReturn, TypeAlias
 import grpc
 from google.protobuf.message import DecodeError, Message
 
-from matchengine.replication.admission.guard import CallContext
+from matchengine.replication.admission.handlers import CallContext
 from matchengine.replication.auth.identity import node_name
 from matchengine.replication.raft.messages import Request
 from matchengine.replication.replica.contracts import InboundCall

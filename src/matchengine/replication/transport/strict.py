@@ -36,11 +36,12 @@ class _StrictServer:
 
     def add_registered_method_handlers(self, service: str, handlers: Mapping[str, Any]) -> None:
         """Add the service, with a check for single requests; see ``transport.grpc_endpoints.services_of``."""
-        checked = {name: _strict(handler, self._refuse) for name, handler in handlers.items()}
+        checked = {name: checked_handler(handler, self._refuse) for name, handler in handlers.items()}
         self._server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(service, checked),))
 
 
-def _strict(handler: Any, refuse: Refuse) -> Any:
+def checked_handler(handler: Any, refuse: Refuse) -> Any:
+    """The handler of one method, with that check."""
     if handler.request_streaming:
         return handler
     if handler.response_streaming:

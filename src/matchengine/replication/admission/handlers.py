@@ -1,0 +1,181 @@
+"""Makes one kind of coroutine of all handlers that gRPC accepts: plain or ``async``, returning or yielding.
+
+Rules of this file.  A plain handler may block, so it never runs on the event loop.  Each of its calls has a thread of
+its own, because one client's idle streams would fill a pool.  The call counts against its client's quotas until that
+thread has ended.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+import threading
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from concurrent.futures import CancelledError, Future
+from contextvars import copy_context
+from functools import partial
+from typing import Any, Final, TypeAlias, cast
+
+import grpc
+
+from matchengine.util.interruptible import is_on, run_on
+from matchengine.util.shielding import shield
+
+CallContext: TypeAlias = "grpc.aio.ServicerContext[Any, Any]"
+#: Serves a call, with its request or its stream of requests, and its context.  It writes a stream of responses itself.
+Serve: TypeAlias = Callable[[Any, CallContext], Awaitable[Any]]
+
+#: Where a handler has its method, by whether requests and responses are streams.
+_KINDS: Final = {
+    (False, False): "unary_unary",
+    (False, True): "unary_stream",
+    (True, False): "stream_unary",
+    (True, True): "stream_stream",
+}
+#: The methods of gRPC's context that have to be awaited.
+_AWAITED: Final = frozenset({"abort", "abort_with_status", "read", "send_initial_metadata", "write"})
+
+
+def coroutine_of(handler: Any) -> Serve:
+    """What serves the calls of a ``grpc.RpcMethodHandler``."""
+    behaviour = getattr(handler, _kind_of(handler))
+
+    async def write_all(request: Any, context: CallContext) -> None:
+        async for response in behaviour(request, context):
+            await context.write(response)
+
+    async def serve_on_thread(request: Any, context: CallContext) -> Any:
+        return await _PlainCall(handler, request, context).serve()
+
+    if _is_marked(behaviour, inspect.iscoroutinefunction):
+        return cast("Serve", behaviour)
+    return write_all if _is_marked(behaviour, inspect.isasyncgenfunction) else serve_on_thread
+
+
+def with_coroutine(handler: Any, serve: Serve) -> Any:
+    """A handler of the same kind and with the same messages, whose calls ``serve`` serves."""
+    make = getattr(grpc, f"{_kind_of(handler)}_rpc_method_handler")
+    return make(serve, handler.request_deserializer, handler.response_serializer)
+
+
+def _kind_of(handler: Any) -> str:
+    return _KINDS[handler.request_streaming, handler.response_streaming]
+
+
+def _is_marked(behaviour: Any, is_of_kind: Callable[[object], bool]) -> bool:
+    """Whether it is such a function, also behind a decorator or as an object's ``__call__``."""
+    return any(map(is_of_kind, (behaviour, inspect.unwrap(behaviour), type(behaviour).__call__)))
+
+
+class _PlainCall:
+    """One call of a plain handler."""
+
+    def __init__(self, handler: Any, request: Any, context: CallContext) -> None:
+        self._handler = handler
+        self._loop = asyncio.get_running_loop()
+        self._context = _BlockingContext(context, self._loop)
+        self._request = _BlockingRequests(request, self._context) if handler.request_streaming else request
+        self._outcome: asyncio.Future[Any] = self._loop.create_future()
+
+    async def serve(self) -> Any:
+        # A daemon, so that a handler which never returns cannot keep the process alive.
+        threading.Thread(target=copy_context().run, args=(self._run,), name="handler", daemon=True).start()
+        try:
+            result = await shield(self._outcome, self._context.end)
+            # A plain function, such as a lambda, may only pass the call on to a coroutine.
+            return await result if inspect.isawaitable(result) else result
+        finally:
+            self._context.end()
+
+    def _run(self) -> None:
+        try:
+            result = self._call_handler()
+        except BaseException as error:  # noqa: BLE001 - it is raised on the loop
+            # A future refuses StopIteration, and SystemExit would end the node's loop.
+            is_usual = isinstance(error, Exception) and not isinstance(error, StopIteration)
+            self._settle(self._outcome.set_exception, error if is_usual else RuntimeError(repr(error)))
+        else:
+            self._settle(self._outcome.set_result, result)
+
+    def _call_handler(self) -> Any:
+        result = getattr(self._handler, _kind_of(self._handler))(self._request, self._context)
+        if not self._handler.response_streaming or inspect.isawaitable(result):
+            return result
+        for response in result:
+            self._context.write(response)
+        return None
+
+    def _settle(self, settle: Callable[[Any], None], value: object) -> None:
+        with contextlib.suppress(RuntimeError):  # the loop is closed
+            self._loop.call_soon_threadsafe(settle, value)
+
+
+class _BlockingContext:
+    """The context as a plain handler knows it from ``grpc.ServicerContext``."""
+
+    def __init__(self, context: CallContext, loop: asyncio.AbstractEventLoop) -> None:
+        self._context = context
+        self._loop = loop
+        self._lock = threading.Lock()
+        self._has_ended = False
+        self._callbacks: list[Callable[[], object]] = []
+        self._waits: set[Future[Any]] = set()
+
+    def __getattr__(self, name: str) -> Any:
+        """The member of gRPC's context; a method that has to be awaited blocks instead, except on the loop."""
+        member = getattr(self._context, name)
+        must_block = name in _AWAITED and not is_on(self._loop)
+        return partial(self._wait_for, member) if must_block else member
+
+    def _wait_for(self, method: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
+        with self._lock:
+            if self._has_ended:
+                raise CancelledError
+            wait = run_on(self._loop, method(*arguments, **options))
+            self._waits.add(wait)
+        try:
+            return wait.result()
+        finally:
+            with self._lock:
+                self._waits.remove(wait)
+
+    def is_active(self) -> bool:
+        """Whether the caller still waits."""
+        return not self._has_ended
+
+    def add_callback(self, callback: Callable[[], object]) -> bool:
+        """Have the loop call ``callback()`` when the call ends; False if it has ended already."""
+        with self._lock:
+            if not self._has_ended:
+                self._callbacks.append(callback)
+            return not self._has_ended
+
+    def end(self) -> None:
+        """The handler has returned, or its caller has gone."""
+        with self._lock:
+            self._has_ended = True
+            for wait in self._waits:
+                wait.cancel()
+        while self._callbacks:
+            self._loop.call_soon(self._callbacks.pop(0))
+
+
+class _BlockingRequests:
+    """A stream of requests as an iterator."""
+
+    def __init__(self, requests: AsyncIterator[Any], context: _BlockingContext) -> None:
+        self._requests = requests
+        self._context = context
+
+    def __iter__(self) -> Iterator[Any]:
+        return self
+
+    def __next__(self) -> Any:
+        request = self._context.read()
+        if request is grpc.aio.EOF:
+            raise StopIteration
+        return request
+
+    def __aiter__(self) -> AsyncIterator[Any]:
+        return aiter(self._requests)

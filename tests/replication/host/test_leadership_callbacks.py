@@ -1,0 +1,66 @@
+"""What an ``async`` callback of ``on_leadership`` may rely on."""
+
+import asyncio
+
+import pytest
+from library_nodes import TIMEOUT_S, Cluster, Words
+
+from async_waiting import until
+
+
+async def test_a_job_sees_every_acknowledged_command_after_a_restart_and_ends_with_its_node(tmp_path):
+    async with Cluster(tmp_path, "a") as cluster:
+        await cluster.start()
+        node = await cluster.leader()
+        for _ in range(20):
+            await node.apply("job")
+        await node.stop()
+        told = []
+
+        async def job(leading):
+            told.append(await node.query(Words.count, "job") if leading else "follows")
+            try:
+                await asyncio.Event().wait()
+            finally:
+                told.append("ended")
+
+        node = cluster.make("a")
+        node.on_leadership(job)
+        await node.start()
+        await until(lambda: told)
+        await node.stop()
+        await until(lambda: len(told) == 4)
+        assert told == [20, "ended", "follows", "ended"]
+
+
+@pytest.mark.ci
+async def test_a_job_ends_with_its_leadership(tmp_path):
+    jobs = asyncio.Queue()
+
+    async def job(leading):
+        if leading:
+            jobs.put_nowait(asyncio.current_task())
+            await asyncio.Event().wait()
+
+    async with Cluster(tmp_path, "ab") as cluster, asyncio.timeout(TIMEOUT_S):
+        first, second = cluster.make("a", bootstrap=True), cluster.make("b", bootstrap=False)
+        first.on_leadership(job)
+        await asyncio.gather(first.start(), second.start())
+        task = await jobs.get()
+        await first.add_voter("b", second.config.address)
+        assert not task.done()
+        await first.transfer_leadership("b")
+        await until(task.cancelled)
+
+
+async def test_a_job_that_fails_is_logged_and_the_node_continues(tmp_path, caplog):
+    async def payroll(leading):
+        raise RuntimeError("out of ink")
+
+    async with Cluster(tmp_path, "a") as cluster:
+        node = cluster.make("a")
+        node.on_leadership(payroll)
+        await node.start()
+        await until(lambda: "out of ink" in caplog.text)
+        assert "payroll, which has failed" in caplog.text
+        assert await node.apply("a") == 1
