@@ -52,7 +52,8 @@ class CheckedMachine(Generic[C, R]):
 
         ``appended_at`` is the entry's time in nanoseconds since the epoch, by default now.  Raises RejectedError if the
         machine rejects the command, and UnstorableStateError, which names the field, if no snapshot can hold the state
-        after it.  Raises DivergedError if the twin gets another result or another state.
+        after it, as when it has changed a class attribute.  Raises DivergedError if the twin gets another result or
+        another state.
         """
         levels = newest_levels(self._machine)
         entry = Entry(
@@ -65,6 +66,7 @@ class CheckedMachine(Generic[C, R]):
             library_level=levels.library,
             is_checked=True,
         )
+        self._codec.class_state.accept_settings()  # a test may change a constant between commands
         twin = self._restored_twin()
         answer = self._answer(self._machine, entry)
         require_snapshot(self._machine)

@@ -23,6 +23,9 @@ def program_digest(machine: SessionMachine) -> bytes:
     if machine.codec is not None:
         parts.append(msgspec.__version__)
         parts += map(_layout, machine.codec.comparable.descriptions)
+        if machine.codec.omits_start_values:
+            # Releases up to 0.7.0 leave such a field out of the state's hash, even after it has changed.
+            parts.append("writes changed start values")
     return sha256(repr(parts).encode()).digest()[:_DIGEST_BYTES]
 
 

@@ -53,7 +53,7 @@ def constants_near(kind: Any) -> Constants:
     """The constants in the modules of a class and its bases, and in the classes and modules that those name."""
     constants = Constants({}, {})
     for module in {each.__module__ for each in kind.__mro__}:
-        if not _is_of_program(module):
+        if not is_of_program(module):
             continue
         members = list(_members_of(sys.modules[module]))
         compared = [each for _, member in members for each in _comparisons_in(member)]
@@ -65,16 +65,17 @@ def constants_near(kind: Any) -> Constants:
     return constants
 
 
-def _is_of_program(module: str) -> bool:
+def is_of_program(module: str) -> bool:
+    """Whether the module is loaded, and belongs neither to Python nor to this package or msgspec."""
     return module in sys.modules and module.partition(".")[0] not in _LIBRARIES
 
 
 def _members_of(module: ModuleType) -> Iterator[tuple[str, Any]]:
     for name, member in vars(module).copy().items():
         yield name, member
-        if type(member) is ModuleType and _is_of_program(member.__name__):
+        if type(member) is ModuleType and is_of_program(member.__name__):
             yield from vars(member).copy().items()
-        elif issubclass(type(member), type) and _is_of_program(member.__module__):
+        elif issubclass(type(member), type) and is_of_program(member.__module__):
             yield from (each for each in vars(member).copy().items() if each[0] not in field_names(member))
 
 
@@ -86,7 +87,7 @@ def _comparisons_in(member: Any) -> Iterator[_Comparison]:
         yield from _comparisons_in(member.func)
     elif kind in (FunctionType, staticmethod, classmethod):
         function = inspect.unwrap(member)
-        if isinstance(function, FunctionType) and _is_of_program(function.__module__):
+        if isinstance(function, FunctionType) and is_of_program(function.__module__):
             yield from _comparisons_in_function(function)
 
 

@@ -25,17 +25,27 @@ from typing import Any, Final, Generic, Self, TypeVar, cast, get_args, get_origi
 
 import msgspec
 
-from matchengine.errors import MachineError, RejectedError
+from matchengine.errors import MachineError, RejectedError, UnstorableStateError
 from matchengine.replication.contracts.levels import EXACT_MACHINES
 from matchengine.replication.contracts.state_machine import require_plain_function
+from matchengine.replication.machines.class_state import ClassState
 from matchengine.replication.machines.comparable import Comparable
+from matchengine.replication.machines.constructors import explaining_init
 from matchengine.replication.machines.defaults import with_start_values
 from matchengine.replication.machines.lookups import without_new_keys
 from matchengine.replication.machines.migrations import Form, Reading, migrations_of, read, require_reachable
 from matchengine.replication.machines.ordering import result_json, sorted_json, state_json
-from matchengine.replication.machines.shapes import Description, UnknownField, class_named_by, unstorable_field
+from matchengine.replication.machines.results import Unencodable, unencodable_in
+from matchengine.replication.machines.shapes import (
+    Description,
+    UnknownField,
+    class_named_by,
+    classes_in,
+    unstorable_field,
+)
 from matchengine.replication.machines.snapshots import encode_state, read_state, take_state, write_state
 from matchengine.replication.machines.start_classes import with_start_classes
+from matchengine.replication.machines.start_values import as_written, copy_start_values_in, omits_start_values
 from matchengine.replication.raft.types import Entry
 from matchengine.util.answers import Answer
 from matchengine.util.decoded_types import prepared
@@ -60,6 +70,9 @@ CONVERT: Final = (
 _OTHER_TYPE: Final = (
     "Annotate a defaultdict, Counter or OrderedDict as dict[K, V], which keeps the value's class. A list can replace a "
     "deque, and a dataclass a pydantic model. Use another type, or write your own snapshot, restore and state_hash"
+)
+_OTHER_RESULT: Final = (
+    "Return a msgspec.Struct, a dataclass or plain values, such as a pydantic model's model_dump(), and declare that"
 )
 _DONE: Final = b"+"
 _REJECTED: Final = b"-"
@@ -90,7 +103,17 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
     Floats in commands and results must be finite.  A ``Decimal`` in a command may be NaN or infinite: reject such
     values, because comparing them can raise.  Create the machine with the same arguments on every node.  Like any
     :class:`matchengine.StateMachine`, it must not depend on a clock, random numbers or the order of a set.
+
+    Each machine gets its own copy of the start values.  An attribute without an annotation belongs to the class and is
+    no state: once a command has changed it, snapshots fail.
     """
+
+    def __init_subclass__(cls, **options: Any) -> None:
+        super().__init_subclass__(**options)
+        copy_start_values_in(cls)
+
+    def __class_getitem__(cls, types: Any) -> Any:
+        return explaining_init(super().__class_getitem__(types))  # type: ignore[misc]
 
     def execute(self, command: C, /) -> R:
         """Apply one command to the state and return its result, within milliseconds.
@@ -125,7 +148,11 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
 
     def apply(self, entries: Sequence[Entry]) -> Sequence[bytes]:
         """Call :meth:`execute` for each entry and return the encoded results; see :class:`matchengine.StateMachine`."""
-        return [self._answer(entry) for entry in entries]
+        class_state = codec_of(type(self)).class_state
+        class_state.before_commands()
+        answers = [self._answer(entry) for entry in entries]
+        class_state.after_commands()
+        return answers
 
     def _answer(self, entry: Entry) -> bytes:
         token = _ENTRY.set(entry)
@@ -163,7 +190,7 @@ class Machine(msgspec.Struct, Generic[C, R], eq=False):
 
     def state_hash(self) -> bytes:
         """Return the SHA-256 digest of the state; see :class:`matchengine.Hashable`."""
-        return sha256(state_json(self)).digest()
+        return sha256(state_json(as_written(self))).digest()
 
     def query(self, request: bytes) -> bytes:
         """Call the query that ``request`` names, and return its encoded result; see :class:`matchengine.Queryable`."""
@@ -232,6 +259,7 @@ class _Query:
         self._keywords = [each.name for each in parameters if each.kind is each.KEYWORD_ONLY]
         self.arguments = msgspec.json.Decoder(prepared(arguments))
         result = hints.get("return", Any)
+        self.result_type = Any if result is Self else result
         self.result: _Result[Any] = _Result(f"{owner.__name__}.{name}", owner if result is Self else result)
 
     def call(self, *values: object) -> object:
@@ -255,7 +283,10 @@ class MachineCodec(Generic[C, R]):
         require_reachable(self.name, self.commands)
         require_reachable(self.name, self.states)
         self._machine = machine
-        self._writes_fields = machine.snapshot is Machine.snapshot
+        #: Whether the library both writes and reads the snapshots.
+        self.has_checked_snapshots = bool(self.states) and machine.snapshot is Machine.snapshot
+        # A machine's own ``restore`` may well set class attributes.
+        self.class_state = ClassState([*classes_in(machine), *classes_in(command)] if self.states else ())
         #: Called with each unchecked entry that does not fit the classes, and what happens to it; a node logs that.
         self.on_misfit: Callable[[Entry, str], None] = lambda _entry, _fault: None
         #: Called with the fields of a restored snapshot that the classes lack; a node logs them.
@@ -265,6 +296,11 @@ class MachineCodec(Generic[C, R]):
         self._queries = {name: _Query(machine, name, method) for name, method in methods}
         #: False if the machine uses the name ``query_version`` for a field or a query.
         self._has_versions = inspect.isfunction(machine.query_version) and "query_version" not in self._queries
+
+    @property
+    def omits_start_values(self) -> bool:
+        """See :func:`start_values.omits_start_values`."""
+        return omits_start_values(self._machine)
 
     @cached_property
     def state_descriptions(self) -> list[Description]:
@@ -349,12 +385,31 @@ class MachineCodec(Generic[C, R]):
         return reading
 
     def require_storable(self) -> None:
-        """Raise TypeError for a field whose declared type no snapshot can hold."""
-        if self.states and self._writes_fields and (fault := unstorable_field(self.states[0].description)):
+        """Raise TypeError for a field or a command's result whose declared type can never work."""
+        if self.has_checked_snapshots and (fault := unstorable_field(self.states[0].description)):
             raise TypeError(f"machine: {fault}. {_OTHER_TYPE}")
+        _, result, machine = self._types
+        found = unencodable_in(result)
+        if found and found.is_in_every_result and _returns(machine, result):
+            raise TypeError(f"machine: {self._result_fault('execute', found)}")
+
+    def result_faults(self) -> list[str]:
+        """A text for ``execute`` and for each query whose result type has a class that msgspec cannot encode."""
+        _, result, _ = self._types
+        results = {"execute": result} | {name: each.result_type for name, each in self._queries.items()}
+        return [self._result_fault(name, found) for name, kind in results.items() if (found := unencodable_in(kind))]
+
+    def _result_fault(self, method: str, found: Unencodable) -> str:
+        effect = "stops every node" if method == "execute" else "fails the query"
+        return (
+            f"the result type of {self.name}.{method} has the class {found.name}, which msgspec cannot encode, and "
+            f"such a result {effect}. {_OTHER_RESULT}"
+        )
 
     def snapshot_of(self, machine: Machine[C, R]) -> bytes:
         """See :meth:`Machine.snapshot`.  A machine with a ``restore`` of its own gets its JSON without a check."""
+        if fault := self.class_state.fault():
+            raise UnstorableStateError(f"snapshot of {self.name}: {fault}")
         return write_state(machine, self.states[0]) if self.states else encode_state(machine)
 
     def answer_query(self, machine: Machine[C, R], request: bytes) -> bytes:
@@ -394,7 +449,7 @@ class MachineCodec(Generic[C, R]):
 
     def compared_hash(self, machine: object) -> bytes:
         """:meth:`Machine.state_hash`, but equal also where msgspec has written a default on one replica only."""
-        return sha256(self.comparable.json(state_json(machine))).digest()
+        return sha256(self.comparable.json(state_json(as_written(machine)))).digest()
 
     # --- the client's side -----------------------------------------------------------------
 
@@ -444,6 +499,16 @@ def _codec_of(machine: type[Machine[Any, Any]]) -> MachineCodec[Any, Any]:
         return MachineCodec(machine)
     except NameError as error:
         raise TypeError(f"machine: {machine.__name__}: {error}; define the type at the top of its module") from error
+
+
+def _returns(machine: Any, result: Any) -> bool:
+    """Whether the answers have the declared type, as far as the class shows."""
+    if machine.apply is not Machine.apply:
+        return False
+    try:
+        return bool(get_type_hints(machine.execute, include_extras=True).get("return", result) == result)
+    except NameError:  # an annotation that only type checkers resolve
+        return True
 
 
 def _types_of(machine: type) -> tuple[Any, Any]:

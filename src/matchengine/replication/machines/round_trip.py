@@ -180,7 +180,7 @@ class _Comparison:
         self._frozen_pairs: set[tuple[int, int]] = set()
 
     def changes_of(self, state: object, restored: object) -> list[Change]:
-        kind = type(state)
+        kind: Any = type(state)
         root = self._with_same_sharing(_Column([state], [restored], lambda _: (), (kind, "")))
         self._learn_constants(kind)
         # An object that is also in a derived attribute must have its first place in a field.

@@ -211,8 +211,10 @@ def classes_in(kind: Any) -> list[Any]:
 
 
 def has_post_init(kind: Any) -> bool:
-    """Whether a class that occurs in the type has a ``__post_init__``."""
-    return any(hasattr(_plain_class(each), "__post_init__") for each in classes_in(kind))
+    """Whether a class that occurs in the type has a ``__post_init__`` that the program has written."""
+    owners = (owner for each in classes_in(kind) for owner in _plain_class(each).__mro__)
+    methods = (vars(owner)["__post_init__"] for owner in owners if "__post_init__" in vars(owner))
+    return not all(getattr(method, "is_added", False) for method in methods)
 
 
 def class_named_by(description: Description, data: bytes) -> str:

@@ -40,6 +40,7 @@ from matchengine.replication.machines.repairs import (
     steps_of,
 )
 from matchengine.replication.machines.round_trip import ENCODE_ERRORS, Change, changes_by_value, changes_of
+from matchengine.replication.machines.start_values import as_written
 from matchengine.replication.machines.whole_numbers import are_marks_certain, mark_whole_numbers, restore_whole_numbers
 from matchengine.util.decoded_types import prepared
 
@@ -59,7 +60,8 @@ _MAX_DEPTH: Final = 8
 def encode_state(machine: Any) -> bytes:
     """The JSON of the fields; raises UnstorableStateError, which names the place."""
     try:
-        return msgspec.json.encode(machine)  # not ordered: a dict must come back in the order that the others have
+        # Not ordered: a dict must come back in the order that the others have.
+        return msgspec.json.encode(as_written(machine))
     except ENCODE_ERRORS as error:
         place, value = _unencodable_place(machine, type(machine).__name__)
         if isinstance(error, RecursionError):
@@ -88,7 +90,7 @@ def _checked_snapshot(machine: object, form: Form, data: bytes) -> bytes:
     compare = changes_of if ALL_READ_REPAIRS.get() else changes_by_value
     changes = compare(machine, _derived(_read_back(machine, form, data)))
     looks_repaired = _REPAIRS_FIELD in data
-    marked = None if looks_repaired else mark_whole_numbers(machine, data, changes)
+    marked = None if looks_repaired else mark_whole_numbers(as_written(machine), data, changes)
     if marked and are_marks_certain(machine, changes):
         return marked
     if marked and not compare(machine, _derived(read_state([form], marked, type(machine).__module__).value)):
