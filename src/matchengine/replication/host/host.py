@@ -21,6 +21,8 @@ from matchengine.replication.backends.choose import reserve_ports
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.contracts.state_machine import StateMachine
 from matchengine.replication.host.group import Group
+from matchengine.replication.host.result_warnings import warn_of_results
+from matchengine.replication.host.state_trial import state_trial_of
 from matchengine.replication.raft.types import Configuration, Index
 from matchengine.replication.sessions import SessionMachine
 from matchengine.replication.transport.cluster_calls import OtherClusters
@@ -64,6 +66,8 @@ class Host:
         self.tls = open_tls(config, has_clients=isinstance(machine, SessionMachine))
         self.group = Group(config, machine, self.tls, self._group_stopped, clock=clock, read_floor=read_floor)
         self.admission = Admission(config, self.group.read_index)
+        warn_of_results(config.id, machine)
+        self._trial = state_trial_of(self.group)
         self._tasks: set[asyncio.Task[None]] = set()
         self._endpoints: list[Endpoint] = []
         self._was_started = False
@@ -102,6 +106,8 @@ class Host:
             await self.group.open()
         for work in self.group.tasks():
             self.run_until_stopped(work)
+        if self._trial is not None:
+            self.run_until_stopped(self._trial.keep_trying())
         try:
             await self._serve()
         except BaseException:
@@ -202,6 +208,8 @@ class Host:
         await self._release(self.group.close())
         self._cancel_tasks()  # those of a start that was still in progress
         note_closed_endpoint()
+        if self._trial is not None and self._failure is None:
+            await self._release(self._trial.try_after_stop())
         self._stopped.set()
 
     def _cancel_tasks(self) -> None:

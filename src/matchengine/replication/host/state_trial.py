@@ -1,0 +1,95 @@
+"""Tries a snapshot of a ``Machine`` after a node's first commands, and warns if none can hold the state.
+
+The first real snapshot comes after thousands of commands, when the program has been deployed.
+
+Rules of this file.  A trial stores nothing and stops nothing.  Commands wait for it, so the trials end for good when
+the state is no longer small, or when they have used up their time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Final
+
+from matchengine.errors import MatchEngineError, UnstorableStateError
+from matchengine.replication.contracts.levels import SNAPSHOT_REPAIRS
+from matchengine.replication.host.group import Group
+from matchengine.replication.machines.machine import Machine, codec_of
+from matchengine.replication.machines.sizes import is_small
+from matchengine.replication.machines.snapshots import ALL_READ_REPAIRS
+from matchengine.replication.sessions import SessionMachine
+
+logger = logging.getLogger(__name__)
+
+#: From a new entry to its trial.  Each pause is twice the last, so a few trials cover the first minutes of use.
+_PAUSES_S: Final = tuple(0.25 * 2**number for number in range(11))
+#: Of the processor, for all trials together.  A ``__post_init__`` or a constant table may be costly in a small state.
+_MAX_TIME_S: Final = 0.5
+
+
+class StateTrial:
+    """The trials of the machine that ``sessions`` wraps in ``group``."""
+
+    def __init__(self, group: Group, sessions: SessionMachine, machine: Machine[Any, Any]) -> None:
+        self._group = group
+        self._sessions = sessions
+        self._machine = machine
+        self._tried_index = 0
+        self._spent_s = 0.0
+        self._has_ended = False
+        codec_of(type(machine)).class_state.accept_settings()
+
+    async def keep_trying(self) -> None:
+        """Runs beside the node, until the trials end or it is cancelled."""
+        for pause_s in _PAUSES_S:
+            with suppress(MatchEngineError):  # the node is restoring a snapshot, or stopping
+                await self._group.wait_beyond(self._tried_index)
+                await asyncio.sleep(pause_s)
+                # Reads wait too, because a query may add a key to a defaultdict for a moment.
+                self._tried_index, _ = await self._group.examine_copy(self._try_in_pause)
+            if self._has_ended:
+                return
+        self._has_ended = True
+
+    async def try_after_stop(self) -> None:
+        """Try the last state, because a first program may end sooner than any pause."""
+        if not self._has_ended and self._group.applied > self._tried_index:
+            await asyncio.to_thread(self._group.context.run, self._try)
+
+    def _try_in_pause(self) -> Callable[[], None]:
+        self._try()
+        return lambda: None
+
+    def _try(self) -> None:
+        began_s = time.thread_time()
+        has_passed = False
+        with suppress(Exception):  # the program's objects may raise anything, and a real snapshot will report that
+            has_passed = is_small(self._machine) and self._takes_snapshot()
+        self._spent_s += time.thread_time() - began_s
+        self._has_ended = not has_passed or self._spent_s > _MAX_TIME_S
+
+    def _takes_snapshot(self) -> bool:
+        ALL_READ_REPAIRS.set(self._sessions.levels.library >= SNAPSHOT_REPAIRS)  # ends with the context of this call
+        try:
+            self._machine.snapshot()
+        except UnstorableStateError as error:
+            logger.warning(
+                "node %(node)s has tried a snapshot, which failed: %(fault)s. With such a state the node serves, but "
+                "makes no backup, and its log grows without end (docs/reference/machines.md, Snapshots)",
+                {"node": self._group.config.id, "fault": str(error)},
+            )
+            return False
+        return True
+
+
+def state_trial_of(group: Group) -> StateTrial | None:
+    """None unless the library makes the snapshots: a program's own method may cost or do anything."""
+    sessions = group.machine
+    if not isinstance(sessions, SessionMachine) or not isinstance(sessions.inner, Machine):
+        return None
+    has_checked_snapshots = codec_of(type(sessions.inner)).has_checked_snapshots
+    return StateTrial(group, sessions, sessions.inner) if has_checked_snapshots else None
