@@ -32,6 +32,7 @@ from benchmarks import (
     recovery,
     single_orders,
     stores,
+    word_tracker,
 )
 from benchmarks.cluster import Plan
 from benchmarks.flow import ROOT, full_flow, generated_flow
@@ -58,6 +59,7 @@ GROUPS = {
         "backtest": backtest.month,
         "futures": futures.beside_spot,
         "positions": futures.positions,
+        "hammer": word_tracker.hammer,
     },
     "extra": {
         "journal": journal.large_journal,

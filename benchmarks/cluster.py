@@ -127,7 +127,7 @@ async def running_cluster(
 ) -> AsyncIterator[tuple[LocalCluster, ExchangeClient]]:
     """Three new voters with one instrument, and a client of theirs; everything is gone afterwards.
 
-    The nodes of another ``release`` take none of the other options, and ``nonvoters`` only the backend.
+    The nodes of another ``release`` take only ``order_entry`` of the other options, and ``nonvoters`` only the backend.
     """
     with quiet_directory() as directory:
         cluster = LocalCluster(3, directory, backend, order_entry=order_entry)
@@ -153,6 +153,7 @@ class _ReleasedNode(ChildProcess):
     def __init__(self, release: Release, node: NodeProcess, directory: Path) -> None:
         is_founder = node.id == "node1"
         _, *arguments = node_command(node.id, node.address, directory / node.id, bootstrap=is_founder, profile="fast")
+        arguments += ["--order-entry", node.order_entry] if node.order_entry else []
         super().__init__(node.id, release.python(*arguments), node.log)
         self.address = node.address
 

@@ -6,9 +6,11 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 
-from benchmarks.cluster import NEEDS_GO, Plan, Rows, has_go_programs, running_cluster
+from benchmarks.cluster import NEEDS_GO, Plan, Rows, compared_rows, has_go_programs, running_cluster
 from benchmarks.flow import SYMBOL, single_order
 from benchmarks.loops import Caller, closed_loop
+from benchmarks.pages import Figures
+from benchmarks.releases import Release
 from matchengine.cluster.local import ClusterEngine
 from matchengine.exchange.codec import unpack_answer
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
@@ -29,21 +31,27 @@ async def _packed_order(client: ExchangeClient, number: int) -> None:
 
 async def clients(plan: Plan) -> Rows:
     """Through ``ExchangeClient``."""
-    async with running_cluster(order_entry=True) as (cluster, client):
-        yield "1 client, gRPC", await closed_loop(plan, [partial(order, client)])
+    for row in (await compared_rows(plan, partial(_at_native_nodes, plan))).items():
+        yield row
+    result = NEEDS_GO
+    if has_go_programs():
+        async with running_cluster(ClusterEngine.HASHICORP) as (_, client):
+            result = await closed_loop(plan, [partial(order, client)])
+    yield "1 client, gRPC, HashiCorp backend", result
+
+
+async def _at_native_nodes(plan: Plan, release: Release) -> dict[str, Figures]:
+    async with running_cluster(order_entry=True, release=release) as (cluster, client):
+        rows = {"1 client, gRPC": await closed_loop(plan, [partial(order, client)])}
         for row, number, order_entry in (
             ("1 client, binary order entry", 1, True),
             ("64 clients, gRPC", 64, False),
             ("64 clients, binary order entry", 64, True),
         ):
             async with own_clients(cluster.addresses, number, order_entry=order_entry) as callers:
-                yield row, await closed_loop(plan, callers)
-        yield "256 callers that share 1 client, gRPC", await closed_loop(plan, [partial(order, client)] * 256)
-    result = NEEDS_GO
-    if has_go_programs():
-        async with running_cluster(ClusterEngine.HASHICORP) as (_, client):
-            result = await closed_loop(plan, [partial(order, client)])
-    yield "1 client, gRPC, HashiCorp backend", result
+                rows[row] = await closed_loop(plan, callers)
+        rows["256 callers that share 1 client, gRPC"] = await closed_loop(plan, [partial(order, client)] * 256)
+        return rows
 
 
 @asynccontextmanager

@@ -18,7 +18,7 @@ from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
 
 #: The parts that also run an earlier release.
-COMPARED = ["bots", "fix", "batches", "engine", "history", "polling", "keys", "snapshots", "counts"]
+COMPARED = ["bots", "fix", "single", "batches", "engine", "history", "polling", "hammer", "keys", "snapshots", "counts"]
 
 
 @pytest.mark.ci

@@ -205,11 +205,13 @@ class Node(compat.OldNodeMembers, Generic[M_co]):
 
     def apply_blocking(self: Node[Machine[C, R]], command: C, *, request_id: str | None = None) -> R:
         """Work like :meth:`apply` in a plain handler, or on any other thread than the node's."""
-        return run_on(self._loop_for_blocking("apply"), self._commands.apply(command, request_id)).result()
+        loop = self._loop_for_blocking("apply")
+        return cast("R", run_on(loop, self._commands.apply(command, request_id)).result())
 
     def query_blocking(self, method: Callable[Concatenate[Any, P], T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Work like :meth:`query` in a plain handler, or on any other thread than the node's."""
-        return run_on(self._loop_for_blocking("query"), self._commands.query(method, *args, **kwargs)).result()
+        loop = self._loop_for_blocking("query")
+        return cast("T", run_on(loop, self._commands.query(method, *args, **kwargs)).result())
 
     def _running_loop(self) -> asyncio.AbstractEventLoop:
         if self._loop is None or self._loop.is_closed():

@@ -7,12 +7,12 @@ from matchengine.replication.ingress.group_commit import GroupedProposals
 
 
 class Node:
-    def __init__(self) -> None:
+    def __init__(self, backlog=None) -> None:
         self._at_end_of_turn = []
         self.log: list[tuple[bytes, bytes]] = []
         self.told: list[tuple[bytes, int]] = []
         self._callbacks = []
-        self._proposals = GroupedProposals(self._append, self._at_end_of_turn.append)
+        self._proposals = GroupedProposals(self._append, self._at_end_of_turn.append, backlog)
 
     def _append(self, data, done, extensions) -> None:
         self.log.append((data, extensions))
@@ -56,3 +56,61 @@ def test_commands_that_fill_an_append_go_at_once():
     for _ in range(129):
         node.arrive(b"a")
     assert len(node.log) == 128
+
+
+class Calls:
+    """A node whose commands come in calls, which the test hands over."""
+
+    def __init__(self):
+        self.arrived = 0
+        self.waits = []
+        self.await_next_call = self.waits.append
+        self.node = Node(self)
+
+    def hand_over(self, *commands):
+        """One call, with any number of commands."""
+        self.arrived += 1
+        self.node.turn(*commands)
+        if self.waits:
+            self.waits.pop()(True)
+
+    def behind_a_round(self):
+        """Two calls have come while a group was in flight, which has now ended."""
+        for command in (b"first", b"a", b"b"):
+            self.hand_over(command)
+        self.node.commit(1)
+        assert len(self.node.log) == 1
+
+
+def test_calls_that_wait_share_a_round():
+    calls = Calls()
+    calls.behind_a_round()
+    for _ in range(5):
+        calls.hand_over(b"c")
+    assert len(calls.node.log) == 1
+    calls.waits.pop()(False)
+    assert len(calls.node.log) == 8
+
+
+def test_an_endless_backlog_delays_a_group_by_a_bounded_number_of_calls():
+    calls = Calls()
+    calls.behind_a_round()
+    for _ in range(30):
+        calls.hand_over(b"c")
+    assert len(calls.node.log) == 1 + 32
+
+
+def test_a_call_without_a_command_ends_the_wait():
+    calls = Calls()
+    calls.behind_a_round()
+    calls.hand_over()
+    assert len(calls.node.log) == 3
+
+
+def test_a_lone_caller_and_a_stream_never_wait():
+    calls = Calls()
+    calls.hand_over(b"lone")
+    calls.node.turn(b"a", b"b", b"c")
+    calls.node.commit(1)
+    assert len(calls.node.log) == 4
+    assert calls.waits == []

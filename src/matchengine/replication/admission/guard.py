@@ -15,6 +15,7 @@ import grpc
 from google.protobuf.message import Message
 
 from matchengine.errors import BusyError
+from matchengine.replication.admission.backlog import Backlog
 from matchengine.replication.admission.caller import CALLER, CLIENT, REQUEST_MEMORY
 from matchengine.replication.admission.carried_call import CarriedCall
 from matchengine.replication.admission.connections import OpenCalls
@@ -71,7 +72,7 @@ class Guard:
     ``identify`` finds out who calls; without it, there are no certificates and no roles.  Calls of clients are counted
     in ``calls``.  Nodes have no limits.  ``observe(serve, method, is_single)`` wraps the
     methods for clients outside of the check, so it also sees refused calls.  ``expiring`` ends calls with their
-    certificates.
+    certificates, and ``backlog`` learns of the calls that have a single request.
     """
 
     def __init__(
@@ -81,7 +82,9 @@ class Guard:
         calls: OpenCalls,
         observe: Callable[[Serve, str, bool], Serve] | None = None,
         expiring: ExpiringCalls | None = None,
+        backlog: Backlog | None = None,
     ) -> None:
+        self._backlog = backlog or Backlog()
         self._expiring = expiring
         self._observe = observe
         self._identify = identify
@@ -147,6 +150,7 @@ class Guard:
         code, text = grpc.StatusCode.CANCELLED, "request: the call has ended without one"
         limit = asyncio.timeout(None)
         self._untimed[limit] = asyncio.get_running_loop().time() + _REQUEST_S
+        self._backlog.begin(call)
         try:
             async with limit:
                 call.request = await call.context.read()
@@ -154,6 +158,7 @@ class Guard:
             code, text = grpc.StatusCode.DEADLINE_EXCEEDED, f"request: it has not arrived within {_REQUEST_S:g} s"
         finally:
             self._untimed.pop(limit, None)
+            self._backlog.end(call)
         if call.request is None or call.request is grpc.aio.EOF:
             await call.context.abort(code, text)
 

@@ -13,6 +13,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from typing import Any, TypeVar
 
 from matchengine.errors import BusyError, NotLeaderError, RefusedError, StoppedError
+from matchengine.replication.admission.backlog import Backlog
 from matchengine.replication.auth.directory import TlsDirectory
 from matchengine.replication.backends.choose import make_backend
 from matchengine.replication.backends.cluster_identity import keep_identity
@@ -71,11 +72,12 @@ class Group:
         self.first_contact = FirstContact(self, self._stop)
         self.backend = make_backend(config, machine, self, tls)
         self.feature_levels = FeatureLevels(self, lambda: self.backend.has_founded, config.feature_level)
+        self.backlog = Backlog()
         #: Proposes commands of client sessions with a callback for each; see :meth:`propose_command`.
         self.commands = GroupedCommands(
-            self._propose, lambda: self.feature_levels.library_level, soon, checked=self._checked
+            self._propose, lambda: self.feature_levels.library_level, soon, checked=self._checked, backlog=self.backlog
         )
-        self._proposals = GroupedProposals(self._propose, soon)
+        self._proposals = GroupedProposals(self._propose, soon, self.backlog)
         self._reader = LeaderReader(latest_answer_s(config.timing), tls)
         self._on_stop = on_stop
         #: One copy of the state at a time, because each is as large as the state.

@@ -134,7 +134,7 @@ class Host:
         expiring = None if tls is None else ExpiringCalls(tls, is_forwarded=is_forwarded)
         if expiring is not None:
             self.run_until_stopped(expiring.watch())
-        guard = Guard(identify, admission.calls, admission.connections.calls, observe, expiring)
+        guard = Guard(identify, admission.calls, admission.connections.calls, observe, expiring, group.backlog)
         self.run_until_stopped(guard.enforce_deadlines())
         services = services_of(self._server, guard)
         group.backend.add_to(services)

@@ -57,7 +57,7 @@ class LeadershipCallbacks:
 
     async def _run(self, work: Coroutine[Any, Any, object]) -> None:
         await self._is_open.wait()
-        fields = {"node": self._node_id, "callback": work.__qualname__}
+        fields = {"node": self._node_id, "callback": getattr(work, "__qualname__", "a callback")}
         try:
             await work
         except (NotLeaderError, StoppedError) as error:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Generator
+from collections.abc import AsyncIterator, Awaitable, Callable, Generator
 from typing import Any, Protocol, TypeVar
 
 from matchengine.replication.contracts.backend import Outcome
@@ -35,6 +35,19 @@ class Signal(Protocol):
 
     def wait(self) -> Awaitable[object]:
         """Return once the flag is up."""
+        ...
+
+
+class CallBacklog(Protocol):
+    """The calls that have reached the node, and that its server hands over one at a time."""
+
+    @property
+    def arrived(self) -> int:
+        """How many calls have been handed over."""
+        ...
+
+    def await_next_call(self, done: Callable[[bool], None]) -> None:
+        """Later, call ``done(True)`` when the next call has been handed over, or ``done(False)`` if none waits."""
         ...
 
 

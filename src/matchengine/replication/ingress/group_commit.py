@@ -2,8 +2,8 @@
 
 A round of appends, syncs and answers costs the same for one command as for many.
 
-Rules of this file.  A command waits only for the end of the event loop's turn, or for the group in flight.  Commands
-are proposed in the order in which they came.
+Rules of this file.  A command waits only for the end of the event loop's turn, for the group in flight, and for the
+commands of calls that are at the node already.  Commands are proposed in the order in which they came.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from functools import partial
 from typing import Final, TypeAlias
 
 from matchengine.replication.contracts.backend import Done, Failure, Outcome
+from matchengine.replication.ingress.contracts import CallBacklog
 
 #: Calls an action when the node has read what has arrived by now, as ``call_soon`` of an event loop does.
 Soon: TypeAlias = Callable[[Callable[[], None]], object]
@@ -23,36 +24,68 @@ ProposeEntry: TypeAlias = Callable[[bytes, Done, bytes], None]
 LARGE_BYTES: Final = 4 * 1024
 #: So many entries fill an append.
 _MAX_WAITING: Final = 64
+#: A group of this size waits for no further calls: its round is now a small part of what its calls cost.
+_ENOUGH_CALLS: Final = 32
 
 
 class GroupCommit:
-    """Calls ``send()`` when a group is due; that has to :meth:`begin` one if commands wait."""
+    """Calls ``send()`` when a group is due; that has to :meth:`begin` one if commands wait.
 
-    def __init__(self, send: Callable[[], None], soon: Soon) -> None:
+    With a ``backlog``, a group that has come in several calls waits as long as each further call adds a command.
+    """
+
+    def __init__(self, send: Callable[[], None], soon: Soon, backlog: CallBacklog | None = None) -> None:
         self._send = send
         self._soon = soon
+        self._backlog = backlog
         #: Proposals without an outcome.  Those of a full group do not wait for the ones before them.
         self.in_flight = 0
-        self._is_turn_ending = False
+        #: Whether the end of the turn, or the next call, will decide about the group.
+        self._is_deferred = False
+        self._waiting = 0
+        #: How many commands waited when the group last began to wait for a call.
+        self._waiting_before_call = 0
+        #: The backlog's count of calls when the group's first command came.
+        self._first_call = 0
 
     def request(self) -> None:
         """A command has begun to wait."""
+        if not self._waiting and self._backlog is not None:
+            self._first_call = self._backlog.arrived
+        self._waiting += 1
         # Not at once: the first command of a turn would be a group, and all others would wait for it.
-        if not self._is_turn_ending and not self.in_flight:
-            self._is_turn_ending = True
+        if not self._is_deferred and not self.in_flight:
+            self._is_deferred = True
             self._soon(self._end_turn)
 
     def _end_turn(self) -> None:
-        self._is_turn_ending = False
+        self._is_deferred = False
         self._send_if_due()
 
-    def _send_if_due(self) -> None:
-        if not self.in_flight:
+    def _end_wait(self, has_call_come: bool) -> None:
+        self._is_deferred = False
+        self._send_if_due(may_wait=has_call_come)
+
+    def _send_if_due(self, *, may_wait: bool = True) -> None:
+        if self.in_flight:
+            return
+        if not may_wait or self._backlog is None or not self._is_growing(self._backlog):
             self._send()
+        elif not self._is_deferred:
+            self._is_deferred = True
+            self._waiting_before_call = self._waiting
+            self._backlog.await_next_call(self._end_wait)
+
+    def _is_growing(self, backlog: CallBacklog) -> bool:
+        """Never for a lone caller, nor for commands that come in streams, which gRPC hands over together."""
+        has_several_calls = self._waiting > 1 and backlog.arrived != self._first_call
+        return has_several_calls and self._waiting_before_call < self._waiting < _ENOUGH_CALLS
 
     def begin(self, proposals: int) -> None:
-        """A group of so many proposals is sent, due or not."""
+        """All commands that wait are sent, due or not, as so many proposals."""
         self.in_flight += proposals
+        self._waiting = 0
+        self._waiting_before_call = 0
 
     def end(self, done: Done, outcome: Outcome | Failure) -> None:
         """A proposal has its outcome, which ``done`` gets."""
@@ -65,9 +98,9 @@ class GroupCommit:
 class GroupedProposals:
     """Group commit for commands without a session, each of which is an entry of its own."""
 
-    def __init__(self, propose: ProposeEntry, soon: Soon) -> None:
+    def __init__(self, propose: ProposeEntry, soon: Soon, backlog: CallBacklog | None = None) -> None:
         self._propose = propose
-        self._group_commit = GroupCommit(self.send_waiting, soon)
+        self._group_commit = GroupCommit(self.send_waiting, soon, backlog)
         self._waiting: list[tuple[bytes, Done, bytes]] = []
 
     def propose(self, data: bytes, done: Done, extensions: bytes) -> None:

@@ -19,6 +19,7 @@ import msgspec
 
 from matchengine.replication.contracts.backend import Done, Failure, Outcome, refusal_error
 from matchengine.replication.contracts.levels import COMPRESSED_COMMANDS, GROUPED_COMMANDS
+from matchengine.replication.ingress.contracts import CallBacklog
 from matchengine.replication.ingress.group_commit import LARGE_BYTES, GroupCommit, Soon
 from matchengine.replication.ingress.open_deadlines import OpenDeadlines
 from matchengine.replication.raft.proposals import RefusalReason
@@ -65,12 +66,13 @@ class GroupedCommands:
         soon: Soon,
         limits: GroupLimits = GROUP_LIMITS,
         checked: Callable[[SessionCommand], SessionCommand] = lambda command: command,
+        backlog: CallBacklog | None = None,
     ) -> None:
         self._checked = checked
         self.deadlines = OpenDeadlines()
         self._propose = propose
         self._level = level
-        self._group_commit = GroupCommit(self.send_waiting, soon)
+        self._group_commit = GroupCommit(self.send_waiting, soon, backlog)
         self._limits = limits
         #: Small commands that have no outcome yet, waiting ones included.
         self._unanswered = 0
