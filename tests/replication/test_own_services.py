@@ -14,7 +14,7 @@ from library_nodes import TIMEOUT_S, Cluster, Words
 from tests.replication.auth.conftest import authority_module, certificates  # noqa: F401 - fixtures
 
 from async_waiting import until
-from matchengine import RefusedError, RejectedError
+from matchengine import MachineClient, RefusedError, RejectedError
 from matchengine.client import may_retry
 from matchengine.service import caller_identity
 from protos import generate
@@ -163,6 +163,29 @@ async def test_a_request_that_cannot_be_parsed_is_invalid(lone):
     node, _ = await lone(plain_servicer)
     async with grpc.aio.insecure_channel(node.config.address) as channel:
         assert (await failure_of(channel.unary_unary("/tally.Tally/Add")(b"\xff"))).code() is CODE.INVALID_ARGUMENT
+
+
+async def test_a_handlers_mistake_is_logged_with_its_remedy(lone, tally, caplog):
+    class Careless(tally.TallyServicer):
+        def __init__(self, _tally, node):
+            self.node = node
+
+        async def Add(self, word, context):
+            await self.node.apply(word)
+
+        async def Get(self, word, context):
+            await self.node.query(self.node.machine.count, word.text)
+
+    _, stub = await lone(Careless)
+    for method, remedy in ((stub.Add, "copy the fields of a protobuf message"), (stub.Get, "pass Words.count")):
+        error = await failure_of(method(tally.Word()))
+        assert (error.code(), error.details()) == (CODE.UNKNOWN, "the handler has raised TypeError")
+        assert remedy in caplog.text
+
+
+def test_the_packages_own_clients_refuse_a_guests_certificate(certificates):  # noqa: F811
+    with pytest.raises(ValueError, match="is for guest gus, who may call only your own services"):
+        MachineClient(Words, "127.0.0.1:1", tls=certificates / "ours" / "gus")
 
 
 async def test_the_wrong_kind_of_apply_fails_and_names_the_right_one(lone, tally):

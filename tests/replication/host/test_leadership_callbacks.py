@@ -64,3 +64,11 @@ async def test_a_job_that_fails_is_logged_and_the_node_continues(tmp_path, caplo
         await until(lambda: "out of ink" in caplog.text)
         assert "payroll, which has failed" in caplog.text
         assert await node.apply("a") == 1
+
+
+def test_a_callback_without_its_parameter_is_refused_at_once(tmp_path):
+    async def job():
+        pass
+
+    with pytest.raises(TypeError, match="job cannot be called with one argument"):
+        Cluster(tmp_path, "a").make("a").on_leadership(job)

@@ -242,7 +242,7 @@ def test_queries_call_what_is_marked_and_nothing_else():
     with pytest.raises(TypeError, match="'secret' is not a method of Bank that is marked with @query"):
         ask(bank, Bank.secret)
     for request in (b'["secret",[]]', b'["execute",[1]]', b'["balance",[1]]', b'["balance",[]]', b"x", b"[" * 60_000):
-        with pytest.raises(ValueError, match="Bank has no such query"):
+        with pytest.raises(ValueError, match=r"Bank has no such query|Bank\.\w+ cannot take these arguments"):
             bank.query(request)
 
 

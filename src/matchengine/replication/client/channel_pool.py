@@ -77,6 +77,12 @@ class Channels:
         self._connect_s = connect_s
         self._directory = os.fspath(tls)
         self._tls = TlsDirectory(tls) if tls else None
+        identity = None if self._tls is None else self._tls.current.identity
+        if identity is not None and identity.role is AccessRole.GUEST:
+            raise ValueError(
+                f"tls: the certificate in {self._directory} is for {identity}, who may call only your own services; "
+                "commands and clients need at least the role viewer"
+            )
         self._credentials = current(self._tls)
         self._channels: dict[str, SharingChannel] = {}
         self._by_name: dict[str, RenewedChannel] = {}

@@ -244,7 +244,8 @@ def _failure(machine: StateMachine, entries: Sequence[Entry], what: str) -> Mach
     first, last = entries[0].index, entries[-1].index
     return MachineError(
         f"{type(machine).__name__}.apply {what} ({_place(first, last)}). The entry is committed, so every node stops "
-        "there, and again at each start. Correct the program and start the nodes again; nothing is lost"
+        "there, and again at each start. Correct the program and start the nodes again; nothing is lost. "
+        "To refuse a command, the `execute` of a Machine raises RejectedError"
     )
 
 

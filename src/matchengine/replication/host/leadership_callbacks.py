@@ -26,7 +26,8 @@ class LeadershipCallbacks:
         self._is_open = asyncio.Event()
 
     def add(self, callback: Callable[[bool], object]) -> None:
-        """Call ``callback(leading)`` at every later change."""
+        """Call ``callback(leading)`` at every later change; TypeError if it cannot take that argument."""
+        _require_one_argument(callback)
         self._callbacks.append((callback, copy_context()))
 
     def open(self) -> None:
@@ -64,3 +65,14 @@ class LeadershipCallbacks:
             logger.info("node %(node)s has ended %(callback)s: %(error)s", {**fields, "error": error})
         except Exception:
             logger.exception("node %(node)s continues without %(callback)s, which has failed", fields)
+
+
+def _require_one_argument(callback: Callable[[bool], object]) -> None:
+    """Otherwise the mistake would stop each node only when it becomes the leader."""
+    try:
+        inspect.signature(callback, follow_wrapped=False).bind(True)
+    except TypeError as error:
+        name = getattr(callback, "__name__", callback)
+        raise TypeError(f"callback: {name} cannot be called with one argument, `leading`: {error}") from None
+    except ValueError:
+        pass  # a compiled function may have no signature

@@ -431,10 +431,12 @@ class MachineCodec(Generic[C, R]):
         try:
             name, raw = msgspec.json.decode(request, type=tuple[str, msgspec.Raw])
             asked = self._queries[name]
-            arguments = msgspec.structs.astuple(asked.arguments.decode(raw))
         except (KeyError, RecursionError, msgspec.MsgspecError) as error:
             raise ValueError(f"{self.name} has no such query: {error}") from error
-        return asked, arguments
+        try:
+            return asked, msgspec.structs.astuple(asked.arguments.decode(raw))
+        except (RecursionError, msgspec.MsgspecError) as error:
+            raise ValueError(f"{self.name}.{name} cannot take these arguments: {error}") from error
 
     # --- what replicas compare from library level 7 on -------------------------------------
 
@@ -472,6 +474,8 @@ class MachineCodec(Generic[C, R]):
         """The request that calls ``method`` on a node, and what decodes its answer; TypeError if it is not a query."""
         name = getattr(method, "__name__", "")
         asked = self._queries.get(name)
+        if asked is not None and getattr(method, "__func__", None) is asked.method:
+            raise TypeError(f"query: {name!r} is bound to one machine; pass {self.name}.{name}")
         if asked is None or asked.method is not method:
             raise TypeError(f"query: {name or method!r} is not a method of {self.name} that is marked with @query")
         bound = asked.signature.bind(None, *args, **kwargs)

@@ -53,7 +53,11 @@ class OwnCommands:
 
     def _encode(self, command: object) -> bytes:
         """A handler makes its command from what a caller has sent, so a misfit is the caller's error, and final."""
-        payload = msgspec.json.encode(command)
+        try:
+            payload = msgspec.json.encode(command)
+        except TypeError as error:
+            remedy = "copy the fields of a protobuf message into one of its commands, and a repeated field into a list"
+            raise TypeError(f"command: {self._codec.name} cannot take it: {error}; {remedy}") from None
         if len(payload) > _MAX_BYTES:
             raise RefusedError(f"command: {len(payload)} bytes are above the limit of {_MAX_BYTES}; split it")
         refusal = self._machine.context.run(self._codec.refusal_of, payload)

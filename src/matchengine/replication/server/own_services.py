@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Final
@@ -17,6 +18,8 @@ from matchengine.replication.server.errors import abort_for_stock_client
 
 if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import AddServices, RaftNode
+
+logger = logging.getLogger(__name__)
 
 _ROLES: Final = {role.name.lower(): role for role in AccessRole if role is not AccessRole.NODE}
 
@@ -83,11 +86,19 @@ class _Service(OwnService):
         if handler is None:
             return None
         serve = coroutine_of(handler)
+        method = details.method
 
         async def serve_or_abort(request: Any, context: CallContext) -> Any:
             try:
                 return await serve(request, context)
             except MatchEngineError as error:
                 await abort_for_stock_client(context, error)
+            except Exception as error:
+                has_status = isinstance(error, grpc.aio.AbortError) or context.code() or context.done()
+                if has_status:
+                    raise
+                # gRPC's own logger is silent in a program that has not set up logging.
+                logger.exception("the handler of %(method)s has failed", {"method": method})
+                await context.abort(grpc.StatusCode.UNKNOWN, f"the handler has raised {type(error).__name__}")
 
         return strict_handler(with_coroutine(handler, serve_or_abort))
