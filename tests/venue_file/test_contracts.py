@@ -8,6 +8,7 @@ from tests.docs.page_blocks import run_by
 from tests.venue.server.conftest import backend_in_memory, exchange_node, make_node, serving  # noqa: F401 - fixtures
 from tests.venue_file.test_venue_plan import exchange  # noqa: F401 - a fixture
 
+from matchengine import BUY
 from matchengine.errors import InputError
 from matchengine.venue_file.funds import source_of
 from matchengine.venue_file.model import FUND_ACCOUNT, first_account
@@ -44,6 +45,8 @@ def alice(amount):
         ("flow.depth = 5", "5: contracts.SOLUSDT.flow.depth: is an iceberg, and contracts have none"),
         ("[instruments.SOLUSDT-PERP]", "2: contracts.SOLUSDT: its symbol SOLUSDT-PERP is also in [instruments]"),
         (alice("-1"), "7: accounts.alice.futures: "),
+        (alice(1) + "leverage = 126", "8: accounts.alice.leverage: 126 is above 125, the maximum in SOLUSDT-PERP"),
+        (alice(1) + 'margin_type = "x"', '8: accounts.alice.margin_type: "x" is not one of "cross", "isolated"'),
     ],
 )
 def test_a_mistake_is_named_with_its_line(text, error):
@@ -125,3 +128,30 @@ async def test_the_listing_of_a_contract_says_that_traders_can_move_its_mark(exc
         assert "traders can move it" in note and "`matchengine futures mark SOLUSDT-PERP PRICE` pins it" in note
         await at.apply(SOL)
         assert (await at.plan(SOL)).notes == []
+
+
+async def test_an_account_gets_its_settings_in_every_contract(exchange):  # noqa: F811
+    text = SOL + '[contracts.AUSDT]\nlike = "SOLUSDT"\n' + alice(100)
+    async with exchange() as at:
+        await at.apply(text + 'hedge_mode = true\nleverage = 5\nmargin_type = "isolated"')
+        assert await at.apply(text) == []
+        wallet = await at.reader.wallet()
+        assert wallet.hedge_mode
+        assert [(each.leverage, each.isolated) for each in wallet.settings] == [(5, True)] * 2
+        assert await at.apply(text + "hedge_mode = false\nleverage = 5") == ["hedge_mode false"]
+
+
+@pytest.mark.parametrize("terms", [{}, {"stop_price": "110"}])
+async def test_settings_stay_while_an_account_has_orders(exchange, terms):  # noqa: F811
+    async with exchange() as at:
+        await at.apply(SOL + alice(100))
+        await at.client.set_mark("SOLUSDT-PERP", "100")
+        await at.client.new_order("SOLUSDT-PERP", BUY, "1", "100", cl_ord_id=1, **terms)
+        planned = await at.plan(SOL + alice(100) + "hedge_mode = true")
+        assert (planned.changes, planned.obstacles) == ([], [])
+        assert "hedge_mode true: not while it has positions or orders" in planned.notes[0]
+
+
+def test_settings_need_a_contract():
+    with pytest.raises(InputError, match=r"line 2: accounts\.alice\.leverage: is a setting of contracts"):
+        read_venue("venue.toml", "accounts.alice.number = 1\naccounts.alice.leverage = 5")

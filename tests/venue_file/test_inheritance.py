@@ -170,3 +170,13 @@ def test_the_file_in_the_manual():
     (block,) = run_by(__file__, "docs/guides/venue.md")
     venue = read_venue("venue.toml", block.text)
     assert (venue.instruments[-1].flow.price, venue.accounts[0].funds) == ("150.00", {"USDT": "500.00000000"})
+
+
+@pytest.mark.parametrize(
+    ("name", "section", "keys"), [("binance", "instruments", 'base = "SOL"'), ("binance_futures", "contracts", "")]
+)
+def test_a_market_can_be_like_an_inherited_one_that_the_file_removes(name, section, keys):
+    text = f'extends = "{name}"\n[{section}.SOLUSDT]\nlike = "ETHUSDT"\n{keys}\n'
+    beside_its_model = read_venue("venue.toml", text).instruments
+    alone = read_venue("venue.toml", text, [f"{section}.ETHUSDT = false"]).instruments
+    assert [*alone] == [each for each in beside_its_model if not each.symbol.startswith("ETHUSDT")]

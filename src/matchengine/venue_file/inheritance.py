@@ -41,6 +41,7 @@ def read_whole(path: Path, text: str | None, changes: Sequence[str]) -> TomlTabl
     """The top of a file, with all that it inherits, and with the ``changes`` applied in their order."""
     sources = [read_source(path, text), *(read_source(Path("<change>"), change) for change in changes)]
     values, own = _parts_of(sources[0])
+    inherited = TomlTable(sources, (), values)
     read_info = cache(SavedExchangeInfo)
     for count, layer in enumerate([own, *(change.values for change in sources[1:])], 1):
         for read_saved in _saved_pairs, _saved_contracts:
@@ -50,10 +51,10 @@ def read_whole(path: Path, text: str | None, changes: Sequence[str]) -> TomlTabl
     top = TomlTable(sources, (), values)
     for table in top.tables("instruments"):
         if "like" in table:
-            _copy_pair(top, table)
+            _copy_pair(top, inherited, table)
     for table in top.tables("contracts"):
         if "like" in table:
-            model = _model_of(table, top.table("contracts"))
+            model = _model_of(table, top.table("contracts"), inherited.table("contracts"))
             top.table("contracts").values[table.name] = _copy_of(model, table, other_assets={"base"})
     return top
 
@@ -153,9 +154,11 @@ def _reading(table: TomlTable, key: str) -> Iterator[Path]:
         raise table.mistake(key, str(error)) from None
 
 
-def _model_of(table: TomlTable, section: TomlTable) -> TomlTable:
-    """The table of the same section that a table is ``like``."""
+def _model_of(table: TomlTable, section: TomlTable, inherited: TomlTable) -> TomlTable:
+    """The table of the same section that a table is ``like``.  The file may have removed an ``inherited`` one."""
     name = table.text("like")
+    if name in inherited and name not in section:
+        return inherited.table(name)
     table.require_declared("like", name, section.values, section.name)
     model = section.table(name)
     if "like" in model:
@@ -172,10 +175,10 @@ def _copy_of(model: TomlTable, table: TomlTable, other_assets: set[str]) -> dict
     return _without(unsuited, _merged(copied, own), own)
 
 
-def _copy_pair(top: TomlTable, table: TomlTable) -> None:
+def _copy_pair(top: TomlTable, inherited: TomlTable, table: TomlTable) -> None:
     """Give an instrument the rules of the one that it is like, and declare its new assets like those of that one."""
     instruments = top.table("instruments")
-    model = _model_of(table, instruments)
+    model = _model_of(table, instruments, inherited.table("instruments"))
     if "base" in model and "base" not in table:
         raise table.mistake("base", f"is missing; add the asset that {table.name} trades")
     other_assets = {key for key in ("base", "quote") if key in table and table.text(key) != model.text(key, "")}

@@ -169,7 +169,7 @@ INSTRUMENT: Final = KeyTable(
             "Another instrument, whose keys apply unless this table has its own; `flow` and `reference_price` are not "
             "copied. Give `base` too. A new `base` or `quote` is declared like the other instrument's. With another "
             "`base`, the lowest and highest prices and quantities are not copied, and with another `quote` the prices "
-            "and amounts.",
+            "and amounts. The other instrument may be an inherited one that the file removes.",
         ),
         "exchange_info": Key(
             _PATH,
@@ -222,7 +222,7 @@ CONTRACT: Final = KeyTable(
         "like": Key(
             _TEXT,
             "Another contract, whose keys apply unless this table has its own. Its `flow`, its lowest and highest "
-            "prices and its largest quantities are not copied.",
+            "prices and its largest quantities are not copied. It may be an inherited one that the file removes.",
         ),
         "exchange_info": Key(
             _PATH,
@@ -336,6 +336,14 @@ ACCOUNT: Final = KeyTable(
         ),
         "funds": Key(_TABLE, "The [amounts to deposit](docs/guides/venue.md#funds), by asset."),
         "futures": Key(_DECIMAL, "The amount to deposit into the account's futures wallet."),
+        "hedge_mode": Key(
+            _FLAG,
+            "Whether the account has long and short positions side by side. Every `apply` and every start returns to "
+            "[these three settings](docs/guides/venue.md#an-accounts-settings).",
+            "initially `false`",
+        ),
+        "leverage": Key(_WHOLE, "The account's leverage in each contract of the file.", "initially 20"),
+        "margin_type": Key(_TEXT, '`"cross"` or `"isolated"`, in each contract of the file.', 'initially `"cross"`'),
         "limits": Key(_TABLE, "The account's limits; see below."),
         "key": Key(
             _OPTIONS,

@@ -20,6 +20,7 @@ from matchengine.tools.replay.replay import RecordingFormat
 from matchengine.traders.agents import AGENTS
 from matchengine.traders.market import USUAL_SIZE
 from matchengine.venue.client.arguments import time_ns
+from matchengine.venue.client.futures import DEFAULT_BRACKETS
 
 #: The accounts from here on are those of the order flow.
 FIRST_FLOW_ACCOUNT: Final = 1_000_000_000
@@ -28,6 +29,7 @@ FUND_ACCOUNT: Final = FIRST_FLOW_ACCOUNT
 #: Those which the clock of a test venue can show.
 CLOCK_YEARS: Final = range(1980, 2200)
 MAX_CLOCK_SPEED: Final = 1_000_000
+MARGIN_TYPES: Final = ("cross", "isolated")
 
 #: On loopback only the user's own bots call, all from one address.  They do not reach this request weight a second.
 _OWN_WEIGHT: Final = 50_000
@@ -181,6 +183,24 @@ class InstrumentEntry(msgspec.Struct, frozen=True):
     #: Of a contract; "" if the file does not say.
     funding_rate: str = ""
 
+    @property
+    def max_leverage(self) -> int:
+        """The highest leverage in a contract that is listed with these terms."""
+        brackets = (self.contract or {}).get("brackets", DEFAULT_BRACKETS)
+        return BracketEntry(*brackets[0]).max_leverage
+
+
+class FuturesSettings(NamedTuple):
+    """What an account's owner chooses on Binance's site, for all contracts.  None leaves a setting as it is."""
+
+    hedge_mode: bool | None = None
+    leverage: int | None = None
+    #: One of ``MARGIN_TYPES``.
+    margin_type: str | None = None
+
+
+NO_SETTINGS: Final = FuturesSettings()
+
 
 class AccountEntry(msgspec.Struct, frozen=True):
     """One account, which is granted to the trader ``name``."""
@@ -193,6 +213,7 @@ class AccountEntry(msgspec.Struct, frozen=True):
     limits: dict[str, dict[str, Any]]
     #: What is deposited in all into its futures wallet, or "".
     futures: str = ""
+    settings: FuturesSettings = NO_SETTINGS
 
 
 class Roster(msgspec.Struct, frozen=True):

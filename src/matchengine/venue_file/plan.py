@@ -33,7 +33,16 @@ from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.futures import unpinned_mark_note
 from matchengine.venue.client.rejections import explain_listing
 from matchengine.venue_file.funds import deposited, difference, source_of, untransferred
-from matchengine.venue_file.model import FUND_ACCOUNT, AccountEntry, InstrumentEntry, Roster, VenueFile, first_account
+from matchengine.venue_file.futures_settings import setting_changes
+from matchengine.venue_file.model import (
+    FUND_ACCOUNT,
+    NO_SETTINGS,
+    AccountEntry,
+    InstrumentEntry,
+    Roster,
+    VenueFile,
+    first_account,
+)
 from matchengine.venue_file.rehearsal import Rehearsal, amount_decimals, limits_of, rule_of, terms_of
 from matchengine.venue_file.roster import assign_accounts
 
@@ -165,6 +174,8 @@ class _Planner:
             # Before the limits, which may block the account.
             if account.futures:
                 await self._funds(account, venue.contract_asset, account.futures, is_futures=True)
+            if account.settings != NO_SETTINGS:
+                await self._futures_settings(account)
             await self._limits(account)
             for asset, amount in account.funds.items():
                 await self._funds(account, asset, amount)
@@ -381,6 +392,22 @@ class _Planner:
                 if each.first == each.last and (trader == name or each.first == number):
                     remedy = f"`matchengine access revoke {trader} {each.first}` revokes it"
                     self._plan.notes.append(f"{_subject(account)}: {trader} keeps account {each.first}; {remedy}")
+
+    async def _futures_settings(self, account: AccountEntry) -> None:
+        reader = self._reader.for_account(account.number)
+        wallet = await reader.wallet()
+        symbols = [each.symbol for each in self._venue.instruments if each.contract]
+        changes = [*setting_changes(account, symbols, wallet)]
+        if not changes:
+            return
+        # A bot may have chosen otherwise since the last start.  A refusal of the exchange would keep the venue down.
+        has_orders = any(each.symbol in self._contracts for each in await reader.open_orders())
+        for change in changes:
+            if has_orders or wallet.positions:
+                cause = "not while it has positions or orders in contracts; close them, and apply the file again"
+                self._plan.notes.append(f"{_subject(account)}: {change.text}: {cause}")
+            else:
+                self._add(_subject(account), change.text, change.make)
 
     async def _limits(self, account: AccountEntry) -> None:
         if not account.limits:

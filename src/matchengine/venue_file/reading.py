@@ -47,10 +47,12 @@ from matchengine.venue_file import keys
 from matchengine.venue_file.inheritance import BUILT_IN, read_whole
 from matchengine.venue_file.model import (
     FIRST_FLOW_ACCOUNT,
+    MARGIN_TYPES,
     MAX_CLOCK_SPEED,
     AccountEntry,
     BracketEntry,
     CandleFlow,
+    FuturesSettings,
     InstrumentEntry,
     RecordedFlow,
     Roster,
@@ -295,6 +297,7 @@ class _Reader:
         first = table.whole("number", 0, FIRST_FLOW_ACCOUNT - count)
         funds, limits = dict(self._funds(table.table("funds"))), self._limits(table.table("limits"))
         futures = self._futures_amount(table) if "futures" in table else ""
+        settings = self._futures_settings(table)
         if len(self._accounts) + count > MAX_ACCOUNTS:
             raise table.mistake("count", f"a file has at most {MAX_ACCOUNTS} accounts")
         if sum(len(each.funds) for each in self._accounts.values()) + count * len(funds) > _MAX_FUNDS:
@@ -311,7 +314,7 @@ class _Reader:
                 raise table.mistake("", f"{name} is the name of account {self._accounts[name].number} already")
             if (holder := self._holders.setdefault(number, name)) != name:
                 raise table.mistake("number", f"account {number} already belongs to {holder}; choose another number")
-            self._accounts[name] = AccountEntry(name, number, funds, limits, futures)
+            self._accounts[name] = AccountEntry(name, number, funds, limits, futures, settings)
             self._key(table, {"account": number, "trader": name}, is_usual=False)
             if table.is_wanted("fix", is_usual=False):
                 self._session(table, name, number)
@@ -328,6 +331,23 @@ class _Reader:
             raise table.mistake("futures", "a futures wallet needs a contract; add one, such as [contracts.BTCUSDT]")
         with table.checking("futures"):
             return self._exchange.amount(self._contract_asset, table.decimal("futures"))
+
+    def _futures_settings(self, table: TomlTable) -> FuturesSettings:
+        for key in FuturesSettings._fields:
+            if key in table and not self._contract_asset:
+                raise table.mistake(key, "is a setting of contracts; add one, such as [contracts.BTCUSDT]")
+        return FuturesSettings(
+            hedge_mode=table.flag("hedge_mode") if "hedge_mode" in table else None,
+            leverage=self._leverage(table) if "leverage" in table else None,
+            margin_type=table.choice("margin_type", MARGIN_TYPES) if "margin_type" in table else None,
+        )
+
+    def _leverage(self, table: TomlTable) -> int:
+        leverage = table.whole("leverage", 1, MAX_LEVERAGE)
+        for each in self._instruments.values():
+            if each.contract and leverage > each.max_leverage:
+                raise table.wrong("leverage", f"is above {each.max_leverage}, the maximum in {each.symbol}")
+        return leverage
 
     def _limits(self, table: TomlTable) -> dict[str, dict[str, Any]]:
         for key in keys.LIMITS_IN_ONE.keys:
