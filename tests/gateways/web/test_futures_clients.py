@@ -77,3 +77,10 @@ def test_a_client_is_stopped_out_and_sees_it_in_its_streams(package, program):
     done = run_on_loopback((Path(__file__).parent / "futures_clients" / program).read_text())
     assert done.stdout.split() == ["60000.1", "59000.0"], done.stderr
     assert done.returncode == 0, done.stderr
+
+
+def test_a_client_reads_the_prices_of_a_contract_in_spot():
+    require_packages("binance")
+    done = run_on_loopback((Path(__file__).parent / "futures_clients" / "reading_spot.py").read_text())
+    assert done.stdout.split() == ["60000.0"] * 3, done.stderr
+    assert done.returncode == 0, done.stderr

@@ -19,10 +19,11 @@ from matchengine.gateways.web.futures.futures import Futures
 from matchengine.gateways.web.futures.operations import FUTURES_OPERATIONS
 from matchengine.gateways.web.futures.request_refusals import RefusingConnection
 from matchengine.gateways.web.futures.stream_names import BASES, names_in_query
-from matchengine.gateways.web.futures.streams import FuturesStreams, RootStreams
+from matchengine.gateways.web.futures.streams import FuturesStreams, RootStreams, base_of_root
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market.stream_names import names_in
 from matchengine.gateways.web.server.api_errors import NO_CONTROLS, ApiError, unsupported
+from matchengine.gateways.web.server.binance_hosts import is_futures_host, is_spot_host
 from matchengine.gateways.web.server.binance_requests import PAGE_HEADER, check_as_binance
 from matchengine.gateways.web.server.binance_sockets import (
     FUTURES_STREAMS,
@@ -58,8 +59,9 @@ _BODY_TIMEOUT_S: Final = 10.0
 MAX_SOCKETS: Final = 800
 #: Of margin trading, and of markets that are to be delisted.
 _LISTS: Final = ("margin/allPairs", "margin/isolated/allPairs", "spot/delist-schedule")
-#: Plain market streams.  ccxt takes an address for that of a spot market only if "/stream" is in it.
-_PLAIN_STREAMS: Final = ("/ws", "/ws/{names:path}", "/stream/ws", "/stream/ws/{names:path}")
+#: ccxt takes an address for that of a spot market only if "/stream" is in it.
+_CCXT_SPOT_STREAMS: Final = "/stream/ws"
+_PLAIN_STREAMS: Final = ("/ws", "/ws/{names:path}", _CCXT_SPOT_STREAMS, _CCXT_SPOT_STREAMS + "/{names:path}")
 #: Like ``/stream``, but never with Binance's rules.
 _PAGE_STREAMS: Final = "/page/stream"
 _SOCKETS: Final = (*_PLAIN_STREAMS, "/stream", _PAGE_STREAMS, "/ws-api/v3", "/cluster", "/{path:path}")
@@ -233,13 +235,9 @@ async def _connect(gateway: WebGateway, route: str, request: web.BaseRequest, cl
     require_milliseconds("timeUnit", options.optional("timeUnit"))
     connection: WebConnection
     if route in _PLAIN_STREAMS:
-        names = names_in(request.path.partition("/ws/")[2])
-        rules = _rules_of(gateway, client, SPOT_STREAMS)
-        connection = RootStreams(client, gateway.market_data, gateway.futures, names, is_combined=False, rules=rules)
+        connection = _root_streams(gateway, route, request, client, names_in(request.path.partition("/ws/")[2]))
     elif route in ("/stream", _PAGE_STREAMS):
-        names = names_in(options.optional("streams"))
-        rules = None if route == _PAGE_STREAMS else _rules_of(gateway, client, SPOT_STREAMS)
-        connection = RootStreams(client, gateway.market_data, gateway.futures, names, is_combined=True, rules=rules)
+        connection = _root_streams(gateway, route, request, client, names_in(options.optional("streams")))
     elif route == "/ws-api/v3":
         if options.has("responseFormat") and options.choice("responseFormat", _IS_SBE):
             raise lacking("responseFormat 'sbe'", "its responses are JSON")
@@ -255,6 +253,28 @@ async def _connect(gateway: WebGateway, route: str, request: web.BaseRequest, cl
         raise unsupported(f"there is no WebSocket at {request.path[:100]}", HTTPStatus.NOT_FOUND)
     options.require_all_read()
     return connection
+
+
+def _root_streams(
+    gateway: WebGateway, route: str, request: web.BaseRequest, client: str, names: list[str]
+) -> WebConnection:
+    """A connection at a path that both products have."""
+    host = request.headers.get("Host", "")
+    is_combined = route not in _PLAIN_STREAMS
+    if is_futures_host(host):
+        rules = _rules_of(gateway, client, FUTURES_STREAMS)
+        base = base_of_root(as_binance=rules is not None)
+        return FuturesStreams(client, gateway.futures, base, names, is_combined=is_combined, rules=rules)
+    rules = None if route == _PAGE_STREAMS else _rules_of(gateway, client, SPOT_STREAMS)
+    return RootStreams(
+        client,
+        gateway.market_data,
+        gateway.futures,
+        names,
+        is_combined=is_combined,
+        prefers_spot=is_spot_host(host) or route.startswith(_CCXT_SPOT_STREAMS),
+        rules=rules,
+    )
 
 
 async def _connect_to_futures(gateway: WebGateway, request: web.BaseRequest, client: str) -> WebConnection:

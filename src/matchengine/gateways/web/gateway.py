@@ -73,20 +73,19 @@ class WebGateway:
     def _trades(self) -> list[TradeFeed]:
         return [feed for market_data in self.markets for feed in market_data.trades]
 
-    def _book_of(self, symbol: str) -> BookFeed | None:
-        market_data = self.futures.market_data if symbol in self.market_data.hidden else self.market_data
-        return market_data.books.find(symbol)
+    def _books_of(self, symbol: str) -> list[BookFeed]:
+        """Both products follow the book of a contract that stands in for its pair."""
+        return [feed for market_data in self.markets if (feed := market_data.books.find(symbol))]
 
     def is_following_book(self, symbol: str) -> bool:
         """Whether the gateway subscribes to a book at the node.  That feed may outlive its last stream."""
-        return self._book_of(symbol) is not None
+        return bool(self._books_of(symbol))
 
     def is_watched(self, symbol: str) -> bool:
         """Whether a stream has to be sent each turn of a market before the clock moves on."""
         if self.futures.marks.streams():
             return True
-        book = self._book_of(symbol)
-        if book is not None and book.streams:
+        if any(book.streams for book in self._books_of(symbol)):
             return True
         # The candles of every market end by the clock.
         streams = [each for market_data in self.markets for each in market_data.trades.streams()]
@@ -97,7 +96,7 @@ class WebGateway:
         names = set(self.futures.mark_streams())
         for market_data in self.markets:
             for symbol, stream in market_data.books.streams() + market_data.trades.streams():
-                names.add(f"{symbol.removesuffix(market_data.suffix).lower()}@{stream.partition('@')[0]}")
+                names.add(f"{market_data.name_of(symbol).lower()}@{stream.partition('@')[0]}")
             names.update(f"!{stream}@arr" for _, stream in market_data.all_markets.streams())
         return names
 

@@ -146,7 +146,7 @@ def test_market_events_have_the_names_of_futures(venue, bot):
 @pytest.mark.parametrize(
     ("base", "price", "kinds"),
     [
-        ("", "3010", {"bookTicker", "depthUpdate"}),
+        ("", "3010", {"bookTicker", "depthUpdate", "aggTrade"}),  # the aggregates are those of spot
         ("/public", "3020", {"bookTicker", "depthUpdate"}),
         ("/market", "3030", {"aggTrade"}),
         ("/fstream", "3040", {"bookTicker", "depthUpdate", "aggTrade"}),

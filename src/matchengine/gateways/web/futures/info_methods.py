@@ -242,12 +242,8 @@ async def mark_candles(futures: Futures, call: Call, name: str = "symbol") -> li
 
 async def _tickers(found: Awaitable[Any], convert: Callable[[dict[str, Any]], dict[str, Any]]) -> Any:
     """The ticker of the spot market's method, or each of its list, in the form of futures."""
-
-    def converted(row: dict[str, Any]) -> dict[str, Any]:
-        return convert(row) | {"symbol": futures_name(row["symbol"])}
-
     rows = await found
-    return [*map(converted, rows)] if isinstance(rows, list) else converted(rows)
+    return [*map(convert, rows)] if isinstance(rows, list) else convert(rows)
 
 
 async def day(futures: Futures, call: Call) -> Any:

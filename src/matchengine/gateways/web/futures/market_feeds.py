@@ -14,6 +14,7 @@ from matchengine.gateways.web.market.market_answers import TradeEvent
 from matchengine.gateways.web.market.market_data import MarketData
 from matchengine.gateways.web.market.market_feeds import KLINE, TICK_S, BookFeed, TradeFeed
 from matchengine.gateways.web.market.markets import PERPETUAL, futures_name, is_perpetual
+from matchengine.gateways.web.market.stand_ins import quoted_in_futures
 from matchengine.gateways.web.server.clocks import GatewayClock
 from matchengine.gateways.web.server.numbers import fixed, milliseconds
 from matchengine.gateways.web.server.shared_feed import MAX_LINGER_S, SharedFeed, StreamEvents, Subscriber
@@ -32,8 +33,7 @@ _ONLY_IN_SPOT: Final = frozenset("xbBaA")
 
 
 def _ticker(event: Any) -> dict[str, Any]:
-    fields = {letter: value for letter, value in event.items() if letter not in _ONLY_IN_SPOT}
-    return fields | {"s": futures_name(event["s"])}
+    return {letter: value for letter, value in event.items() if letter not in _ONLY_IN_SPOT}
 
 
 def aggregate(row: dict[str, Any]) -> dict[str, Any]:
@@ -46,17 +46,16 @@ class _TradeFeed(TradeFeed):
         super().publish_all(stream, (self._converted(stream, event) for event in events))
 
     def _converted(self, stream: str, event: Any) -> dict[str, Any]:
-        name = futures_name(self.symbol)
         if isinstance(event, TradeEvent):
             trade = {"t": event.trade_id, "p": event.price, "q": event.quantity, "X": "MARKET", "m": event.buyer_made}
-            return {"e": "trade", "E": event.event_ms, "T": event.time_ms, "s": name, **trade}
+            return {"e": "trade", "E": event.event_ms, "T": event.time_ms, "s": self._name, **trade}
         if stream == "aggTrade":
-            return aggregate(event) | {"s": name}
+            return aggregate(event)
         if stream.endswith(CONTINUOUS):
             candle = {letter: value for letter, value in event["k"].items() if letter != "s"}
-            return {"e": "continuous_kline", "E": event["E"], "ps": name, "ct": "PERPETUAL", "k": candle}
+            return {"e": "continuous_kline", "E": event["E"], "ps": self._name, "ct": "PERPETUAL", "k": candle}
         if stream.startswith(KLINE):
-            return {**event, "s": name, "k": event["k"] | {"s": name}}
+            return dict(event)
         return _ticker(event)
 
 
@@ -67,7 +66,7 @@ class _BookFeed(BookFeed):
     """
 
     def __init__(self, reader: ExchangeReader, symbol: str) -> None:
-        super().__init__(reader, symbol)
+        super().__init__(reader, symbol, futures_name(symbol))
         #: The last update that each stream of the best levels has told.
         self._last_told: dict[str, int] = {}
 
@@ -85,7 +84,7 @@ class _BookFeed(BookFeed):
 
     def _converted(self, stream: str, event: Any) -> dict[str, Any]:
         time_ms = milliseconds(self._changed_ns)
-        common = {"E": time_ms, "T": time_ms, "s": futures_name(self.symbol)}
+        common = {"E": time_ms, "T": time_ms, "s": self._name}
         if stream == "bookTicker":
             return {"e": "bookTicker", **event, **common}
         if stream == "depth":
@@ -112,16 +111,17 @@ class ContractData(MarketData):
 
     suffix = PERPETUAL
     is_own = staticmethod(is_perpetual)
+    quoted_among = staticmethod(quoted_in_futures)
 
     def _trade_feed(self, symbol: str) -> TradeFeed:
-        return _TradeFeed(self.server.reader, self.history, self.server.clock, symbol)
+        return _TradeFeed(self.server.reader, self.history, self.server.clock, symbol, self.name_of(symbol))
 
     def _book_feed(self, symbol: str) -> BookFeed:
         return _BookFeed(self.server.reader, symbol)
 
     def _feed_of_all_markets(self, _key: None) -> AllMarketsFeed:
         server = self.server
-        return _AllMarketsFeed(server.reader, self.history, server.read_each, server.clock, is_perpetual)
+        return _AllMarketsFeed(server.reader, self.history, server.read_each, server.clock, quoted_in_futures)
 
 
 class MarkFeed(SharedFeed):

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from matchengine.gateways.web.market.market_feeds import TICK_S
 from matchengine.gateways.web.market.market_history import LastTrade, MarketHistory
 from matchengine.gateways.web.market.market_tickers import TICKERS
-from matchengine.gateways.web.market.markets import is_spot
+from matchengine.gateways.web.market.stand_ins import quoted_in_spot
 from matchengine.gateways.web.server.clocks import GatewayClock
 from matchengine.gateways.web.server.shared_feed import SharedFeed, StreamEvents, Subscriber
 from matchengine.v1 import exchange_pb2 as pb
@@ -37,7 +37,7 @@ class _Ticker(NamedTuple):
 
 
 class AllMarketsFeed(SharedFeed):
-    """Each event is a list of the changed tickers of the markets that ``is_own`` selects, if they have ever traded."""
+    """Each event is a list of the changed tickers of the markets that ``select`` names, if they have ever traded."""
 
     is_polled = True
 
@@ -47,14 +47,16 @@ class AllMarketsFeed(SharedFeed):
         history: MarketHistory,
         read_each: ReadEach,
         clock: GatewayClock,
-        is_own: Callable[[pb.Instrument], bool] = is_spot,
+        select: Callable[[Sequence[pb.Instrument]], dict[str, str]] = quoted_in_spot,
     ) -> None:
         super().__init__()
-        self._is_own = is_own
+        self._select = select
         self._reader = reader
         self._history = history
         self._read_each = read_each
         self._clock = clock
+        #: What clients call each market.
+        self._names: dict[str, str] = {}
         self._sequences: dict[str, int] = {}
         self._last_trades: dict[str, LastTrade] = {}
         #: What each stream has told of each market.
@@ -95,14 +97,17 @@ class AllMarketsFeed(SharedFeed):
     async def _read_last_trades(self) -> None:
         listed = await self._reader.instruments(with_sequences=True)
         markets = zip(listed.instruments, listed.sequences, strict=True)
+        names = self._select(listed.instruments)
+        # A delisted instrument may have had the same symbol.
         sequences = {
-            market.symbol: sequence for market, sequence in markets if self._is_own(market) and not market.delisted
+            market.symbol: sequence for market, sequence in markets if market.symbol in names and not market.delisted
         }
         changed = [symbol for symbol, sequence in sequences.items() if sequence != self._sequences.get(symbol)]
         found = await self._read_each(changed, lambda symbol: self._history.last_trade(symbol, sequences[symbol]))
         known = self._last_trades | dict(zip(changed, found, strict=True))
         # The first round reads all markets, however quiet they are.
         self._changed = len(changed) if self._sequences else 0
+        self._names = names
         self._sequences = sequences
         self._last_trades = {symbol: known[symbol] for symbol in sequences}
 
@@ -116,7 +121,8 @@ class AllMarketsFeed(SharedFeed):
 
         async def read(symbol: str) -> _Ticker:
             last = traded[symbol]
-            return _Ticker(last, start_ms, await kind.event(self._history, last, pb.DepthResponse(), now))
+            event = await kind.event(self._history, last, pb.DepthResponse(), now)
+            return _Ticker(last, start_ms, event | {"s": self._names[symbol]})
 
         kept = {symbol: it for symbol, it in told.items() if (it.last, it.start_ms) == (traded.get(symbol), start_ms)}
         due = [symbol for symbol in traded if symbol not in kept]

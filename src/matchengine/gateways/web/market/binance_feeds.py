@@ -24,8 +24,8 @@ class BinanceTradeFeed(TradeFeed):
 class BinanceBookFeed(BookFeed):
     """Has each stream of the book a second time, with ``SLOW`` after its name and at most one event in a second."""
 
-    def __init__(self, reader: ExchangeReader, symbol: str) -> None:
-        super().__init__(reader, symbol)
+    def __init__(self, reader: ExchangeReader, symbol: str, name: str = "") -> None:
+        super().__init__(reader, symbol, name)
         #: The event that each stream gets at the next tick.
         self._held: dict[str, Any] = {}
 

@@ -13,8 +13,9 @@ from matchengine.gateways.web.market.binance_feeds import BinanceAllMarketsFeed,
 from matchengine.gateways.web.market.charts import Charts
 from matchengine.gateways.web.market.market_feeds import CONFIRMED_S, BookFeed, TradeFeed
 from matchengine.gateways.web.market.market_history import LastTrade, MarketHistory
-from matchengine.gateways.web.market.markets import is_spot
-from matchengine.gateways.web.server.api_errors import not_listed
+from matchengine.gateways.web.market.markets import futures_name, is_spot
+from matchengine.gateways.web.market.stand_ins import quoted_in_spot, stand_ins_among
+from matchengine.gateways.web.server.api_errors import ApiError, not_listed
 from matchengine.gateways.web.server.server import Server
 from matchengine.gateways.web.server.shared_feed import SharedFeeds
 from matchengine.v1 import exchange_pb2 as pb
@@ -37,6 +38,7 @@ class MarketData:
     #: The end of each symbol, which the product's clients leave out.
     suffix = ""
     is_own = staticmethod(is_spot)
+    quoted_among = staticmethod(quoted_in_spot)
 
     def __init__(self, server: Server) -> None:
         self.server = server
@@ -50,6 +52,9 @@ class MarketData:
         self._ever_listed: set[str] = set()
         #: The symbols of the instruments of other products.
         self.hidden: set[str] = set()
+        #: Those of them that stand in for a market of this product, by that market's name.
+        self._stand_ins: dict[str, str] = {}
+        self._quoted: list[str] = []
         self._looked_s = -_LOOK_AGAIN_S
         self._polled_s: dict[str, float] = {}
         # In a test venue, such a feed would have to follow every advance, and each control would wait for it.
@@ -59,11 +64,11 @@ class MarketData:
 
     def _trade_feed(self, symbol: str) -> TradeFeed:
         feed = BinanceTradeFeed if self.server.as_binance else TradeFeed
-        return feed(self.server.reader, self.history, self.server.clock, symbol)
+        return feed(self.server.reader, self.history, self.server.clock, symbol, self.name_of(symbol))
 
     def _book_feed(self, symbol: str) -> BookFeed:
         feed = BinanceBookFeed if self.server.as_binance else BookFeed
-        return feed(self.server.reader, symbol)
+        return feed(self.server.reader, symbol, self.name_of(symbol))
 
     def _feed_of_all_markets(self, _key: None) -> AllMarketsFeed:
         feed = BinanceAllMarketsFeed if self.server.as_binance else AllMarketsFeed
@@ -78,6 +83,8 @@ class MarketData:
         self._symbols = []
         self._ever_listed = set()
         self.hidden = set()
+        self._stand_ins = {}
+        self._quoted = []
         self._looked_s = -_LOOK_AGAIN_S
         self.history.forget()
         self.charts = Charts(self.history, self.server.clock)
@@ -99,6 +106,9 @@ class MarketData:
         self._symbols = [each.symbol for each in own if not each.delisted]
         self._ever_listed = {each.symbol for each in own}
         self.hidden = {each.symbol for each in instruments if not (self.is_own(each) or each.delisted)}
+        stand_ins = stand_ins_among(instruments)
+        self._stand_ins = {name: symbol for name, symbol in stand_ins.items() if symbol in self.hidden}
+        self._quoted = [*self.quoted_among(instruments)]
 
     async def listed(self, name: str) -> str:
         """The symbol of the market that a client names; ApiError if there is none."""
@@ -118,15 +128,40 @@ class MarketData:
             raise not_listed(symbol)
         return symbol
 
+    async def quoted(self, name: str, *, or_delisted: bool = False) -> str:
+        """The symbol whose public data a client means: that of the market, or else that of its stand-in."""
+        try:
+            return await (self.ever_listed(name) if or_delisted else self.listed(name))
+        except ApiError:
+            if name not in self._stand_ins:
+                raise
+        return self._stand_ins[name]
+
+    async def quoted_symbols(self) -> list[str]:
+        """The symbols in a list of the public data of all markets, as they are now."""
+        await self.symbols()
+        return self._quoted
+
+    async def has_stand_in(self, name: str) -> bool:
+        """Whether a contract stands in for the market that a client names."""
+        await self._look_again()
+        return name in self._stand_ins
+
+    def name_of(self, symbol: str) -> str:
+        """What the product's clients call a market, or a stand-in."""
+        return futures_name(symbol) if symbol in self.hidden else symbol.removesuffix(self.suffix)
+
     async def _look_again(self) -> None:
         if asyncio.get_running_loop().time() - self._looked_s >= _LOOK_AGAIN_S:
             await self.symbols()
 
     async def symbol_of_stream(self, name: str) -> str:
-        """The symbol that is ``name``, or else is that in lower case, as streams usually have it."""
+        """Like :meth:`quoted`, but the name may be in lower case, as streams usually have it."""
         wanted = name + self.suffix
         if symbol := _find_any_case(self._symbols, wanted) or _find_any_case(await self.symbols(), wanted):
             return symbol
+        if pair := _find_any_case([*self._stand_ins], name):
+            return self._stand_ins[pair]
         raise not_listed(name)
 
     def note_change(self, report: ReportRow) -> None:

@@ -63,15 +63,19 @@ def _after(last_id: int, trades: list[TradeRow]) -> list[TradeRow]:
 class TradeFeed(SharedFeed):
     """The trades of a market from now on.
 
-    Streams: ``trade``, ``aggTrade``, ``lastTrades``, ``avgPrice``, ``kline_…``, and those in ``TICKERS``.
+    Streams: ``trade``, ``aggTrade``, ``lastTrades``, ``avgPrice``, ``kline_…``, and those in ``TICKERS``.  Their events
+    have the ``name``, if that differs from the symbol.
     """
 
     #: How many ticks pass between two events of an open candle that is longer than a second.
     ticks_per_candle = 1
 
-    def __init__(self, reader: ExchangeReader, history: MarketHistory, clock: GatewayClock, symbol: str) -> None:
+    def __init__(
+        self, reader: ExchangeReader, history: MarketHistory, clock: GatewayClock, symbol: str, name: str = ""
+    ) -> None:
         super().__init__(NOT_BEGUN)
         self.symbol = symbol
+        self._name = name or symbol
         self._reader = reader
         self._history = history
         self._clock = clock
@@ -123,8 +127,8 @@ class TradeFeed(SharedFeed):
             return
         self._last_trades.extend(trades)
         self._news.set()
-        self.publish_all("trade", answers.trade_events(self.symbol, trades))
-        self.publish_all("aggTrade", (answers.aggregate_event(self.symbol, trade) for trade in trades))
+        self.publish_all("trade", answers.trade_events(self._name, trades))
+        self.publish_all("aggTrade", (answers.aggregate_event(self._name, trade) for trade in trades))
 
     def welcome(self, stream: str, subscriber: Subscriber) -> None:
         """See :class:`SharedFeed`.  The last trades are told at once: the next one may be hours away."""
@@ -143,7 +147,7 @@ class TradeFeed(SharedFeed):
 
     def _last_trades_event(self) -> dict[str, Any]:
         complete_since = self._complete_since if len(self._last_trades) < _LAST_TRADES else 0
-        return answers.last_trades_event(self.symbol, self._last_trades, complete_since, self._clock.now_ms())
+        return answers.last_trades_event(self._name, self._last_trades, complete_since, self._clock.now_ms())
 
     async def _tick(self) -> None:
         for tick in count(1):
@@ -180,10 +184,11 @@ class TradeFeed(SharedFeed):
         # Not the followed book: candles are told as complete only once, and need all trades from before their end.
         book = await self._reader.depth(self.symbol, 1)
         last = await self._history.last_trade(self.symbol, book.sequence)
+        named = {"s": self._name}
         for stream in tickers:
-            self.publish_all(stream, [await TICKERS[stream].event(self._history, last, book, now)])
+            self.publish_all(stream, [await TICKERS[stream].event(self._history, last, book, now) | named])
         if has_average:
-            self.publish_all("avgPrice", [await average_event(self._history, last, now)])
+            self.publish_all("avgPrice", [await average_event(self._history, last, now) | named])
         # All are read first, so that no complete candle is told again after a failure.
         events = [(stream, each) for stream in candle_streams for each in await self._candle_events(stream, last, now)]
         self._told_ms = now
@@ -202,15 +207,19 @@ class TradeFeed(SharedFeed):
         except GapError as error:
             self.interrupt(str(error), stream)
             return []
-        return [answers.candle_event(self.symbol, candle, interval, now) for candle in candles]
+        return [answers.candle_event(self._name, candle, interval, now) for candle in candles]
 
 
 class BookFeed(SharedFeed):
-    """The book of a market.  Streams: ``depth``, ``depth5`` to ``depth20``, ``bookTicker``."""
+    """The book of a market.  Streams: ``depth``, ``depth5`` to ``depth20``, ``bookTicker``.
 
-    def __init__(self, reader: ExchangeReader, symbol: str) -> None:
+    Their events have the ``name``, if that differs from the symbol.
+    """
+
+    def __init__(self, reader: ExchangeReader, symbol: str, name: str = "") -> None:
         super().__init__(NOT_BEGUN)
         self.symbol = symbol
+        self._name = name or symbol
         self._reader = reader
         self._book: LiveBook = reader.follow(symbol)
         #: The levels that have changed after the sequence ``_told``.  By price, because the tick size can change.
@@ -321,7 +330,7 @@ class BookFeed(SharedFeed):
         self._asks.clear()
         if changes != ([], []):
             self.publish(
-                "depth", answers.book_change, self.symbol, self._told + 1, self.sequence, changes, self._changed_ns
+                "depth", answers.book_change, self._name, self._told + 1, self.sequence, changes, self._changed_ns
             )
             self._told = self.sequence
 
@@ -329,7 +338,7 @@ class BookFeed(SharedFeed):
         bids, asks = self._book.best(max(_LEVELS.values()))
         for stream, levels in _LEVELS.items():
             self.publish(stream, answers.best_levels, self.sequence, bids[:levels], asks[:levels])
-        best = answers.best_prices(self.symbol, answers.pairs(bids[:1]), answers.pairs(asks[:1]))
+        best = answers.best_prices(self._name, answers.pairs(bids[:1]), answers.pairs(asks[:1]))
         if best != self._best:
             self._best = best
             self.publish("bookTicker", answers.best_prices_event, self.sequence, best)

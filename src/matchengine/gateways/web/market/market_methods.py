@@ -65,14 +65,14 @@ async def chosen_symbols(product: Product, call: Call, weigh: Callable[[list[str
     parameters = call.parameters
     require_one_of(parameters, "symbol", "symbols")
     if parameters.has("symbol"):
-        return await _with_status(product, parameters, [await product.market_data.listed(parameters.text("symbol"))])
+        return await _with_status(product, parameters, [await product.market_data.quoted(parameters.text("symbol"))])
     if parameters.has("symbols"):
         names = list_in(parameters, "symbols")
         if product.server.settings.strict and len(set(names)) < len(names):
             raise ApiError(-1151, "Symbol is present multiple times in the list.")
-        chosen = [await product.market_data.listed(name) for name in dict.fromkeys(names)]
+        chosen = [await product.market_data.quoted(name) for name in dict.fromkeys(names)]
     else:
-        chosen = await product.market_data.symbols()
+        chosen = await product.market_data.quoted_symbols()
     product.server.limiter.charge(call.client, weigh(chosen))
     return await _with_status(product, parameters, chosen)
 
@@ -105,7 +105,7 @@ async def _with_status(product: Product, parameters: Parameters, chosen: list[st
 
 async def depth(product: Product, call: Call) -> dict[str, Any]:
     """The best levels of a book."""
-    symbol = await product.market_data.listed(call.parameters.text("symbol"))
+    symbol = await product.market_data.quoted(call.parameters.text("symbol"))
     await _with_status(product, call.parameters, [symbol])
     book = await product.market_data.depth(symbol, call.parameters.limit(100, _MAX_LEVELS))
     return answers.best_levels(book.sequence, book.bids, book.asks)
@@ -117,7 +117,7 @@ async def depth(product: Product, call: Call) -> dict[str, Any]:
 async def trades(product: Product, call: Call, *, are_aggregates: bool = False) -> list[dict[str, Any]]:
     """Trades of all accounts from an id or a time on, or the latest ones."""
     parameters = call.parameters
-    symbol = await product.market_data.ever_listed(parameters.text("symbol"))
+    symbol = await product.market_data.quoted(parameters.text("symbol"), or_delisted=True)
     first = first_id(parameters, "fromId")
     found: Sequence[pb.Trade]
     if first or parameters.has("startTime") or parameters.has("endTime"):
@@ -143,7 +143,7 @@ async def candles(product: Product, call: Call, name: str = "symbol", max_rows: 
         raise lacking(f"timeZone {zone!r}", "its candles are in UTC")
     limit = parameters.limit(DEFAULT_ROWS, max_rows)
     start_ns, end_ns = period(parameters, product.server.clock)
-    symbol = await product.market_data.ever_listed(parameters.text(name))
+    symbol = await product.market_data.quoted(parameters.text(name), or_delisted=True)
     now_ms = product.server.clock.now_ms()
     until = now_ms if end_ns is None else min(milliseconds(end_ns) - 1, now_ms)
     since = start_of_latest(interval, until, limit) if start_ns is None else milliseconds(start_ns)
@@ -160,7 +160,7 @@ async def candles(product: Product, call: Call, name: str = "symbol", max_rows: 
 
 async def average_price(product: Product, call: Call) -> dict[str, Any]:
     """The mean price of the last minutes, or the last price before them if nothing was traded."""
-    last = await product.market_data.last_trade(await product.market_data.listed(call.parameters.text("symbol")))
+    last = await product.market_data.last_trade(await product.market_data.quoted(call.parameters.text("symbol")))
     price, traded_ms = await tickers.average_price(product.market_data.history, last, product.server.clock.now_ms())
     return {"mins": tickers.AVERAGE_MINUTES, "price": price, "closeTime": traded_ms}
 
@@ -176,6 +176,8 @@ async def _tickers(
 ) -> Any:
     """The row of the market that ``symbol`` names, or else a list of rows."""
     rows = await product.server.read_each(await chosen_symbols(product, call, weigh), read)
+    for row in rows:
+        row["symbol"] = product.market_data.name_of(row["symbol"])
     return rows[0] if call.parameters.has("symbol") else rows
 
 

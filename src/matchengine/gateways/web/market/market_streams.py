@@ -166,8 +166,11 @@ class MarketStreams(WebConnection):
 
     async def _find(self, name: str) -> tuple[SharedFeed, str]:
         """The feed of a stream, and the name that the stream has there."""
-        wanted = parse_binance_stream(name) if self._rules else parse_stream(name)
+        wanted = self._parse(name)
         return await feed_of(self._market_data, wanted), wanted.stream
+
+    def _parse(self, name: str) -> StreamName:
+        return parse_binance_stream(name) if self._rules else parse_stream(name)
 
     def _push_events(self, opening: str, events: StreamEvents) -> None:
         if events.gap:

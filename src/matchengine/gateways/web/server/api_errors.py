@@ -54,7 +54,13 @@ def filter_failure(name: str, detail: str) -> ApiError:
 
 def not_listed(symbol: str) -> ApiError:
     """The error for a symbol that no market has."""
-    return ApiError(*_BAD_SYMBOL, detail=wrong("symbol", symbol, "is not listed"))
+    return ApiError(*BAD_SYMBOL, detail=wrong("symbol", symbol, "is not listed"))
+
+
+def only_a_contract(symbol: str) -> ApiError:
+    """The error for trading in a pair whose public data is that of its contract."""
+    rule = "is only a contract here, so spot has its prices but no orders; trade it under /fapi, or list the pair"
+    return ApiError(*BAD_SYMBOL, detail=wrong("symbol", symbol, rule))
 
 
 def unsupported(detail: str, status: int = 400) -> ApiError:
@@ -62,7 +68,7 @@ def unsupported(detail: str, status: int = 400) -> ApiError:
     return ApiError(-1020, "This operation is not supported.", status, detail=detail)
 
 
-_BAD_SYMBOL: Final = (-1121, "Invalid symbol.")
+BAD_SYMBOL: Final = (-1121, "Invalid symbol.")
 TIMEOUT: Final = (
     -1007,
     "Timeout waiting for response from backend server. Send status unknown; execution status unknown.",
@@ -78,8 +84,8 @@ _LOT_SIZE: Final = (-1013, "Filter failure: LOT_SIZE")
 
 #: By the exchange's reason.  The texts are Binance's own where it has one, because ccxt compares them.
 _REJECTIONS: Final[dict[str, tuple[int, str] | tuple[int, str, int]]] = {
-    "UNKNOWN_INSTRUMENT": _BAD_SYMBOL,
-    "INSTRUMENT_DELISTED": _BAD_SYMBOL,
+    "UNKNOWN_INSTRUMENT": BAD_SYMBOL,
+    "INSTRUMENT_DELISTED": BAD_SYMBOL,
     "UNKNOWN_ORDER": UNKNOWN_ORDER,
     "ORDER_IDS_DIFFER": (-2039, "Client order ID is not correct for this order ID."),
     "WRONG_ORDER_STATUS": (-2011, "Order was not canceled due to cancel restrictions."),

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Any
+from typing import Any, Final
 
 from matchengine.gateways.web.market.market_methods import chosen_symbols, list_in, require_one_of
-from matchengine.gateways.web.market.markets import Market, market_of, status_of
+from matchengine.gateways.web.market.markets import Market, futures_name, is_spot, market_of, status_of
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.spot import commissions, filters
 from matchengine.gateways.web.spot.order_requests import ORDER_TYPES, self_trade_modes
 from matchengine.gateways.web.spot.spot import Spot
 from matchengine.v1 import exchange_pb2 as pb
+
+#: Binance announces so many for nearly all assets.
+_STAND_IN_DECIMALS: Final = 8
 
 
 def _symbol_row(spot: Spot, market: Market) -> dict[str, Any]:
@@ -39,7 +42,7 @@ def _symbol_row(spot: Spot, market: Market) -> dict[str, Any]:
         "cancelReplaceAllowed": True,
         "amendAllowed": True,
         "pegInstructionsAllowed": True,
-        "isSpotTradingAllowed": True,
+        "isSpotTradingAllowed": is_spot(market.status.instrument),
         "isMarginTradingAllowed": False,
         "filters": filters.of_market(market.status, spot.strict),
         "permissions": [] if spot.as_binance else ["SPOT"],
@@ -55,6 +58,20 @@ async def _statuses(spot: Spot, call: Call) -> list[pb.InstrumentStatusResponse]
     return await spot.market_data.statuses(await chosen_symbols(spot, call))
 
 
+async def _quoted_market(spot: Spot, status: pb.InstrumentStatusResponse) -> Market:
+    """The market of a pair, or the pair that a contract stands in for."""
+    instrument = status.instrument
+    if is_spot(instrument):
+        return spot.market_of(status)
+    (contract,) = (await spot.server.reader.contracts(instrument.symbol)).contracts
+    # A bot may size its orders in the contract by these filters.
+    status.rules.min_amount = contract.terms.min_notional
+    name = futures_name(instrument.symbol)
+    quote = instrument.contract_asset
+    base = name.removesuffix(quote) or name
+    return Market(name, status, base, quote, _STAND_IN_DECIMALS, _STAND_IN_DECIMALS)
+
+
 async def exchange_info(spot: Spot, call: Call) -> dict[str, Any]:
     """The markets and their rules."""
     parameters = call.parameters
@@ -62,7 +79,7 @@ async def exchange_info(spot: Spot, call: Call) -> dict[str, Any]:
         require_one_of(parameters, "symbol", "symbols", name)
     permission = parameters.optional("permissions") or "SPOT"
     permissions = list_in(parameters, "permissions") if permission.startswith("[") else [permission]
-    found = [spot.market_of(status) for status in await _statuses(spot, call)]
+    found = [await _quoted_market(spot, status) for status in await _statuses(spot, call)]
     rows = [_symbol_row(spot, market) for market in found if "SPOT" in permissions]
     if not parameters.flag("showPermissionSets", default=True):
         rows = [row | {"permissionSets": []} for row in rows]
@@ -79,7 +96,10 @@ async def exchange_info(spot: Spot, call: Call) -> dict[str, Any]:
 async def trade_fees(spot: Spot, call: Call) -> list[dict[str, str]]:
     """The fee rates of one market or of all; every account has the same."""
     await spot.server.require_grant(call)
-    return [commissions.fee_row(status) for status in await _statuses(spot, call)]
+    statuses = await _statuses(spot, call)
+    if call.parameters.has("symbol"):
+        await spot.market_data.listed(call.parameters.text("symbol"))  # a stand-in has no fees as a pair
+    return [commissions.fee_row(status) for status in statuses if is_spot(status.instrument)]
 
 
 async def order_rate(spot: Spot, call: Call) -> list[dict[str, Any]]:

@@ -5,7 +5,7 @@ After its method, a row has its weight at Binance, and its meaning for faults an
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
@@ -13,6 +13,7 @@ from typing import Any, Final
 from matchengine.gateways.web.market import market_methods as market
 from matchengine.gateways.web.market.markets import PERPETUAL
 from matchengine.gateways.web.server.actions import Action, Subject
+from matchengine.gateways.web.server.api_errors import BAD_SYMBOL, ApiError, only_a_contract
 from matchengine.gateways.web.server.binance_weights import UNCOUNTED, by_symbol
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.operations import LIST_WEIGHT, ApiOperation, weights_of
@@ -67,15 +68,19 @@ _OF_ORDERS: Final[Sequence[ApiOperation[Spot]]] = (
 def _of_spot(operation: ApiOperation[Spot]) -> ApiOperation[Spot]:
     """The operation without contracts."""
 
-    async def unless_contract(spot: Spot, call: Call) -> Any:
-        await spot.market_data.ever_listed(call.parameters.text("symbol"))
-        return await operation.handle(spot, call)
-
-    def handle(spot: Spot, call: Call) -> Awaitable[Any]:
-        # Other symbols go to the exchange without a read.
+    async def handle(spot: Spot, call: Call) -> Any:
         symbol = call.parameters.peek("symbol")
         may_be_contract = symbol.endswith(PERPETUAL) or symbol in spot.market_data.hidden
-        return unless_contract(spot, call) if may_be_contract else operation.handle(spot, call)
+        # Other symbols go to the exchange without a read.
+        if may_be_contract:
+            await spot.market_data.ever_listed(call.parameters.text("symbol"))
+        try:
+            return await operation.handle(spot, call)
+        except ApiError as error:
+            is_unlisted = error.code == BAD_SYMBOL[0]
+            if is_unlisted and await spot.market_data.has_stand_in(symbol):
+                raise only_a_contract(symbol) from None
+            raise
 
     return replace(operation, handle=handle)
 
@@ -107,7 +112,7 @@ OPERATIONS: Final[Sequence[ApiOperation[Spot]]] = (
     _public("GET", "ticker/price", "ticker.price", market.last_price, by_symbol(2, 4), Action.PRICES),
     _public("GET", "ticker/bookTicker", "ticker.book", market.best_prices, by_symbol(2, 4), Action.PRICES),
     _public("GET", "/sapi/v1/system/status", "", market.system_status, UNCOUNTED),
-    _signed("GET", "/sapi/v1/asset/tradeFee", "", info.trade_fees, UNCOUNTED),
+    _of_spot(_signed("GET", "/sapi/v1/asset/tradeFee", "", info.trade_fees, UNCOUNTED)),
     _signed("GET", "/sapi/v1/account/apiRestrictions", "", wallet.key_rights, UNCOUNTED),
     _signed("GET", "/sapi/v1/account/status", "", wallet.account_status, UNCOUNTED),
     _signed("GET", "/sapi/v1/account/apiTradingStatus", "", wallet.trading_status, UNCOUNTED),
@@ -118,7 +123,7 @@ OPERATIONS: Final[Sequence[ApiOperation[Spot]]] = (
     _signed_large("POST", "/sapi/v3/asset/getUserAsset", "", wallet.owned_assets, UNCOUNTED, Action.HOLDINGS),
     _signed("POST", "/sapi/v1/asset/get-funding-asset", "", wallet.funding_assets, UNCOUNTED),
     _signed("GET", "rateLimit/order", "account.rateLimits.orders", info.order_rate, 40),
-    _signed("GET", "myFilters", "myFilters", info.own_filters, 40, weight=40),
+    _of_spot(_signed("GET", "myFilters", "myFilters", info.own_filters, 40, weight=40)),
     *map(_of_spot, _OF_ORDERS),
 )
 WEIGHTS: Final = weights_of(OPERATIONS) | weights.OF_CONNECTIONS
