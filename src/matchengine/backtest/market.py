@@ -4,33 +4,37 @@ from __future__ import annotations
 
 import json
 import math
-import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from decimal import Decimal
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from matchengine.backtest.file_symbols import MIN_NOTIONALS, Pair, files_by_pair
+from matchengine.backtest.starting_account import lines_of_funds, lines_of_settings, usual_funds
 from matchengine.errors import InputError
-from matchengine.flows.candle_file import CandleFile, matching_files, read_candles
+from matchengine.flows.candle_file import CandleFile, read_candles
 from matchengine.flows.file_dates import FileDates, date_text
-from matchengine.gateways.web.market.candles import INTERVALS
+from matchengine.gateways.web.market.candles import INTERVALS, interval_start
 from matchengine.venue_file.inheritance import BUILT_IN
-from matchengine.venue_file.model import CandleFlow, InstrumentEntry, VenueFile
+from matchengine.venue_file.model import NO_SETTINGS, CandleFlow, FuturesSettings, InstrumentEntry, VenueFile
 from matchengine.venue_file.reading import read_venue
 
-_PAIR: Final = re.compile(r"([A-Z0-9]+?)[_-]?(USDT|USDC|FDUSD|BUSD|BTC|ETH|BNB|EUR|TRY)(?![A-Z0-9])")
 _CONTRACT_SUFFIX: Final = "-PERP"
-#: A pair that is not built in has the fees and the limits of this one.
-_MODEL: Final = "ETHUSDT"
+#: A pair that is not built in has the fees and the limits of this coin's pair.
+_MODEL_COIN: Final = "ETH"
+_MODEL: Final = f"{_MODEL_COIN}USDT"
 _DECIMALS: Final = 8
 _DAY_S: Final = 86_400
 _PAST_S: Final = 5 * _DAY_S
 _PAST_CANDLES: Final = 500
-_FUNDS: Final = "10000"
+_CONTRACT_ASSET: Final = "USDT"
 
 
 class Market(NamedTuple):
-    """``source`` and ``changes`` are the arguments of ``Venue``.  ``candle_ms`` is the shortest interval."""
+    """``source`` and ``changes`` are the arguments of ``Venue``.  ``candle_ms`` is the shortest interval.
+
+    ``first_ms`` is the latest time at which the history of a played market begins.
+    """
 
     source: str | Path
     changes: list[str]
@@ -38,15 +42,7 @@ class Market(NamedTuple):
     start_ms: int
     end_ms: int
     candle_ms: int
-
-
-class _Pair(NamedTuple):
-    base: str
-    quote: str
-
-    @property
-    def symbol(self) -> str:
-        return self.base + self.quote
+    first_ms: int
 
 
 def market_of_venue_file(path: Path, seed: int | None) -> Market:
@@ -75,9 +71,18 @@ def market_of_candles(
     past_s: int | None,
     seed: int,
     on_warning: Callable[[str], None],
+    settings: FuturesSettings = NO_SETTINGS,
 ) -> Market:
-    """Binance's market for the pairs that the files are named after, with the account alice."""
-    files = {"candles": _by_pair(paths), "marks": _by_pair(marks), "funding": _by_pair(funding)}
+    """Binance's market for the pairs that the files are named after, with the account alice.
+
+    InputError names the file or the option that is wrong.
+    """
+    files = {"candles": files_by_pair(paths), "marks": files_by_pair(marks), "funding": files_by_pair(funding)}
+    for pair, (path, *_) in files["candles"].items():
+        if is_futures and pair.quote != _CONTRACT_ASSET:
+            raise InputError(
+                f"{path}: contracts are settled in {_CONTRACT_ASSET}, not in {pair.quote}; others need a venue file"
+            )
     series = {pair: _read(pair.symbol, own) for pair, own in files["candles"].items()}
     for pair, (path, *_) in (files["marks"] | files["funding"]).items():
         if pair not in series:
@@ -87,24 +92,25 @@ def market_of_candles(
     built_in = "binance_futures" if is_futures else "binance"
     section = "contracts" if is_futures else "instruments"
     known = [each.symbol.removesuffix(_CONTRACT_SUFFIX) for each in read_venue(BUILT_IN[built_in]).instruments]
-    lines = [f'extends = "{built_in}"', *_account(funds or {pair.quote: _FUNDS for pair in series}, is_futures)]
+    lines = [f'extends = "{built_in}"']
     for pair, candles in series.items():
         keys: dict[str, object] = {"flow.seed": seed}
         if past_s:
             keys["flow.past"] = f"{past_s}s"
         keys |= {f"flow.{key}": [*map(str, each[pair])] for key, each in files.items() if pair in each}
         if pair.symbol not in known:
-            keys |= _estimated_rules(pair, candles, is_futures)
-            on_warning(
-                f"{pair.symbol}: the tick {keys['tick']} and the lot {keys['lot']} are estimated from its prices; "
-                "for Binance's own, use a venue file with exchange_info"
-            )
+            rules = _estimated_rules(pair, candles, is_futures)
+            keys |= rules
+            on_warning(_note_on_estimates(pair, rules, is_futures))
         lines += [
             f"{section}.{pair.symbol}.{key} = {json.dumps(each, ensure_ascii=False)}" for key, each in keys.items()
         ]
     # A bot that trades another pair should get an error, and not an empty book.
-    needed = {pair.symbol if pair.symbol in known else _MODEL for pair in series}
-    lines += [f"{section}.{symbol} = false" for symbol in known if symbol not in needed]
+    played = {pair.symbol for pair in series}
+    lines += [f"{section}.{symbol} = false" for symbol in known if symbol not in played]
+    markets = read_venue("<venue>", "\n".join(lines))
+    lines += lines_of_funds(funds or usual_funds(series, on_warning), markets, on_warning)
+    lines += lines_of_settings(settings, markets)
     text = "\n".join(lines)
     dates = [
         FileDates(pair.symbol, CandleFlow(tuple(files["candles"][pair]), past_s, 0), candles, lambda: None)
@@ -123,17 +129,15 @@ def _market(source: str | Path, changes: list[str], file: VenueFile, dates: Sequ
             f"{shortest.name}: ends at {date_text(end_ms)}, but the past of all markets lasts until "
             f"{date_text(start_ms)}; use files of the same dates, or a shorter past"
         )
-    return Market(source, changes, file, start_ms, end_ms, min(each.length_ms for each in dates))
+    candle_ms = min(each.length_ms for each in dates)
+    first_ms = max(_history_start_ms(each, start_ms) for each in dates)
+    return Market(source, changes, file, start_ms, end_ms, candle_ms, first_ms)
 
 
-def _by_pair(patterns: Iterable[Path]) -> dict[_Pair, list[Path]]:
-    files: dict[_Pair, list[Path]] = {}
-    for path in matching_files(patterns):
-        found = _PAIR.search(path.name.upper().removeprefix("BINANCE_"))
-        if not found:
-            raise InputError(f"{path}: the name has no symbol, as BTCUSDT-1m.csv has; rename it, or use a venue file")
-        files.setdefault(_Pair(*found.groups()), []).append(path)
-    return files
+def _history_start_ms(dates: FileDates, start_ms: int) -> int:
+    """A market has only its own past before the common start, even if its files begin earlier."""
+    past_ms = dates.live_ms - dates.first_ms
+    return interval_start(dates.interval, start_ms) - past_ms
 
 
 def _read(symbol: str, paths: Sequence[Path]) -> CandleFile:
@@ -149,25 +153,30 @@ def _usual_past_s(file: CandleFile) -> int:
     return past_s // _DAY_S * _DAY_S or past_s
 
 
-def _account(funds: dict[str, str], is_futures: bool) -> list[str]:
-    lines = []
-    if is_futures:
-        if set(funds) != {"USDT"}:
-            raise InputError(f"contracts are settled in USDT, not in {', '.join(funds)}; others need a venue file")
-        lines.append(f'accounts.alice.futures = "{funds["USDT"]}"')
-    spot = {"USDT": False, **({} if is_futures else funds)}
-    return lines + [f"accounts.alice.funds.{asset} = {json.dumps(amount)}" for asset, amount in spot.items()]
-
-
-def _estimated_rules(pair: _Pair, file: CandleFile, is_futures: bool) -> dict[str, object]:
+def _estimated_rules(pair: Pair, file: CandleFile, is_futures: bool) -> dict[str, str]:
     """The tick is the prices' last decimal, and a lot is worth between 0.1 and 1, as most of Binance's are."""
     divisor = str(math.gcd(*(price for each in file.candles for price in (each.open, each.high, each.low, each.close))))
     tick_exponent = min(len(divisor) - len(divisor.rstrip("0")) - _DECIMALS, -2)
     lot_exponent = min(_DECIMALS - len(str(file.candles[0].open)), 0)
     # The quote asset has to hold the notional of one lot at one tick.
     tick_exponent = max(tick_exponent, -_DECIMALS - lot_exponent)
-    assets = {} if is_futures else pair._asdict()
-    return {"like": _MODEL, "tick": _power_of_ten(tick_exponent), "lot": _power_of_ten(lot_exponent), **assets}
+    rules = {"like": _MODEL, "tick": _power_of_ten(tick_exponent), "lot": _power_of_ten(lot_exponent)}
+    minimum = MIN_NOTIONALS[pair.quote]
+    if is_futures:
+        return rules | {"min_notional": minimum}
+    # A minimum has to be a multiple of the notional of one lot at one tick.
+    min_amount = max(minimum, _power_of_ten(tick_exponent + lot_exponent), key=Decimal)
+    return rules | pair._asdict() | {"min_amount": min_amount}
+
+
+def _note_on_estimates(pair: Pair, rules: dict[str, str], is_futures: bool) -> str:
+    minimum = rules["min_notional" if is_futures else "min_amount"]
+    borrowed = "fees, leverage brackets and other filters" if is_futures else "fees and other filters"
+    return (
+        f"{pair.symbol}: the tick {rules['tick']} and the lot {rules['lot']} are estimated from its prices, "
+        f"the minimum order is taken to be {minimum} {pair.quote}, and the {borrowed} are those of {_MODEL_COIN}; "
+        "for Binance's own, use a venue file with exchange_info"
+    )
 
 
 def _power_of_ten(exponent: int) -> str:
