@@ -25,7 +25,7 @@ echo "${COMPREPLY[*]}"
         (["mem"], "member"),
         (["member", ""], "add remove list"),
         (["submit", "--pri"], "--price"),
-        (["cert", "client", "--role", ""], "viewer trader funder admin"),
+        (["cert", "client", "--role", ""], "viewer trader funder admin guest"),
     ],
 )
 def test_bash_completes_commands_options_and_values(capsys, typed, offered):
