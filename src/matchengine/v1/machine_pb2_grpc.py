@@ -250,7 +250,7 @@ class MachineStub:
     slices, in a stream, with the same sequence.
 
     The trailing metadata "matchengine-reason" is one of: not-leader, no-quorum, unknown-outcome, busy,
-    refused, stopped, invalid, not-found, unsupported, too-large, wrong-cluster.
+    refused, stopped, invalid, not-found, unsupported, too-large, wrong-cluster. A user's own service may also say: rejected.
 
     A call of any service may have the metadata "matchengine-cluster" with the cluster_id of Cluster.Status. A node that does
     not belong to that cluster ends it with UNAVAILABLE and wrong-cluster; it answers Cluster.Status in any case.
@@ -305,7 +305,7 @@ class MachineServicer:
     slices, in a stream, with the same sequence.
 
     The trailing metadata "matchengine-reason" is one of: not-leader, no-quorum, unknown-outcome, busy,
-    refused, stopped, invalid, not-found, unsupported, too-large, wrong-cluster.
+    refused, stopped, invalid, not-found, unsupported, too-large, wrong-cluster. A user's own service may also say: rejected.
 
     A call of any service may have the metadata "matchengine-cluster" with the cluster_id of Cluster.Status. A node that does
     not belong to that cluster ends it with UNAVAILABLE and wrong-cluster; it answers Cluster.Status in any case.
@@ -395,7 +395,7 @@ class Machine:
     slices, in a stream, with the same sequence.
 
     The trailing metadata "matchengine-reason" is one of: not-leader, no-quorum, unknown-outcome, busy,
-    refused, stopped, invalid, not-found, unsupported, too-large, wrong-cluster.
+    refused, stopped, invalid, not-found, unsupported, too-large, wrong-cluster. A user's own service may also say: rejected.
 
     A call of any service may have the metadata "matchengine-cluster" with the cluster_id of Cluster.Status. A node that does
     not belong to that cluster ends it with UNAVAILABLE and wrong-cluster; it answers Cluster.Status in any case.
