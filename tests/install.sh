@@ -15,6 +15,7 @@ usage: tests/install.sh NAME...        for example: tests/install.sh clients fre
   kubernetes, compose
                  Helm with a control plane, and Docker Compose, from conda-forge; needs micromamba
   pythons        Python 3.12 to 3.14 with the package's dependencies, from conda-forge; needs micromamba
+  bot-pythons    Python 3.9 and 3.14 with the libraries that bots use, from conda-forge; needs micromamba
   freqtrade, nautilus, hummingbot
                  a trading program in an environment of its own; the last two need micromamba for Python 3.12
   node-binance, xchange
@@ -91,6 +92,16 @@ install_pythons() {
     touch build/pythons/.installed
 }
 
+# The oldest and the newest Python that a bot may have.  The constraints are too new for the oldest.
+install_bot_pythons() {
+    local version
+    for version in 3.9 3.14; do
+        from_conda_forge "bots/python$version" "python=$version"
+        .venv/bin/uv pip install --quiet --python "build/bots/python$version/bin/python" \
+            aiohttp httpx requests time-machine websocket-client websockets
+    done
+}
+
 # Takes the directory in build/, the platform as conda and as uv name it, and the place of packages in that Python.
 # pip would choose the dependencies for this system, even if it is told another platform.
 install_foreign_python() {
@@ -108,7 +119,7 @@ install_wine() {
     { command -v wine && command -v x86_64-w64-mingw32-gcc; } >/dev/null \
         || apt_get install wine wine64 gcc-mingw-w64-x86-64-win32
     install_foreign_python wine win-64 x86_64-pc-windows-msvc Lib/site-packages \
-        ccxt time-machine --extra web --extra data --extra kafka --extra postgres
+        ccxt time-machine websocket-client --extra web --extra data --extra kafka --extra postgres
     tests/platforms/wine.sh winecfg -v win10 &>/dev/null
 
     # Python asks WMI for the version of Windows if it has this module, and Wine 8 crashes at the question.
@@ -179,6 +190,7 @@ install() {
         compose) from_conda_forge compose docker-compose ;;
         freqtrade) install_bot freqtrade .venv/bin/python ;;
         pythons) install_pythons ;;
+        bot-pythons) install_bot_pythons ;;
         nautilus | hummingbot)
             from_conda_forge pythons/3.12 python=3.12
             install_bot "$1" build/pythons/3.12/bin/python

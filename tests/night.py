@@ -35,7 +35,9 @@ PARTS = {
     "flows": Part("flows", COMPUTING),
     "releases": Part("compat", WAITING, tools="go"),
     "upgrades": Part("interop integration/*_upgrade.py", WAITING, tools="go java"),
-    "programs": Part("bots backtest", WAITING, tools="go freqtrade nautilus hummingbot node-binance xchange"),
+    "programs": Part(
+        "bots backtest", WAITING, tools="go bot-pythons freqtrade nautilus hummingbot node-binance xchange"
+    ),
     "drills": Part("drill examples", WAITING, tools="go"),
     "gateways": Part("gateways embedded", WAITING),
     "platforms": Part("platforms", ALONE, tools="wine qemu"),

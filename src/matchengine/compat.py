@@ -211,7 +211,6 @@ MOVED: Final = {
     "matchengine.storage.contracts": "matchengine.replication.contracts.storage",
     "matchengine.storage.peers_json": "matchengine.replication.storage.peers_file",
     "matchengine.storage.spare_files": "matchengine.replication.storage.files",
-    "matchengine.testing.client_addresses": "matchengine.bot_start.inside.client_addresses",
     "matchengine.testing.simulator.coverage": "matchengine.testing.simulator.campaign",
     "matchengine.testing.simulator.moments": "matchengine.testing.simulator.context",
     "matchengine.testing.simulator.service_call": "matchengine.testing.simulator.simulated_network",

@@ -6,15 +6,19 @@ import math
 import re
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from pathlib import Path
 
 import pytest
 
+from missing import require_packages
+
 pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("namespaces")]
 
 BOTS = Path(__file__).parent / "bots"
-FREQTRADES_PYTHON = Path(__file__).parents[2] / "build" / "bots" / "freqtrade" / "bin" / "python"
+ENVIRONMENTS = Path(__file__).parents[2] / "build" / "bots"
+FREQTRADES_PYTHON = ENVIRONMENTS / "freqtrade" / "bin" / "python"
 #: Only loopback is there, and all processes end with the first.
 SANDBOX = ("unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc")
 WITH_LOOPBACK = ("sh", "-c", 'ip link set lo up && "$@"', "sh")
@@ -23,6 +27,18 @@ FIRST_S = 1_709_269_200
 START_S = FIRST_S + 7200
 MINUTES = 480
 CANDLES = "BTCUSDT-1m-2024-03.csv"
+FOR_AN_HOUR = (CANDLES, "--until=2024-03-01T08:00")
+#: What the bots of ``run_text`` begin with.
+PRELUDE = """import asyncio, json, os, queue, socket, threading, time, urllib.request
+def send(url, method="GET", **fields):
+    body = json.dumps(fields).encode() if fields else None
+    headers = {"X-MBX-APIKEY": "own", "Content-Type": "application/json"}
+    return urllib.request.urlopen(urllib.request.Request(url, body, headers, method=method)).read().decode()
+def signed(path, method="GET", host="api"):
+    return json.loads(send(f"https://{host}.binance.com/{path}&timestamp={time.time() * 1000:.0f}&signature=0", method))
+def buy(quantity="0.001"):
+    return signed(f"api/v3/order?symbol=BTCUSDT&side=BUY&type=MARKET&quantity={quantity}", "POST")
+"""
 
 
 def price_at(minute):
@@ -35,6 +51,17 @@ def in_own_directory(tmp_path, monkeypatch):
     write_candles(MINUTES)
 
 
+@pytest.fixture(params=["ours", *(pytest.param(each, marks=pytest.mark.nightly) for each in ("3.9", "3.14"))])
+def bots_python(request):
+    if request.param == "ours":
+        require_packages("httpx", "requests", "websocket", "websockets")
+        return sys.executable
+    python = ENVIRONMENTS / f"python{request.param}" / "bin" / "python"
+    if not python.exists():
+        pytest.skip(f"Python {request.param} is not installed: tests/install.sh bot-pythons installs it")
+    return python
+
+
 def write_candles(minutes, name=CANDLES):
     with open(name, "w") as file:
         for minute in range(minutes):
@@ -42,9 +69,9 @@ def write_candles(minutes, name=CANDLES):
             print(FIRST_S + 60 * minute, ends[0], max(ends) + 5, min(ends) - 5, ends[1], 10, sep=",", file=file)
 
 
-def backtest(*command, options=(CANDLES,), timeout_s=60, exit_code=0):
+def backtest(*command, options=(CANDLES,), timeout_s=60, exit_code=0, launcher=()):
     words = ["backtest", *options, "--json", f"--timeout={timeout_s}", "--", *command]
-    program = [*SANDBOX, *WITH_LOOPBACK, sys.executable, "-m", "matchengine.cli.main", *words]
+    program = [*SANDBOX, *WITH_LOOPBACK, *launcher, sys.executable, "-m", "matchengine.cli.main", *words]
     run = subprocess.run(program, capture_output=True, text=True, timeout=600, check=False)
     assert run.returncode == exit_code, run.stderr[-5000:]
     return run
@@ -56,12 +83,16 @@ def run_bot(name, library, **settings):
 
 
 def run_text(text, **settings):
-    Path("bot.py").write_text(f"import asyncio, os, queue, socket, threading, time\n{text}\n")
+    Path("bot.py").write_text(f"{PRELUDE}{text}\n")
     return backtest(sys.executable, "bot.py", **settings)
 
 
 def read_fills():
     return list(csv.DictReader(Path("backtest/fills.csv").read_text().splitlines()))
+
+
+def all_output(run):
+    return "".join([run.stdout, run.stderr, *(each.read_text("utf-8") for each in Path("backtest").iterdir())])
 
 
 def check_result(run, minutes=MINUTES, payments=0):
@@ -102,8 +133,7 @@ def test_ccxt_pro_gets_each_closed_candle_at_its_end_and_the_same_fills_again():
     fills = read_fills()
     assert run.stderr.count("filled ") == len(fills) == 6
     run_bot("streams_ccxt_pro.py", "ccxt", options=options)
-    for first, second in zip(fills, read_fills(), strict=True):
-        assert all(first[key] == second[key] for key in ("time", "price", "quantity", "fee"))
+    assert read_fills() == fills
 
 
 def test_streams_follow_the_markets_seconds_and_neither_real_time_nor_requests():
@@ -127,20 +157,83 @@ def test_a_futures_bot_pays_funding_and_is_liquidated():
     check_result(run, payments=-price_at(180) * Decimal("0.0003") - Decimal(report["liquidation_fees"]))
 
 
-def test_a_bot_with_threads_is_told_why_it_cannot_run():
-    run = run_bot("threaded_python_binance.py", "binance", exit_code=2)
-    assert "several threads" in run.stderr
-    assert "use BinanceSocketManager" in run.stderr
-    assert not run.stdout
+# --- threads and waits -------------------------------------------------------------------
+
+
+def test_each_kind_of_wait_takes_its_time(bots_python):
+    assert "20 waits took their time" in backtest(bots_python, BOTS / "every_wait.py").stderr
+
+
+def test_python_binances_manager_of_threads_gets_every_candle():
+    check_result(run_bot("threaded_python_binance.py", "binance", options=FOR_AN_HOUR), 180)
+    assert [fill["time"][11:16] for fill in read_fills()] == ["07:10", "07:20", "07:30", "07:40", "07:50"]
+
+
+@pytest.mark.parametrize("runs", [2, pytest.param(10, marks=pytest.mark.nightly)])
+def test_four_threads_get_the_same_fills_in_runs_that_compete_for_the_cpu(runs):
+    require_packages("websocket")
+
+    def fills_of(run):
+        backtest(sys.executable, BOTS / "four_threads.py", options=(*FOR_AN_HOUR, f"--output={run}"))
+        return Path(f"{run}/fills.csv").read_text()
+
+    with ThreadPoolExecutor(5) as pool:
+        first, *others = pool.map(fills_of, range(runs))
+    assert first.count("\n") > 60
+    assert others == [first] * (runs - 1)
+
+
+def test_a_bot_that_only_polls_the_venue_sees_time_pass():
+    text = """
+began = time.time()
+while json.loads(send("https://api.binance.com/api/v3/time"))["serverTime"] < (began + 90) * 1000:
+    pass
+buy()
+"""
+    run_text(text)
+    # The response that tells of 07:01:30 takes a step too.
+    assert [fill["time"][11:19] for fill in read_fills()] == ["07:01:31"]
+
+
+def test_time_stands_while_a_local_database_works():
+    database = """
+import socket, subprocess, sys, time
+with socket.create_server(("127.0.0.1", 5432)) as server, subprocess.Popen(sys.argv[1:]) as backtest:
+    for _ in range(2):
+        with server.accept()[0] as connection:
+            connection.recv(1)
+            time.sleep(0.5)
+            connection.send(b"r")
+sys.exit(backtest.returncode)
+"""
+    text = """
+async def query():
+    reader, writer = await asyncio.open_connection("127.0.0.1", 5432)
+    writer.write(b"q")
+    return await asyncio.wait_for(reader.read(1), 5)
+began = time.time()
+threading.Thread(target=time.sleep, args=[60], daemon=True).start()
+connection = socket.create_connection(("127.0.0.1", 5432))
+connection.send(b"q")
+assert connection.recv(1) == asyncio.run(query()) == b"r"
+assert time.time() == began
+"""
+    run_text(text, launcher=(sys.executable, "-c", database))
+
+
+def test_a_bot_that_computes_is_shown_and_may_finish():
+    run = run_text("while time.process_time() < 8: pass\nbuy()")
+    assert "while time.process_time() < 8" in run.stderr
+    assert len(read_fills()) == 1
 
 
 @pytest.mark.parametrize(
     ("text", "cause"),
     [
-        ("while time.time(): pass", "bot.py:2: while time.time()"),
+        ("while True: pass", "bot.py:10: while True"),
         ("input('Sure?')", "standard input"),
-        ("threading.Thread(target=os.read, args=(os.pipe()[0], 1)).start(); time.sleep(1e6)", "several threads"),
-        ("time.sleep(1); os.wait() if os.fork() else time.sleep(1e6)", "several processes"),
+        ("threading.Event().wait()", "all of the bot's threads wait"),
+        ("buy(); time.sleep(1); buy(); os.wait() if os.fork() else time.sleep(1e6)", "several processes"),
     ],
 )
 def test_what_cannot_be_followed_has_no_result(text, cause):
@@ -149,21 +242,114 @@ def test_what_cannot_be_followed_has_no_result(text, cause):
     assert not run.stdout
 
 
-def test_each_kind_of_wait_takes_its_time_and_a_crash_has_its_date():
+def test_a_crash_has_its_date():
     text = """
-async def main():
-    await asyncio.wait_for(asyncio.to_thread(sum, range(10**6)), 1)
-    await asyncio.gather(asyncio.sleep(600), asyncio.sleep(60))
-asyncio.run(main())
-threading.Event().wait(3600)
-timer = threading.Timer(20, time.sleep, [60])
-timer.start()
-timer.join()
+time.sleep(4280)
 assert time.ctime() == time.asctime() == time.ctime(time.time())
 queue.Queue().get(timeout=3)
 """
     run = run_text(text, exit_code=1)
     assert re.search("Empty\n(.*%.*\n)?.*crashed.* 2024-03-01 08:11:23 UTC", run.stderr)
+
+
+def test_a_thread_that_died_is_in_the_report():
+    text = "threading.excepthook = id\nthreading.Timer(60, lambda: 1 / 0).start()\nbuy()\ntime.sleep(1e6)"
+    [death] = json.loads(run_text(text).stdout)["dead_threads"]
+    assert (death["error"], death["time"][11:16]) == ("ZeroDivisionError", "07:01")
+    assert "ZeroDivisionError" in Path("backtest/report.html").read_text("utf-8")
+
+
+# --- hosts, keys and messages ------------------------------------------------------------
+
+
+def test_each_client_reaches_the_venue_with_its_own_key(bots_python):
+    run = backtest(bots_python, BOTS / "every_client.py")
+    buyers = ["requests", "httpx", "urllib", "httpx-async", "aiohttp", "websocket-api", "session"]
+    assert [fill["cl_ord_id"] for fill in read_fills()] == buyers
+    readers = ["aiohttp", "websockets", "websockets.sync", "websocket-client", "WebSocketApp"]
+    assert re.findall("candle by (.*)", run.stderr) == readers
+    assert "Zx81kQ" not in all_output(run)
+
+
+def test_a_bot_that_cannot_reach_binance_has_no_result():
+    text = """
+proxy = urllib.request.ProxyHandler({"https": "http://127.0.0.1:3128"})
+del os.environ["NO_PROXY"]
+with socket.create_server(("127.0.0.1", 3128)):
+    try:
+        urllib.request.build_opener(proxy).open("https://api.binance.com/api/v3/time")
+    except OSError:
+        time.sleep(1e6)
+"""
+    run = run_text(text, exit_code=2)
+    assert "api.binance.com through a proxy" in run.stderr
+    assert not run.stdout
+
+
+def test_messages_are_listed_without_their_tokens_and_other_hosts_stay_blocked():
+    token = "AAHdqTcvCH1vGWJxfSeofSAs0K5PALDsaw"
+    text = f"""
+assert json.loads(send("https://api.telegram.org/bot12345:{token}/sendMessage?chat_id=7&text=<b>up"))["ok"]
+send("https://discord.com/api/webhooks/1/{token}", "POST", embeds=[{{"title": "my key is {token}"}}])
+time.sleep(60)
+assert send("https://hooks.slack.com/services/T0/B0/{token}", "POST", text="down") == "ok"
+assert json.loads(send("https://api.telegram.org/bot12345:{token}/getUpdates?timeout=30"))["result"] == []
+assert json.loads(send("https://qyapi.weixin.qq.com/cgi-bin/gettoken?corpsecret={token}"))["access_token"]
+try:
+    send("https://api.coingecko.com/api/v3/ping")
+except OSError:
+    buy()
+"""
+    run = run_text(text)
+    report = json.loads(run.stdout)
+    messages = [(each["time"][11:16], each["service"], each["text"][:5]) for each in report["messages"]]
+    assert messages == [("07:00", "Telegram", "<b>up"), ("07:00", "Discord", "my ke"), ("07:01", "Slack", "down")]
+    assert report["blocked"] == ["api.coingecko.com:443"]
+    assert [fill["time"][11:19] for fill in read_fills()] == ["07:01:30"]
+    assert "&lt;b&gt;up" in all_output(run)
+    assert token not in all_output(run)
+
+
+# --- options and advice ------------------------------------------------------------------
+
+
+def test_a_script_for_cron_starts_at_each_period_in_one_account():
+    check_result(run_text("buy()\ntime.sleep(7500)", options=(CANDLES, "--every=2h")))
+    assert [fill["time"][11:16] for fill in read_fills()] == ["07:00", "11:00"]
+    assert "--every 1d" in run_text("buy()").stderr
+
+
+def test_futures_begin_with_their_owners_settings():
+    text = """
+assert signed("fapi/v1/positionSide/dual?recvWindow=5000", host="fapi")["dualSidePosition"]
+[settings] = signed("fapi/v1/symbolConfig?symbol=BTCUSDT", host="fapi")
+assert (settings["leverage"], settings["marginType"]) == (7, "ISOLATED"), settings
+"""
+    run_text(text, options=(CANDLES, "--hedge-mode", "--leverage=7", "--margin-type=isolated"))
+
+
+@pytest.mark.parametrize(
+    ("request_text", "advice"),
+    [
+        ("send('https://api.binance.com/api/v3/ticker/price?symbol=SOLUSDT')", "it asks for SOLUSDT"),
+        ("send('https://api.binance.com/api/v3/klines?symbol=BTCUSDT&interval=1d&limit=31')", "--past 30d"),
+        ("send('https://fapi.binance.com/fapi/v1/ticker/price?symbol=BTCUSDT')", "add --futures"),
+        ("buy('0.00001')", "NOTIONAL"),
+    ],
+)
+def test_the_advice_for_a_bot_without_fills_follows_from_its_requests(request_text, advice):
+    run = run_text(f"try: {request_text}\nexcept OSError: pass\ntime.sleep(1e6)")
+    assert advice in json.loads(run.stdout)["advice"][0]
+
+
+def test_the_advice_comes_long_before_the_end():
+    text = """
+try: buy("0.00001")
+except OSError: pass
+while time.process_time() < 7: pass
+print("computed")
+"""
+    assert re.search("(?s)has not traded so far.*NOTIONAL.*computed", run_text(text).stderr)
 
 
 def test_ctrl_c_gives_a_report_so_far_at_a_venue_file():
@@ -190,8 +376,16 @@ def test_freqtrade_runs_through_a_week():
         "stake_amount": 1000,
         "entry_pricing": pricing,
         "exit_pricing": pricing,
-        "exchange": {"name": "binance", "pair_whitelist": ["BTC/USDT"], "enable_ws": False, **keys},
+        "exchange": {"name": "binance", "pair_whitelist": ["BTC/USDT"], "enable_ws": True, **keys},
         "pairlists": [{"method": "StaticPairList"}],
+        "api_server": {
+            "enabled": True,
+            "listen_ip_address": "127.0.0.1",
+            "listen_port": 8080,
+            "username": "owner",
+            "password": "made-up",
+            "jwt_secret_key": "made-up" * 5,
+        },
         "internals": {"process_throttle_secs": 3600},
     }
     Path("config.json").write_text(json.dumps(configuration))

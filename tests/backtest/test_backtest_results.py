@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from matchengine.backtest.report import as_json, as_text, fills_csv
 from matchengine.backtest.report_page import as_html
-from matchengine.backtest.results import KEEP_HISTORY, collect
+from matchengine.backtest.results import KEEP_HISTORY, Conduct, collect
 from matchengine.embedded import request_log
 from matchengine.testing import Venue
 from signed_requests import rest_request
@@ -29,7 +29,7 @@ def minute_with(venue, **prices):
 
 
 def results_of(venue, began):
-    return collect(venue, "alice", began=began, ending="the files have ended", blocked=[])
+    return collect(venue, "alice", began=began, ending="the files have ended", conduct=Conduct([], [], [], 0, [], []))
 
 
 @pytest.fixture(scope="module")

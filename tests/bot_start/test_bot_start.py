@@ -1,4 +1,4 @@
-"""A prepared bot reaches the venue with the venue's key, and nothing that its guard forbids."""
+"""A prepared bot reaches the venue at Binance's addresses, and nothing that its guard forbids."""
 
 import hmac
 import json
@@ -21,11 +21,13 @@ venue.nodes = 1
 instruments = { BTCUSDT.flow.past = false, ETHUSDT.flow = false, ETHBTC.flow = false }
 """
 DRILLED_BOT = """
-import ccxt, socket
+import ccxt, requests, socket
 exchange = ccxt.binance({"apiKey": "own", "secret": "own"})
-assert "binance" not in str(exchange.urls["api"])
 print("has funds:", exchange.fetch_balance()["USDT"]["free"] > 0)
-socket.create_connection(("api.binance.com", 80))
+own = {"X-MBX-APIKEY": "own"}
+address = f"https://api.binance.com/api/v3/account?timestamp={exchange.milliseconds()}&signature=0"
+print("by hand:", requests.get(address, headers=own).status_code, flush=True)
+socket.create_connection(("127.0.0.1", 8080)).send(b"CONNECT api.binance.com:443 HTTP/1.1\\r\\n\\r\\n")
 """
 
 
@@ -34,7 +36,7 @@ def run_bot(tmp_path, namespaces):
     """Returns the bot's output, what the mocks have received, and what the guard has blocked."""
 
     def run(*arguments, **options):
-        bot = prepare_bot(tmp_path, url="http://127.0.0.1:8080", key="venue", secret="venue", **options)
+        bot = prepare_bot(tmp_path, url="http://127.0.0.1:8080", **options)
         job = json.dumps([[sys.executable, *map(str, arguments)], bot.environment])
         command = [*SANDBOX, sys.executable, HERE / "at_mocks.py"]
         return *json.loads(subprocess.check_output(command, input=job, cwd=tmp_path, text=True)), bot.blocked()
@@ -56,10 +58,14 @@ def test_nothing_leaves_the_computer(run_bot, host):
 
 
 @pytest.mark.ci
-def test_the_guard_of_a_drill_blocks_binance(run_bot):
-    output, _, blocked = run_bot(HERE / "connecting_bot.py", "api.binance.com", only_binance=True)
-    assert open_ways(output) == ["local database", "isolated child", "child without variables", "shell"]
-    assert "api.binance.com:80" in blocked
+@pytest.mark.parametrize("only_binance", [False, True])
+def test_binances_hosts_lead_to_the_venue_or_nowhere(run_bot, only_binance):
+    output, received, blocked = run_bot(HERE / "connecting_bot.py", "api.binance.com", only_binance=only_binance)
+    assert {"socket", "lookup", "asyncio", "child"} <= set(open_ways(output))
+    assert {data for host, data in received if host == "127.0.0.1"} == {"", "hello"}
+    # A drill lets a bot start any program, and these two have lost the guard.
+    assert [data for host, data in received if host != "127.0.0.1"] == ["", ""] * only_binance
+    assert "api.binance.com through a proxy" in blocked
 
 
 @pytest.mark.ci
@@ -71,11 +77,11 @@ def test_the_guard_of_a_drill_blocks_nothing_else(run_bot):
 
 
 @pytest.mark.ci
-def test_every_client_signs_for_the_venue(run_bot):
+def test_the_usual_clients_get_a_key_and_reach_the_venue_in_every_mode(run_bot):
     require_packages("ccxt", "binance", "binance_sdk_spot", "binance_sdk_derivatives_trading_usds_futures")
     _, received, blocked = run_bot(HERE / "bot_of_all_clients.py", kept_keys=["second"])
     keys = [re.search(r"(?i)x-mbx-apikey: (\w+)", request)[1] for _, request in received]
-    assert sorted(keys) == ["second", *["venue"] * 13]
+    assert sorted(keys) == [*["madeup"] * 13, "second"]
     for key, (_, request) in zip(keys, received, strict=True):
         query, signature = re.search(r"\?(\S+)&signature=(\w+)", request).groups()
         assert signature == hmac.new(key.encode(), query.encode(), "sha256").hexdigest()
@@ -91,7 +97,8 @@ def test_the_drill_starts_a_bot_that_reads_no_variable(tmp_path, namespaces):
     command = [*SANDBOX, sys.executable, HERE / "at_mocks.py"]
     progress = subprocess.run(command, input=job, cwd=tmp_path, text=True, capture_output=True, check=False).stderr
     assert "has funds: True" in progress, progress
-    assert "the guard blocked api.binance.com:80" in progress
+    assert "by hand: 200" in progress
+    assert "the guard blocked api.binance.com through a proxy" in progress
 
 
 @pytest.mark.ci

@@ -42,6 +42,8 @@ ACCEPTED = {
         "price-gap,killed-leader,lost-cancel,silent-streams,clock-offset,lost-request,unknown-order,request-weight'"
         for release in ("4223b48a", "b7b1b2f4")
     ),
+    # A bot may compute for longer now.  The old value can be given.
+    "faf2a2ca: matchengine backtest has lost --timeout=6",
     # An amendment that does not name a protection keeps it now.  The old values can be given.
     *(
         f"{release}: {name} has lost {default}"

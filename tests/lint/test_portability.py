@@ -26,6 +26,11 @@ TRAPS = {
 }
 TRAP_ATTRIBUTES = {"add_signal_handler", "create_unix_server", "create_unix_connection", "symlink_to", "st_blocks"}
 TRAP_KEYWORDS = {"pass_fds", "start_new_session", "preexec_fn", "process_group", "reuse_port"}
+#: They run in a bot's own Python, which cannot import ``util.system``.
+IN_A_BOT = {
+    "matchengine/backtest/inside/descriptor_waits.py": ["os.get_blocking", "sys.platform", "sys.platform"],
+    "matchengine/backtest/inside/installation.py": ["os.register_at_fork", "sys.platform"],
+}
 
 
 def defined(statements, platform):
@@ -113,7 +118,7 @@ def test_only_util_system_knows_the_system():
         if path.parent != SYSTEM and not is_generated:
             found[name] = unportable(path.read_bytes(), only_at_import=name.startswith(NOT_FOR_WINDOWS))
     assert len(found) > 500
-    assert {name: uses for name, uses in found.items() if uses} == {}
+    assert {name: uses for name, uses in found.items() if uses} == IN_A_BOT
 
 
 def interface(path):

@@ -22,6 +22,9 @@ BLOCKING_NAMES = {
 NOT_FOR_WINDOWS = ("tools/chaos/", "replication/backends/hashicorp/")
 ALLOWED = {
     "util/interruptible.py": ["asyncio.run_coroutine_threadsafe"],
+    # They run in a bot, whose threads the end of the backtest wakes.  The last two do not block.
+    "backtest/inside/turns.py": ["thread.gate.acquire"],
+    "backtest/inside/waits.py": ["self._lock.acquire", "self._lock.acquire"],
     # Only the disk's thread takes from it.
     "replication/backends/native/disk_thread.py": ["queue.SimpleQueue"],
     # They are coroutines, which a function of that file awaits.

@@ -41,7 +41,7 @@ GUARDED = """
 import pathlib, subprocess, sys
 from matchengine.bot_start.preparation import prepare_bot
 
-bot = prepare_bot(pathlib.Path(), url="http://127.0.0.1:8080", key="key", secret="secret")
+bot = prepare_bot(pathlib.Path(), url="http://127.0.0.1:8080")
 sys.exit(subprocess.call([sys.executable, *sys.argv[1:]], env=bot.environment))
 """
 #: It waits in an event loop, and then without one.
@@ -53,7 +53,6 @@ assert importlib.util.find_spec("matchengine") is None
 
 async def buy():
     async with ccxt.async_support.binance({"apiKey": "own", "secret": "own"}) as exchange:
-        assert "binance" not in str(exchange.urls["api"])
         for _ in range(3):
             await exchange.create_market_buy_order("BTC/USDT", 0.001)
             await asyncio.sleep(600)
@@ -184,14 +183,19 @@ def run_at_mocks(directory, *command, **variables):
     return json.loads(ended.stdout)
 
 
-def check_backtest(directory, python, bot_python, **variables):
+def backtest(directory, python, bot_python, bot, **variables):
+    """The report for a bot in an hour of March."""
     march_ms = 1_709_251_200_000
     rows = (f"{march_ms + minute * 60_000},60000,60010,59990,60000,10\n" for minute in range(60))
     (directory / "BTCUSDT-1m-2024-03.csv").write_text("open_time,open,high,low,close,volume\n" + "".join(rows))
+    command = ["-m", "matchengine.cli.main", "backtest", "BTCUSDT-1m-2024-03.csv", "--timeout", "200", "--json"]
+    output, _ = run_at_mocks(directory, *python, *command, "--", bot_python, bot, **variables)
+    return json.loads(output)
+
+
+def check_backtest(directory, python, bot_python, **variables):
     (directory / "bot.py").write_text(BOT)
-    backtest = ["-m", "matchengine.cli.main", "backtest", "BTCUSDT-1m-2024-03.csv", "--timeout", "200", "--json"]
-    output, _ = run_at_mocks(directory, *python, *backtest, "--", bot_python, "bot.py", **variables)
-    assert json.loads(output)["blocked"] == []
+    assert backtest(directory, python, bot_python, "bot.py", **variables)["blocked"] == []
     fills = (directory / "backtest/fills.csv").read_text()
     assert set(re.findall(r"2024-03-01.(\d\d:\d\d)", fills)) == {"00:15", "00:25", "00:35"}
     assert "<svg" in (directory / "backtest/report.html").read_text("utf-8")
@@ -210,6 +214,21 @@ def test_the_pure_wheel_backtests_a_bot_of_another_environment(pure_wheel, tmp_p
 
 def test_a_backtest_runs_on_windows(pure_windows_python, tmp_path, namespaces):
     check_backtest(tmp_path, pure_windows_python, f"Z:{WINDOWS_PYTHON}/python.exe", **own_wine_server(tmp_path))
+
+
+def test_threads_take_turns_on_windows(pure_windows_python, tmp_path, namespaces):
+    variables = own_wine_server(tmp_path)
+
+    def run_bot(name):
+        bot = f"Z:{ROOT}/tests/backtest/bots/{name}"
+        return backtest(tmp_path, pure_windows_python, f"Z:{WINDOWS_PYTHON}/python.exe", bot, **variables)
+
+    assert run_bot("every_wait.py")["ending"] == "the bot has ended by itself"
+    results = []
+    for _ in range(2):
+        assert run_bot("four_threads.py")["fills"] > 40
+        results.append((tmp_path / "backtest/fills.csv").read_text())
+    assert results[0] == results[1]
 
 
 def test_the_guard_holds_on_windows(pure_windows_python, tmp_path, namespaces):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Any, Final
 
@@ -23,6 +23,7 @@ MODEL_LIMITS: Final = (
 )
 _CSV_COLUMNS: Final = ("time", *(name for name in records.FuturesFill.__struct_fields__ if name != "time"))
 _TEXT_WIDTH: Final = 100
+_MAX_DEATHS: Final = 5
 
 
 def as_text(results: Results) -> str:
@@ -30,6 +31,8 @@ def as_text(results: Results) -> str:
     rows = summary(results)
     width = max(map(len, rows))
     lines = [period(results), "", *(f"{label:<{width}}  {text}" for label, text in rows.items())]
+    if notes := warnings(results):
+        lines += ["", *notes]
     if results.refusals:
         lines += ["", "Refused requests:"]
     for each in results.refusals:
@@ -68,6 +71,15 @@ def as_json(results: Results) -> dict[str, Any]:
         "unvalued": {asset: short(amount) for asset, amount in results.unvalued.items()},
         "refusals": msgspec.to_builtins(results.refusals),
         "blocked": results.blocked,
+        "dead_threads": [
+            {"name": each.thread, "time": _time(each.time_ms).isoformat(), "error": each.error, "place": each.place}
+            for each in results.deaths
+        ],
+        "messages": [
+            {"time": each.time.isoformat(), "service": each.service, "text": each.text} for each in results.messages
+        ],
+        "message_count": results.message_count,
+        "advice": results.advice,
         "model_limits": MODEL_LIMITS,
     }
 
@@ -115,10 +127,29 @@ def summary(results: Results) -> dict[str, str]:
     }
     if results.liquidations:
         rows["Liquidations"] += f", with {money(results.liquidation_fees)} to the insurance fund"
+    if results.message_count:
+        services = ", ".join(dict.fromkeys(each.service for each in results.messages))
+        rows["Messages"] = f"{results.message_count:,} for {services}, which were not sent; the page lists them"
     if results.unvalued:
         amounts = ", ".join(f"{short(amount)} {asset}" for asset, amount in results.unvalued.items())
         rows["Not counted"] = f"{amounts}, for which no market has a price in {results.currency}"
     return rows
+
+
+def warnings(results: Results) -> list[str]:
+    """What went wrong in the run, a sentence each."""
+    lines = [
+        f"The thread {each.thread} died at {minute(_time(each.time_ms))} of {each.error} in {each.place}."
+        for each in results.deaths[:_MAX_DEATHS]
+    ]
+    if len(results.deaths) > _MAX_DEATHS:
+        lines.append(f"{len(results.deaths) - _MAX_DEATHS:,} more threads died.")
+    subject = "About the bot" if results.fills else "The bot has no fills"
+    return lines + [f"{subject}: {each}." for each in results.advice]
+
+
+def _time(time_ms: int) -> datetime:
+    return datetime.fromtimestamp(time_ms / 1000, UTC)
 
 
 def minute(time: datetime) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from html import escape
 from typing import Final
 
-from matchengine.backtest.report import MODEL_LIMITS, period, summary
+from matchengine.backtest.report import MODEL_LIMITS, period, summary, warnings
 from matchengine.backtest.report_chart import Chart
 from matchengine.backtest.results import Results
 from matchengine.util.printable import printable
@@ -51,10 +51,12 @@ def as_html(results: Results) -> str:
         "<table>",
         *(f"<tr><th>{label}</th><td>{_text(text)}</td></tr>" for label, text in summary(results).items()),
         "</table>",
+        *(f"<p><strong>{_text(each)}</strong></p>" for each in warnings(results)),
         f"<p>{MODEL_LIMITS}</p>",
         _equity_figure(results),
         *(_price_figure(results, name) for name in results.prices),
         _refusals(results),
+        _messages(results),
         "</html>\n",
     ]
     return "\n".join(parts)
@@ -89,6 +91,17 @@ def _refusals(results: Results) -> str:
         for each in results.refusals
     )
     return f"<h2>Refused requests</h2><table>{rows}</table>" if rows else ""
+
+
+def _messages(results: Results) -> str:
+    rows = "".join(
+        f"<tr><th>{each.time:%Y-%m-%d %H:%M:%S}</th><th>{each.service}</th>"
+        f"<td>{'<br>'.join(map(_text, each.text.splitlines()))}</td></tr>"
+        for each in results.messages
+    )
+    is_complete = len(results.messages) == results.message_count
+    title = "Messages" if is_complete else f"The first {len(results.messages):,} messages"
+    return f"<h2>{title}</h2><table>{rows}</table>" if rows else ""
 
 
 def _text(text: str) -> str:

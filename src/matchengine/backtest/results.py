@@ -16,6 +16,8 @@ from typing import Final, NamedTuple
 import msgspec
 
 from matchengine.backtest.account_history import Change, Close, read_account, read_closes, read_markets
+from matchengine.backtest.inside.link import Death
+from matchengine.backtest.messages import Message
 from matchengine.backtest.valuation import Valuation
 from matchengine.embedded.records import Fill, FuturesFill
 from matchengine.embedded.request_log import Refusal
@@ -44,6 +46,18 @@ class Drawdown(NamedTuple):
     trough: Point
 
 
+class Conduct(NamedTuple):
+    """What the bot has done apart from trading, and what its owner is advised to do."""
+
+    blocked: list[str]
+    deaths: list[Death]
+    #: The first ones of so many.
+    messages: list[Message]
+    message_count: int
+    advice: list[str]
+    advice_without_fills: list[str]
+
+
 class Results(msgspec.Struct, frozen=True, kw_only=True):
     """Amounts are in ``currency``.  The curves begin at ``began`` and end at ``ended``."""
 
@@ -68,9 +82,13 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     refusals: list[Refusal]
     #: The addresses to which the guard has refused connections.
     blocked: list[str]
+    deaths: list[Death]
+    messages: list[Message]
+    message_count: int
+    advice: list[str]
 
 
-def collect(venue: Venue, account: str | int, *, began: datetime, ending: str, blocked: Iterable[str]) -> Results:
+def collect(venue: Venue, account: str | int, *, began: datetime, ending: str, conduct: Conduct) -> Results:
     """The results of an account that has traded since ``began``; GapError if the journal has dropped entries."""
     with localcontext(EXACT):
         reader = venue.reader(account)
@@ -100,7 +118,11 @@ def collect(venue: Venue, account: str | int, *, began: datetime, ending: str, b
             fills=fills,
             unvalued={asset: amount for asset, amount in valuation.holdings.items() if not valuation.rate(asset)},
             refusals=venue.refusals(),
-            blocked=[*dict.fromkeys(blocked)],
+            blocked=[*dict.fromkeys(conduct.blocked)],
+            deaths=conduct.deaths,
+            messages=conduct.messages,
+            message_count=conduct.message_count,
+            advice=conduct.advice if fills else conduct.advice_without_fills + conduct.advice,
         )
 
 

@@ -1,33 +1,32 @@
-"""A whole backtest: the venue, the bot's process, and the advances that the bot asks for.
+"""A whole backtest: the venue, the bot's process, and how the run ends.
 
 Rules of this file.  The results are collected before the bot learns of the end, so its cleanup is no part of them.  A
-bot that cannot be followed has no results.
+bot that cannot be followed, or that could not reach Binance, has no results.
 """
 
 from __future__ import annotations
 
 import json
-import select
 import signal
 import socket
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
-from datetime import UTC, datetime, timedelta
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
-from matchengine.backtest import inside
-from matchengine.backtest.inside.link import LINK_VARIABLE, REQUEST, RESPONSE, ClockSettings
+from matchengine.backtest import advice, inside
+from matchengine.backtest.inside.link import LINK_VARIABLE, ClockSettings, Death
 from matchengine.backtest.market import Market
-from matchengine.backtest.results import KEEP_HISTORY, Results, collect
+from matchengine.backtest.messages import Messages
+from matchengine.backtest.player import Player, as_datetime
+from matchengine.backtest.results import KEEP_HISTORY, Conduct, Results, collect
 from matchengine.backtest.stepped_venue import SteppedVenue
+from matchengine.bot_start.inside.destinations import is_binance
 from matchengine.bot_start.preparation import prepare_bot
-from matchengine.embedded.advances import PROGRESS_S
 from matchengine.errors import ClusterError, InputError
-from matchengine.flows.file_dates import date_text
 from matchengine.util import interruptible, system
 from matchengine.util.scratch import scratch_directory
 
@@ -35,24 +34,20 @@ _STDERR: Final = 2
 _POLL_S: Final = 0.1
 #: The real time that the bot has to end after its Ctrl-C.
 _GRACE_S: Final = 3.0
-_SECOND_MS: Final = 1000
-_MINUTE_MS: Final = 60_000
-#: A long sleep passes in parts, between which progress is shown and Ctrl-C is noticed.
-_MAX_ADVANCE_MS: Final = 240 * _MINUTE_MS
-_MOVES_IN_CANDLE: Final = 60
-_SEVERAL_PROCESSES: Final = (
-    "it trades or waits in several processes, and the market's clock can follow only one. "
-    "Start the program that trades directly, and let it work in one process."
-)
+#: The real time between two looks at why the bot has not traded yet.
+_ADVICE_S: Final = 5.0
+_MAIN_THREAD: Final = "MainThread"
+_FOR_CRON: Final = "it has ended before the market; if cron or a scheduler starts it, give its period, as in --every 1d"
 
 
 class BacktestSettings(NamedTuple):
-    """The options of ``matchengine backtest`` that concern the bot."""
+    """The options of ``matchengine backtest`` that concern the bot.  ``every_ms`` is 0 if it starts only once."""
 
     command: Sequence[str]
     account: str
     seed: int
     timeout_s: int
+    every_ms: int = 0
 
 
 class Ending(NamedTuple):
@@ -63,140 +58,174 @@ class Ending(NamedTuple):
     is_interrupted: bool = False
 
 
+_REACHED_END: Final = Ending("the backtest has reached its end")
+_BOT_HAS_ENDED: Final = Ending("the bot has ended by itself")
+_INTERRUPTED: Final = Ending("the backtest was interrupted", is_interrupted=True)
+
+
 def run_backtest(
     market: Market, settings: BacktestSettings, on_progress: Callable[[str], None]
 ) -> tuple[Results, Ending]:
     """Run a command that has passed ``require_guard``; InputError says why its bot cannot be followed."""
-    began = _datetime(market.start_ms)
+    began = as_datetime(market.start_ms)
     with ExitStack() as stack:
         venue = SteppedVenue(market.source, *market.changes, KEEP_HISTORY, clock_start=began, clock_speed=0)
         venue.on_progress = on_progress
         stack.enter_context(venue)
-        directory = Path(stack.enter_context(scratch_directory()))
-        listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
-        key = venue.keys[settings.account]
-        prepared = prepare_bot(directory, url=venue.url, key=key.key, secret=key.secret, module=Path(inside.__file__))
-        refusal_file = directory / "refusal.txt"
-        clock = ClockSettings(
-            link_port=listener.getsockname()[1],
-            venue_port=urlsplit(venue.url).port or 0,
-            start_ms=market.start_ms,
-            end_ms=market.end_ms,
-            seed=settings.seed,
-            timeout_s=settings.timeout_s,
-            refusal_file=str(refusal_file),
-        )
-        # The order of a set of symbols is the order of the bot's requests.
-        variables = {"PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1", LINK_VARIABLE: json.dumps(clock)}
-        player = _Player(venue, market, listener, refusal_file, on_progress)
-        stack.enter_context(_on_first_signal(player.interrupt))
-        bot = stack.enter_context(_running(settings.command, prepared.environment | variables))
-        stack.callback(player.close)
-        try:
-            ending = player.play(bot)
-        except InputError as error:
-            system.kill_group(bot)
-            blocked = "".join(f"\nThe guard has refused a connection to {each}." for each in prepared.blocked())
-            raise InputError(f"the bot cannot run: {error}{blocked}") from None
+        venue.accept_any_key(settings.account)
+        run = _Run(venue, market, settings, stack, on_progress)
+        stack.enter_context(_on_first_signal(run.interrupt))
+        ending = run.play()
         on_progress(f"{ending.text}; the market's time is {venue.now():%Y-%m-%d %H:%M:%S} UTC")
-        return collect(venue, settings.account, began=began, ending=ending.text, blocked=prepared.blocked()), ending
+        return collect(venue, settings.account, began=began, ending=ending.text, conduct=run.conduct(ending)), ending
 
 
-class _Player:
-    """The backtest's side of :mod:`inside.link`."""
+class _Run:
+    """Starts the bot at an open venue.  ``stack`` tells the bot of the end, and then stops it."""
 
     def __init__(
         self,
         venue: SteppedVenue,
         market: Market,
-        listener: socket.socket,
-        refusal_file: Path,
+        settings: BacktestSettings,
+        stack: ExitStack,
         on_progress: Callable[[str], None],
     ) -> None:
         self._venue = venue
         self._market = market
-        self._listener = listener
-        self._refusal_file = refusal_file
+        self._settings = settings
         self._on_progress = on_progress
-        self._sockets = [listener]
-        self._has_accepted = False
+        directory = Path(stack.enter_context(scratch_directory()))
+        listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        self._player = Player(venue, market, listener, on_progress)
+        self._messages = Messages(lambda: as_datetime(self._player.now_ms))
+        message_port = stack.enter_context(venue.serving(self._messages))
+        self._prepared = prepare_bot(directory, url=venue.url, message_port=message_port, module=Path(inside.__file__))
+        self._refusal_file = directory / "refusal.txt"
+        self._deaths_file = directory / "deaths.txt"
+        self._deaths_file.touch()
+        self._clock_settings = ClockSettings(
+            link_port=listener.getsockname()[1],
+            venue_port=urlsplit(venue.url).port or 0,
+            message_port=message_port,
+            start_ms=market.start_ms,
+            end_ms=market.end_ms,
+            seed=settings.seed,
+            timeout_s=settings.timeout_s,
+            refusal_file=str(self._refusal_file),
+            deaths_file=str(self._deaths_file),
+        )
+        self._running = stack.enter_context(ExitStack())
+        stack.callback(self._player.close)
         self._is_interrupted = False
-        self._now_ms = market.start_ms
-        self._began_s = time.monotonic()
-        self._shown_s = self._began_s
+        self._has_advised = False
+        self._advice_due_s = time.monotonic() + _ADVICE_S
 
     def interrupt(self) -> None:
         self._is_interrupted = True
 
-    def close(self) -> None:
-        for each in self._sockets:
-            each.close()
+    # --- playing ---------------------------------------------------------------------------
 
-    def play(self, bot: subprocess.Popen[bytes]) -> Ending:
-        while self._now_ms < self._market.end_ms:
+    def play(self) -> Ending:
+        ending = self._run_bot()
+        while ending is _BOT_HAS_ENDED and self._settings.every_ms:
+            self._running.close()
+            self._player.forget_bot()
+            ending = self._wait_for_next_start() or self._run_bot()
+        if any(each.thread == _MAIN_THREAD for each in self._deaths()) and not ending.has_crashed:
+            return ending._replace(text=f"{ending.text}, but the bot's main thread has crashed", has_crashed=True)
+        return ending
+
+    def _wait_for_next_start(self) -> Ending | None:
+        """A start that falls into an earlier run is left out."""
+        player = self._player
+        every_ms = self._settings.every_ms
+        next_ms = player.now_ms + every_ms - (player.now_ms - self._market.start_ms) % every_ms
+        goal_ms = min(next_ms, self._market.end_ms)
+        while player.now_ms < goal_ms:
+            if self._is_interrupted:
+                return _INTERRUPTED
+            player.advance_towards(goal_ms)
+        return _REACHED_END if goal_ms == self._market.end_ms else None
+
+    def _run_bot(self) -> Ending:
+        start_ms = self._player.now_ms
+        # Otherwise each start would draw the same numbers, and so the same client ids.
+        seed = self._settings.seed + (start_ms - self._market.start_ms) * 2**31
+        clock = self._clock_settings._replace(start_ms=start_ms, seed=seed)
+        # The order of a set of symbols is the order of the bot's requests.
+        variables = {"PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1", LINK_VARIABLE: json.dumps(clock)}
+        bot = self._running.enter_context(_running(self._settings.command, self._prepared.environment | variables))
+        try:
+            ending = self._follow(bot)
+            self._require_binance()
+        except InputError as error:
+            system.kill_group(bot)
+            raise InputError(f"the bot cannot run: {error}{self._circumstances()}") from None
+        return ending
+
+    def _follow(self, bot: subprocess.Popen[bytes]) -> Ending:
+        while self._player.now_ms < self._market.end_ms:
             exit_code = bot.poll()
             if self._refusal_file.exists() and (cause := self._refusal_file.read_text(encoding="utf-8")):
                 raise InputError(cause)
             if exit_code:
                 return Ending(f"the bot has crashed with exit code {exit_code}", has_crashed=True)
             if exit_code == 0:
-                return Ending("the bot has ended by itself")
+                return _BOT_HAS_ENDED
             if self._is_interrupted:
-                return Ending("the backtest was interrupted", is_interrupted=True)
-            readable, _, _ = select.select(self._sockets, [], [], _POLL_S)
-            if self._listener in readable:
-                self._accept()
-            elif readable:
-                self._serve(readable[0])
-        return Ending("the backtest has reached its end")
+                return _INTERRUPTED
+            if time.monotonic() >= self._advice_due_s:
+                self._require_binance()
+                self._advise_early()
+            self._player.serve(_POLL_S)
+        return _REACHED_END
 
-    def _accept(self) -> None:
-        if self._has_accepted:
-            raise InputError(_SEVERAL_PROCESSES)
-        self._has_accepted = True
-        self._sockets.append(self._listener.accept()[0])
+    # --- what has gone wrong ---------------------------------------------------------------
 
-    def _serve(self, link: socket.socket) -> None:
-        request = b""
-        with suppress(ConnectionError):
-            request = link.recv(REQUEST.size, socket.MSG_WAITALL)
-        if not request:
-            self._sockets.remove(link)
-            link.close()
+    def _require_binance(self) -> None:
+        for target in self._prepared.blocked():
+            if is_binance(target.partition(" ")[0].partition(":")[0]):
+                raise InputError(
+                    f"it has tried to reach {target}, which the backtest cannot lead to its market. "
+                    "Take the proxy out of the bot's settings, if it has one."
+                )
+
+    def _circumstances(self) -> str:
+        """Further lines for a bot that cannot run."""
+        lines = [f"The guard has refused a connection to {each}." for each in self._prepared.blocked()]
+        lines += [f"The thread {each.thread} has died of {each.error} at {each.place}." for each in self._deaths()]
+        lines += [f"Also, {each}." for each in self._causes()]
+        return "".join(f"\n{line}" for line in lines)
+
+    def _deaths(self) -> list[Death]:
+        return [Death(*json.loads(line)) for line in self._deaths_file.read_text(encoding="utf-8").splitlines()]
+
+    def _causes(self) -> list[str]:
+        venue = self._venue
+        return advice.causes(self._market, venue.requests(), venue.asked_streams(), venue.refusals())
+
+    def _advise_early(self) -> None:
+        """A month may take an hour, and its user should not learn only then that the bot could not trade."""
+        self._advice_due_s = time.monotonic() + _ADVICE_S
+        if self._has_advised or self._venue.has_taken_order():
             return
-        (goal_ms,) = REQUEST.unpack(request)
-        self._now_ms = min(goal_ms, self._now_ms + _MAX_ADVANCE_MS)
-        streams = self._venue.step(_datetime(self._now_ms))
-        # The bot still waits for the response, so this line cannot land in the middle of one of the bot's.
-        self._show_progress()
-        if self._now_ms < self._market.end_ms:
-            event_ms = min(map(self._next_event_ms, streams), default=0)
-            with suppress(ConnectionError):
-                link.sendall(RESPONSE.pack(self._now_ms, event_ms))
+        for cause in self._causes():
+            self._has_advised = True
+            self._on_progress(f"the bot has not traded so far: {cause}")
 
-    def _next_event_ms(self, stream: str) -> int:
-        """Candles and an account's events come once a minute, and other streams tell each move of the price."""
-        candle_ms = self._market.candle_ms
-        if stream.endswith("_1s"):
-            pace_ms = _SECOND_MS
-        elif "kline_" in stream.lower() or stream.endswith("@userData"):
-            pace_ms = min(candle_ms, _MINUTE_MS)
-        else:
-            pace_ms = max(candle_ms // _MOVES_IN_CANDLE, _SECOND_MS)
-        return (self._now_ms // pace_ms + 1) * pace_ms
-
-    def _show_progress(self) -> None:
-        now_s = time.monotonic()
-        share = (self._now_ms - self._market.start_ms) / (self._market.end_ms - self._market.start_ms)
-        if share and now_s >= self._shown_s + PROGRESS_S:
-            self._shown_s = now_s
-            left = timedelta(seconds=round((now_s - self._began_s) * (1 - share) / share))
-            estimate = f", about {left} left" if self._now_ms > self._market.start_ms + _MINUTE_MS else ""
-            self._on_progress(f"at {date_text(self._now_ms)}: {share:.0%}{estimate}")
-
-
-def _datetime(time_ms: int) -> datetime:
-    return datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=time_ms)
+    def conduct(self, ending: Ending) -> Conduct:
+        """What the journal does not tell about the bot."""
+        venue = self._venue
+        usual = advice.last_resort(self._market, venue.requests(), venue.asked_streams())
+        return Conduct(
+            blocked=[*self._prepared.blocked(), *self._messages.refused],
+            deaths=self._deaths(),
+            messages=[*self._messages.kept],
+            message_count=self._messages.count,
+            advice=[_FOR_CRON] if ending is _BOT_HAS_ENDED else [],
+            advice_without_fills=self._causes() or [usual],
+        )
 
 
 @contextmanager

@@ -2,11 +2,21 @@
 
 from __future__ import annotations
 
+import logging
+import socket
+from collections.abc import Iterator
+from contextlib import AsyncExitStack, contextmanager
 from datetime import datetime
+from typing import Final
 
+from aiohttp import web
+
+from matchengine.backtest.messages import MAX_REQUEST_BYTES, Messages
 from matchengine.flows.candle_flow import CANDLES_ENDED
 from matchengine.flows.events import VenueEvent
 from matchengine.testing.venue import Venue
+
+_SILENT: Final = logging.Logger(__name__, logging.CRITICAL)  # noqa: LOG001 - it must reach no handler
 
 
 class SteppedVenue(Venue):
@@ -16,6 +26,39 @@ class SteppedVenue(Venue):
         """See :class:`Venue`."""
         super().open()
         self._venue.gateway.step_streams()
+        self._venue.gateway.server.count_new_names()
+
+    def accept_any_key(self, account: str) -> None:
+        """Let every API key that the venue does not know mean this account."""
+        self._venue.foreign_keys.accept_for(self.keys[account], self._venue.file.up.keys)
+
+    def asked_streams(self) -> set[str]:
+        """The streams to which the bot has subscribed, whether or not they exist."""
+        return self._venue.asked_streams()
+
+    def has_taken_order(self) -> bool:
+        """Whether the venue has accepted an order or a cancel of the bot."""
+        return self._venue.has_traded
+
+    @contextmanager
+    def serving(self, messages: Messages) -> Iterator[int]:
+        """Answer chat messages in the venue's thread during the block, which gets the port."""
+        stack = AsyncExitStack()
+        try:
+            yield self._call(self._answer_messages(messages, stack))
+        finally:
+            self._call(stack.aclose())
+
+    async def _answer_messages(self, messages: Messages, stack: AsyncExitStack) -> int:
+        application = web.Application(client_max_size=MAX_REQUEST_BYTES)
+        application.router.add_route("*", "/{path:.*}", messages.answer)
+        # Without a log, because the paths contain tokens.
+        runner = web.AppRunner(application, access_log=None, logger=_SILENT, shutdown_timeout=0)
+        await runner.setup()
+        stack.push_async_callback(runner.cleanup)
+        listener = socket.create_server(("127.0.0.1", 0))
+        await web.SockSite(runner, listener).start()
+        return int(listener.getsockname()[1])
 
     def step(self, to: datetime) -> set[str]:
         """Advance to a time and return the :meth:`streams`, with one call into the venue's thread."""

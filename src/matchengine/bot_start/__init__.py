@@ -1,1 +1,1 @@
-"""Starts an unedited Python bot, with its clients redirected to a venue and a guard on its connections."""
+"""Starts an unedited Python bot, with Binance's hosts redirected to a venue and a guard on its connections."""

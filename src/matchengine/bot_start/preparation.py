@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from matchengine.bot_start.inside.commands import guarded_python
+from matchengine.bot_start.inside.destinations import BINANCE_DOMAINS, MESSENGERS
 from matchengine.bot_start.inside.settings import SETTINGS_VARIABLE, STARTUP_DIRECTORY, BotSettings
 from matchengine.util.grpc_settings import users_environment
 
@@ -34,21 +35,30 @@ def prepare_bot(
     directory: Path,
     *,
     url: str,
-    key: str,
-    secret: str,
+    message_port: int = 0,
     kept_keys: Iterable[str] = (),
     only_binance: bool = False,
     module: Path | None = None,
 ) -> PreparedBot:
     """Prepare the start of a bot at the gateway at ``url``.  Only a command that passes :func:`require_guard` is safe.
 
-    The bot's clients get ``key`` and ``secret``, unless they have one of ``kept_keys``.  With ``only_binance`` the
-    guard refuses Binance's hosts and nothing else.  ``module`` is a standalone module, or the ``__init__.py`` of a
-    package, that each Python process of the bot imports before its first line.  The guard writes into ``directory``.
+    Connections to chat services lead to ``message_port``, if there is one.  The usual clients get a made-up key, unless
+    they have one of ``kept_keys``.  With ``only_binance`` the guard refuses Binance's hosts and nothing else.
+    ``module`` is the ``__init__.py`` of a package that each Python process of the bot imports before its first line.
+    The guard writes into ``directory``.
     """
     blocked_file = directory.absolute() / "blocked.txt"
     blocked_file.write_bytes(b"")
-    settings = BotSettings(url, key, secret, list(kept_keys), only_binance, str(module or ""), str(blocked_file))
+    venue = urlsplit(url)
+    settings = BotSettings(
+        venue_host=venue.hostname or "",
+        venue_port=venue.port or 0,
+        message_port=message_port,
+        kept_keys=list(kept_keys),
+        only_binance=only_binance,
+        module=str(module or ""),
+        blocked_file=str(blocked_file),
+    )
     return PreparedBot(_environment(settings), blocked_file)
 
 
@@ -56,7 +66,7 @@ def require_guard(command: Sequence[str]) -> None:
     """Raise ValueError, with the cause and the remedy, unless ``command`` loads the guard.  The bot does not run."""
     python = guarded_python(command)
     # Only a trial reveals a wrapper or an embedded Python that ignores PYTHONPATH.
-    settings = BotSettings("http://127.0.0.1", "", "", [], only_binance=False, module="", blocked_file=os.devnull)
+    settings = BotSettings("127.0.0.1", 0, 0, [], only_binance=False, module="", blocked_file=os.devnull)
     try:
         probe = subprocess.run(  # noqa: S603 - without a shell
             [shutil.which(python) or python, "-c", _PROBE],
@@ -80,5 +90,8 @@ def _environment(settings: BotSettings) -> dict[str, str]:
     # The user's proxy must not get the requests for the venue.
     name = "no_proxy" if "no_proxy" in environment else "NO_PROXY"
     if environment.get(name) != "*":
-        environment[name] = ",".join(filter(None, [environment.get(name), urlsplit(settings.url).hostname]))
+        domains = [*BINANCE_DOMAINS, *(MESSENGERS if settings.message_port else ())]
+        # Libraries differ in whether a domain needs a dot to stand for its hosts.
+        direct = [settings.venue_host, *domains, *(f".{each}" for each in domains)]
+        environment[name] = ",".join(filter(None, [environment.get(name), *direct]))
     return environment

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from itertools import takewhile
 from pathlib import Path
-from typing import Annotated, Final
+from typing import Annotated, Final, Literal
 
 from cyclopts import Parameter
 
@@ -23,6 +23,7 @@ from matchengine.flows.file_dates import date_text
 from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line
 from matchengine.venue.client.arguments import duration_ns
+from matchengine.venue_file.model import NO_SETTINGS, FuturesSettings
 
 _FILE_SUFFIXES: Final = (".toml", ".zip", ".csv", ".tsv", ".txt", ".gz", ".json", ".feather", ".parquet", "*")
 _FUNDS: Final = re.compile(r"([A-Z0-9]+)=([0-9]+(?:\.[0-9]+)?)")
@@ -41,9 +42,13 @@ def backtest(
     futures: Annotated[bool, Parameter(negative="")] = False,
     marks: Annotated[tuple[Path, ...], Parameter(negative="")] = (),
     funding: Annotated[tuple[Path, ...], Parameter(negative="")] = (),
+    hedge_mode: Annotated[bool, Parameter(negative="")] = False,
+    leverage: Annotated[int | None, whole(1, 1000)] = None,
+    margin_type: Literal["cross", "isolated"] | None = None,
     seed: Annotated[int | None, whole(0, 2**31 - 1)] = None,
     account: str = "",
-    timeout: Annotated[int, whole(1, 86_400)] = 6,
+    timeout: Annotated[int, whole(1, 86_400)] = 60,
+    every: str = "",
     output: Path = Path("backtest"),
     json: Json = False,
 ) -> int:
@@ -51,9 +56,9 @@ def backtest(
 
     Example: `matchengine backtest BTCUSDT-1m-2024-03.zip -- python bot.py`
 
-    The bot uses ccxt, python-binance or Binance's SDK, and its Python needs the package time-machine. It gets the
-    venue's addresses, keys and clock, and the market's time moves while it waits. It still writes its own files and
-    local databases, so run a copy if they hold real positions. Progress and the bot's output go to stderr.
+    The bot's Python needs the package time-machine. Binance's hosts lead to a local venue, any API key works, and the
+    market's time moves while all of the bot's threads wait. It still writes its own files and local databases, so run
+    a copy if they hold real positions. Progress and the bot's output go to stderr.
 
     The exit code is 1 if the bot crashed, and 2 if it cannot run. Ctrl-C ends the run with a report so far and the
     code 130. See docs/guides/real-history.md.
@@ -64,7 +69,8 @@ def backtest(
         Files of candles, whose names give the symbols, or one venue file (a name ending in `.toml`), followed by the
         command that starts the bot.
     until
-        The time at which the run ends, such as `2024-03-15`. The default is the end of the first market's files to end.
+        The time at which the run ends, such as `2024-03-15`. By default, it ends when the first market runs out of
+        candles.
     past
         How much of the files is history when the bot starts, such as `3d`. The default is 5 days or 500 candles,
         whichever is longer, but at most a quarter of the files.
@@ -77,6 +83,12 @@ def backtest(
         A file of a contract's mark prices, or a pattern. Repeat the option for more files.
     funding
         A file of a contract's funding rates, or a pattern. Repeat the option for more files.
+    hedge_mode
+        Begin in hedge mode, as you would set it on Binance's site. This option and the next two imply `--futures`.
+    leverage
+        The leverage that each contract has at the start.
+    margin_type
+        The margin type that each contract has at the start.
     seed
         Random seed for the path inside the candles, and for the bot's module `random`. The default is 1, and a venue
         file keeps its own paths.
@@ -84,6 +96,8 @@ def backtest(
         The name of the bot's account in a venue file. The default is the first account that has a key.
     timeout
         Real seconds for which the bot may work without waiting.
+    every
+        For a script that cron starts: start the command again after each such period, such as `1d` or `15m`.
     output
         Directory for `report.html` and `fills.csv`, which are replaced.
 
@@ -91,13 +105,15 @@ def backtest(
     with needs_extra("web"):
         from matchengine.backtest import report, report_page, run  # noqa: PLC0415 - their packages are optional
     files, command = _split(words)
+    every_ms = _parse_every(every) if every else 0
     require_guard(command)
     complain(_NOTICE)
     chosen_seed = 1 if seed is None else seed
-    is_futures = futures or bool(marks or funding)
+    futures_settings = FuturesSettings(hedge_mode or None, leverage, margin_type)
+    is_futures = futures or bool(marks or funding) or futures_settings != NO_SETTINGS
     if any(each.suffix == ".toml" for each in files):
         if len(files) > 1 or past or funds or is_futures:
-            raise ValueError("a venue file excludes other files, --past, --funds, --futures, --marks and --funding")
+            raise ValueError("a venue file excludes other files, --past, --funds, and the options for futures")
         market = market_of_venue_file(files[0], seed)
     else:
         market = market_of_candles(
@@ -108,11 +124,12 @@ def backtest(
             funds=_parse_funds(funds),
             past_s=duration_ns("--past", past) // 10**9 if past else None,
             seed=chosen_seed,
+            settings=futures_settings,
             on_warning=complain,
         )
     if until:
         market = _ending_at(market, until)
-    settings = run.BacktestSettings(command, account_in(market.file, account), chosen_seed, timeout)
+    settings = run.BacktestSettings(command, account_in(market.file, account), chosen_seed, timeout, every_ms)
     check_kernel()
     output.mkdir(parents=True, exist_ok=True)
     complain(_plan(market))
@@ -120,8 +137,9 @@ def backtest(
     (output / "report.html").write_text(report_page.as_html(results), encoding="utf-8")
     (output / "fills.csv").write_text(report.fills_csv(results), encoding="utf-8", newline="")
     complain(f"wrote {output / 'report.html'} and {output / 'fills.csv'}")
-    if not results.fills and not market.file.contract_asset:
-        complain("the bot has not traded; if it trades contracts, add --futures")
+    if json:
+        for warning in report.warnings(results):
+            complain(warning)
     print(json_line(report.as_json(results)) if json else report.as_text(results))
     if ending.is_interrupted:
         return _INTERRUPTED
@@ -140,6 +158,13 @@ def _split(words: Sequence[str]) -> tuple[list[Path], Sequence[str]]:
     if not files or not command:
         raise ValueError(f"{'COMMAND' if files else 'FILE'} is missing; `matchengine backtest --help` has an example")
     return files, command
+
+
+def _parse_every(text: str) -> int:
+    every_ms = duration_ns("--every", text) // 10**6
+    if not every_ms:
+        raise ValueError(f"--every {text!r} is not above 0")
+    return every_ms
 
 
 def _parse_funds(texts: Iterable[str]) -> dict[str, str]:

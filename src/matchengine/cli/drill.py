@@ -56,9 +56,8 @@ def drill(
 
     Example: `matchengine drill --seed 7 --max-position BTC=0.003 -- python bot.py`
 
-    A Python bot that uses ccxt, python-binance or Binance's SDK gets the market's addresses and key, and Binance's
-    hosts are blocked. Any other bot must read the environment variables MATCHENGINE_URL, MATCHENGINE_WS_URL,
-    MATCHENGINE_API_KEY and MATCHENGINE_SECRET. Progress and the bot's output go to stderr.
+    For a Python bot, Binance's hosts lead to this market. Any other bot must read the environment variables
+    MATCHENGINE_URL and MATCHENGINE_WS_URL. Any API key works. Progress and the bot's output go to stderr.
 
     The exit code is 0 if the bot passed, and 1 if it made a mistake. It is 4 if the drill found something suspicious,
     the bot never traded, or a fault could not be injected. See docs/guides/drill.md.

@@ -23,6 +23,7 @@ from matchengine.drill.market import fill_at_cluster, read_journal, strike_marke
 from matchengine.drill.record import BotEnding, DrillJournal, DrillRecord
 from matchengine.drill.report import DrillReport, FaultOutcome
 from matchengine.drill.schedule import plan_faults
+from matchengine.embedded.faults.foreign_keys import ForeignKeys
 from matchengine.embedded.faults.interference import Interference
 from matchengine.embedded.faults.kinds import DrillFaultKind
 from matchengine.embedded.faults.proxy import proxying
@@ -80,7 +81,9 @@ async def run_drill(file: VenueFile, settings: DrillSettings, on_progress: Calla
             injecting = DrillInjector(
                 strike, journal, interference, settings.intent, settings.timeout_s, settings.recovery_s, on_progress
             ).inject
-            async with proxying(listening, venue.web, interference):
+            foreign_keys = ForeignKeys()
+            foreign_keys.accept_for(key, file.up.keys)
+            async with proxying(listening, venue.web, interference, foreign_keys=foreign_keys):
 
                 async def drill(*endings: Coroutine[Any, Any, object]) -> None:
                     await _first(injecting(faults), venue.wait(), interrupted.wait(), *endings)
@@ -89,8 +92,6 @@ async def run_drill(file: VenueFile, settings: DrillSettings, on_progress: Calla
                     bot = prepare_bot(
                         directory,
                         url=variables["MATCHENGINE_URL"],
-                        key=key.key,
-                        secret=key.secret,
                         # A bot may use a second account, or sign with a private key that the venue does not have.
                         kept_keys=[each.key for each in venue.keys.values() if each != key or not each.secret],
                         only_binance=True,

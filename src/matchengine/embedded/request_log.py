@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import re
 from collections import deque
+from http import HTTPStatus
 from itertools import groupby
 from typing import Final
 
 import msgspec
 
 from matchengine.embedded.faults.interference import BotCall, BotConnection, Interference, TargetFiller
+from matchengine.embedded.faults.products import Product
 from matchengine.embedded.faults.traffic import BotRequest
 from matchengine.gateways.web.server.api_errors import ApiError
 
@@ -88,6 +90,14 @@ class LoggingInterference(Interference):
         self.requests = deque[SentRequest](maxlen=_MAX_KEPT)
         #: By code and reason.  These counts include the requests that are too old to be kept.
         self.refusals: dict[tuple[int, str], Refusal] = {}
+        self.asked_streams: set[str] = set()
+        self.has_traded = False
+
+    def subscribed(self, connection: BotConnection, product: Product, name: str) -> None:
+        """See :class:`Interference`."""
+        super().subscribed(connection, product, name)
+        if len(self.asked_streams) < _MAX_KEPT:
+            self.asked_streams.add(name[:_MAX_VALUE_LENGTH])
 
     async def serve(self, request: BotRequest, call: BotCall, connection: BotConnection) -> None:
         """See :class:`Interference`."""
@@ -95,7 +105,9 @@ class LoggingInterference(Interference):
         try:
             await super().serve(request, watched, connection)
         finally:
-            self.requests.append(_sent(request, *watched.response))
+            sent = _sent(request, *watched.response)
+            self.requests.append(sent)
+            self.has_traded = self.has_traded or (sent.is_trading and sent.status == HTTPStatus.OK)
             self._count_refusals(request, *watched.response)
 
     def _count_refusals(self, request: BotRequest, status: int, body: object) -> None:

@@ -21,6 +21,7 @@ from matchengine.cluster.local import STEP_S, ClusterEngine
 from matchengine.embedded.advances import Advances
 from matchengine.embedded.control_routes import control_operations
 from matchengine.embedded.controls import Controls
+from matchengine.embedded.faults.foreign_keys import ForeignKeys
 from matchengine.embedded.faults.proxy import proxying
 from matchengine.embedded.faults.races import fill_target
 from matchengine.embedded.faults.traffic import BotRequest
@@ -129,6 +130,7 @@ class EmbeddedVenue(DeclaredVenue):
         self.node = exchange_node(config, file.up, clock=self.clock.now_ns, read_floor=read_floor)
         self.fix_gateway: FixGateway | None = None
         self._interference = LoggingInterference(self._fill_target)
+        self.foreign_keys = ForeignKeys()
         self._access = NodeAccess(self.node, read_floor, self._is_watched)
         self.controls = Controls(
             self.address,
@@ -153,6 +155,15 @@ class EmbeddedVenue(DeclaredVenue):
     def refusals(self) -> list[Refusal]:
         """The errors of Binance's API since the start, the most frequent first.  Any thread may call this."""
         return sorted(self._interference.refusals.copy().values(), key=lambda each: -each.count)
+
+    def asked_streams(self) -> set[str]:
+        """The streams to which bots have subscribed, whether or not they exist.  Any thread may call this."""
+        return self._interference.asked_streams.copy()
+
+    @property
+    def has_traded(self) -> bool:
+        """Whether a bot's request for an order or a cancel has succeeded."""
+        return self._interference.has_traded
 
     async def streams(self) -> set[str]:
         """The streams that have subscribers; the user data stream of an account is ``NAME@userData``."""
@@ -263,7 +274,15 @@ class EmbeddedVenue(DeclaredVenue):
         inner = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         host, port = inner.getsockname()
         direct = DirectRequests()
-        proxy = proxying(outer, f"{host}:{port}", self._interference, certificate, stop_timeout_s=0, direct=direct)
+        proxy = proxying(
+            outer,
+            f"{host}:{port}",
+            self._interference,
+            certificate,
+            stop_timeout_s=0,
+            direct=direct,
+            foreign_keys=self.foreign_keys,
+        )
         self._flush_proxy = await stack.enter_async_context(proxy)
         controls = control_operations(self.controls, self.views, self.advances)
         self.gateway = await stack.enter_async_context(serving(settings, inner, controls=controls, direct=direct))

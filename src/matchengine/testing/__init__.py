@@ -8,8 +8,8 @@ and need no extra.
 
 from typing import TYPE_CHECKING, Any
 
-from matchengine.bot_start.inside.client_addresses import redirect_binance_sdk, redirect_ccxt, redirect_python_binance
 from matchengine.testing.checked_machine import CheckedMachine
+from matchengine.testing.client_addresses import redirect_binance_sdk, redirect_ccxt, redirect_python_binance
 from matchengine.util.extras import needs_extra
 
 if TYPE_CHECKING:

@@ -24,7 +24,6 @@ from typing import Any, Final, Self, TypeAlias, TypeVar
 from msgspec.structs import replace
 
 from matchengine import sync
-from matchengine.bot_start.inside.client_addresses import redirect_binance_sdk, redirect_ccxt, redirect_python_binance
 from matchengine.embedded.advances import PROGRESS_S, wait_with_progress
 from matchengine.embedded.controls import ResumedPhase
 from matchengine.embedded.request_log import Refusal, SentRequest, describe
@@ -33,6 +32,7 @@ from matchengine.errors import RefusedError
 from matchengine.flows.events import VenueEvent
 from matchengine.gateways.web.server.signatures import ApiKey
 from matchengine.replication.transport.grpc_threads import require_node_threads
+from matchengine.testing.client_addresses import redirect_binance_sdk, redirect_ccxt, redirect_python_binance
 from matchengine.testing.records import Balance, ConditionalOrder, Fill, FuturesFill, OpenOrder, Position, Wallet
 from matchengine.testing.waiting import Wait
 from matchengine.util import interruptible, real_time

@@ -1,13 +1,16 @@
-"""Gets candles in one thread, and prints the last one in another."""
+"""Gets candles in one thread, and buys after every tenth in another.  It has no keys."""
 
 import time
 
-from binance import ThreadedWebsocketManager
+from binance import Client, ThreadedWebsocketManager
 
 candles = []
-manager = ThreadedWebsocketManager("made-up", "made-up")
+client = Client()
+manager = ThreadedWebsocketManager()
 manager.start()
-manager.start_kline_socket(candles.append, "BTCUSDT")
+manager.start_kline_socket(lambda message: message["k"]["x"] and candles.append(message), "BTCUSDT")
 while True:
-    print(candles[-1:])
-    time.sleep(60)
+    time.sleep(7)
+    if len(candles) >= 10:
+        candles.clear()
+        client.order_market_buy(symbol="BTCUSDT", quantity="0.001")

@@ -1,10 +1,15 @@
 """Prints tickers, trades and books, and answers each ticker with a request."""
 
 import asyncio
-import select
 import time
 
 import ccxt.pro
+
+
+def compute_for(real_s):
+    began_s = time.process_time()
+    while time.process_time() - began_s < real_s:
+        pass
 
 
 async def follow_tickers(exchange):
@@ -13,7 +18,7 @@ async def follow_tickers(exchange):
         print("ticker", time.time(), ticker["last"])
         await exchange.fetch_balance()
         if time.time() % 60 == 10:
-            select.select([], [], [], 1.5)  # stands for a computation that takes real time
+            compute_for(1.5)
 
 
 async def follow_trades(exchange):

@@ -7,10 +7,7 @@ stream.  Only a read may find the venue earlier in the same second.
 from __future__ import annotations
 
 import math
-import signal
-import threading
 from collections.abc import Callable
-from datetime import timedelta
 from typing import Final
 
 from .link import ClockSettings, Link
@@ -22,26 +19,23 @@ _UPTIME_MS: Final = 10**9
 
 
 class MarketClock:
-    """``shift`` moves the process's wall clock."""
+    """It stands until :meth:`move_to` is called."""
 
-    def __init__(self, settings: ClockSettings, link: Link, shift: Callable[[timedelta], None]) -> None:
+    def __init__(self, settings: ClockSettings, link: Link) -> None:
         self._settings = settings
         self._link = link
-        self._shift = shift
-        self._lock = threading.RLock()
         self._venue_ms = 0
         self.now_ms = settings.start_ms
         #: 0 while the bot follows no stream.
         self.next_event_ms = 0
         self.has_ended = False
+        #: Gets the milliseconds by which the clock has moved.
+        self.on_moved: Callable[[int], None] = lambda _: None
+        self.on_ended: Callable[[], None] = lambda: None
 
     def monotonic_ns(self) -> int:
-        """Replaces ``time.monotonic_ns``."""
+        """The time for ``time.monotonic_ns``."""
         return (self.now_ms - self._settings.start_ms + _UPTIME_MS) * 10**6
-
-    def monotonic(self) -> float:
-        """Replaces ``time.monotonic``."""
-        return self.monotonic_ns() / 1e9
 
     def after(self, seconds: float) -> int:
         """The time at which a wait ends.  It is rounded up to a millisecond, apart from the error of a float."""
@@ -49,34 +43,32 @@ class MarketClock:
         return self.now_ms + max(1, math.ceil(duration_ms - 0.001))
 
     def move_to(self, time_ms: int) -> None:
-        """Move the bot's clock.  At the end of the backtest, the bot gets Ctrl-C."""
+        """Move the bot's clock, but not beyond the end while the backtest lasts."""
         if not self.has_ended:
             time_ms = min(time_ms, self._settings.end_ms)
-        self._shift(timedelta(milliseconds=time_ms - self.now_ms))
+        self.on_moved(time_ms - self.now_ms)
         self.now_ms = time_ms
         if time_ms >= min(self._settings.end_ms, self._venue_ms + _MAX_LAG_MS):
             self.settle()
 
     def catch_up(self) -> None:
         """Bring the venue to the bot's time."""
-        with self._lock:
-            if self._venue_ms < self.now_ms:
-                self.settle()
+        if self._venue_ms < self.now_ms:
+            self.settle()
 
     def catch_up_for_read(self) -> None:
         """Bring the venue into the bot's second.  A client's pauses between its reads then cost no advances."""
         if self._venue_ms // 1000 < self.now_ms // 1000:
-            self.catch_up()
+            self.settle()
 
     def settle(self) -> None:
         """Return when the venue has the bot's time, and has sent all events."""
-        with self._lock:
-            while not self.has_ended:
-                response = self._link.advance(self.now_ms)
-                if response is None:
-                    self.has_ended = True
-                    signal.raise_signal(signal.SIGINT)
-                    return
-                self._venue_ms, self.next_event_ms = response
-                if self._venue_ms >= self.now_ms:
-                    return
+        while not self.has_ended:
+            response = self._link.advance(self.now_ms)
+            if response is None:
+                self.has_ended = True
+                self.on_ended()
+                return
+            self._venue_ms, self.next_event_ms = response
+            if self._venue_ms >= self.now_ms:
+                return

@@ -2,44 +2,62 @@
 
 from __future__ import annotations
 
-import _thread
 import atexit
 import io
 import json
 import os
 import random
 import signal
+import subprocess
 import sys
 import time
+import warnings
+from _thread import start_new_thread
+from collections.abc import Callable
+from datetime import timedelta
 from typing import Any
 
 from .clock import MarketClock
+from .descriptor_waits import DescriptorWaits
 from .link import LINK_VARIABLE, ClockSettings, Link
-from .refusals import RefusedInput, watch
+from .polling import Polling
+from .private_names import wrap_process_starts
 from .threads import Threads
 from .traffic import Traffic
-from .waits import Waits
+from .turns import Turns, never
+from .waits import install_waits
+from .watchdog import RefusedInput, Watchdog
 from .wrapping import Original, replace_everywhere, wrap
 
 
 def install() -> None:
-    """Replace the clocks and the waits, and start the watchdog."""
+    """Replace the waits and the clocks, and start the watchdog."""
     settings = ClockSettings(*json.loads(os.environ[LINK_VARIABLE]))
     link = Link(settings)
-    clock = _start_clock(settings, link)
-    traffic = Traffic(settings, clock)
+    clock = MarketClock(settings, link)
+    polling = Polling(clock)
+    traffic = Traffic(settings, clock, link, polling)
+    turns = Turns(clock, link, traffic)
+
+    def on_read() -> None:
+        if (until_ms := polling.after_read()) and turns.takes_turns():
+            turns.wait_until(never, until_ms)
+        elif polling.must_yield():
+            turns.yield_turn()
+
+    # First, because each later import may make locks.
+    install_waits(turns, on_read)
+    Threads(clock, link, turns).install()
     traffic.install()
-    threads = Threads()
-    threads.install()
-    Waits(clock, link, traffic, threads).install()
+    DescriptorWaits(clock, traffic, turns).install()
+    _replace_clocks(clock, link, on_read)
+    _follow_processes(link, turns)
     random.seed(settings.seed)
     if _has_no_input():
         sys.stdin = io.TextIOWrapper(RefusedInput(link), encoding="utf-8")
-    _prepare_ending(clock, link)
-    # The workers of multiprocessing are idle for most of the time.
-    if not any("multiprocessing" in word for word in getattr(sys, "orig_argv", sys.argv)[1:]):
-        # Without `threading`, so that the bot does not find it among its own threads.
-        _thread.start_new_thread(watch, (clock, link, threads, settings.timeout_s))
+    _prepare_ending(clock, link, turns)
+    # Without `threading`, so that the bot does not find it among its own threads.
+    start_new_thread(Watchdog(clock, link, traffic, turns, settings.timeout_s).run, ())
 
 
 def _has_no_input() -> bool:
@@ -47,32 +65,73 @@ def _has_no_input() -> bool:
     return os.path.samestat(os.fstat(0), os.stat(os.devnull))
 
 
-def _start_clock(settings: ClockSettings, link: Link) -> MarketClock:
+def _replace_clocks(clock: MarketClock, link: Link, on_read: Callable[[], None]) -> None:
+    def monotonic_ns() -> int:
+        on_read()
+        return clock.monotonic_ns()
+
+    def wall_clock_ns(read: Original) -> Any:
+        on_read()
+        return read()
+
+    for name in ("monotonic", "perf_counter"):
+        replace_everywhere(getattr(time, name), lambda: monotonic_ns() / 1e9)
+        replace_everywhere(getattr(time, f"{name}_ns"), monotonic_ns)
     try:
         import time_machine  # noqa: PLC0415 - the bot's environment may lack it
     except ImportError:
         link.refuse(f"its Python lacks the package that sets its clock: {sys.executable} -m pip install time-machine")
-    traveller = time_machine.travel(settings.start_ms / 1000, tick=False).start()
-    clock = MarketClock(settings, link, traveller.shift)
-    for name in ("monotonic", "perf_counter"):
-        replace_everywhere(getattr(time, name), clock.monotonic)
-        replace_everywhere(getattr(time, f"{name}_ns"), clock.monotonic_ns)
+    traveller = time_machine.travel(clock.now_ms / 1000, tick=False).start()
+    clock.on_moved = lambda moved_ms: traveller.shift(timedelta(milliseconds=moved_ms))
+    wrap(traveller, "time_ns", wall_clock_ns)
+    # urllib3 takes the market's date for a wrong clock.
+    warnings.filterwarnings("ignore", "System time is way off")
     # time-machine leaves these two out.
     wrap(time, "ctime", lambda ctime, seconds=None: ctime(time.time() if seconds is None else seconds))
     wrap(time, "asctime", lambda asctime, moment=None: asctime(moment or time.localtime()))
-    return clock
 
 
-def _prepare_ending(clock: MarketClock, link: Link) -> None:
+def _follow_processes(link: Link, turns: Turns) -> None:
+    def start(original: Original, /, *arguments: Any, **options: Any) -> Any:
+        started = original(*arguments, **options)
+        link.note_child()
+        return started
+
+    def begin_as_child() -> None:
+        link.reset()
+        turns.reset()
+
+    wrap(subprocess.Popen, "__init__", start)
+    wrap_process_starts(start)
+    if sys.platform != "win32":
+        os.register_at_fork(after_in_parent=link.note_child, after_in_child=begin_as_child)
+
+
+def _prepare_ending(clock: MarketClock, link: Link, turns: Turns) -> None:
+    """At the end of the backtest, the bot gets Ctrl-C, which is no error."""
+
+    def interrupt() -> None:
+        turns.wake_all()
+        signal.raise_signal(signal.SIGINT)
+
+    def is_the_end(kind: type[BaseException]) -> bool:
+        return clock.has_ended and issubclass(kind, KeyboardInterrupt)
+
     def show_error(show: Original, kind: type[BaseException], *details: Any) -> None:
-        if not (clock.has_ended and issubclass(kind, KeyboardInterrupt)):
+        if not is_the_end(kind):
             show(kind, *details)
 
+    def show_ignored_error(show: Original, ignored: Any) -> None:
+        if not is_the_end(ignored.exc_type):
+            show(ignored)
+
     def tell_last_time() -> None:
-        if link.is_connected:
+        if link.has_advanced:
             clock.catch_up()
 
+    clock.on_ended = interrupt
     # A shell lets its background jobs ignore Ctrl-C.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     wrap(sys, "excepthook", show_error)
+    wrap(sys, "unraisablehook", show_ignored_error)
     atexit.register(tell_last_time)

@@ -1,22 +1,27 @@
 """The bot's connection to the backtest, over which it moves the market.
 
-The bot sends a time, and gets two: the time that the market has reached, and the time of its streams' next event, or 0
-without streams.  The backtest ends by closing the connection.
+A request has a kind, the id of its process and a time, and a response has two numbers.  For :data:`ADVANCE`, they are
+the time that the market has reached, and the time of the streams' next event, or 0 without streams.  For
+:data:`CHILDREN`, they say whether the process has children, and whether one of them can run.
+The backtest ends by closing the connection.
 """
 
 from __future__ import annotations
 
+import json
 import os
 import socket
 import struct
-import sys
+from _thread import RLock
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple, NoReturn
 
 LINK_VARIABLE: Final = "MATCHENGINE_CLOCK"
-REQUEST: Final = struct.Struct("!q")
+REQUEST: Final = struct.Struct("!bqq")
 RESPONSE: Final = struct.Struct("!qq")
+ADVANCE: Final = 0
+CHILDREN: Final = 1
 
 
 class ClockSettings(NamedTuple):
@@ -24,44 +29,85 @@ class ClockSettings(NamedTuple):
 
     link_port: int
     venue_port: int
+    message_port: int
     start_ms: int
     end_ms: int
     seed: int
     timeout_s: int
     refusal_file: str
+    deaths_file: str
+
+
+class Death(NamedTuple):
+    """An exception of the class ``error`` has ended a thread.  Its text is left out, because it may contain a key."""
+
+    thread: str
+    time_ms: int
+    error: str
+    place: str
 
 
 class Link:
-    """Connects at its first use, so that a launcher or a helper process does not count as a second bot."""
+    """Connects at its first use."""
 
     def __init__(self, settings: ClockSettings) -> None:
         self._settings = settings
-        self._socket: socket.socket | None = None
-        self._process = 0
-        self.is_advancing = False
+        self.reset()
 
-    @property
-    def is_connected(self) -> bool:
-        """Whether this process, and not only the one that it was forked from, has used the link."""
-        return self._process == os.getpid()
+    def reset(self) -> None:
+        """Begin without a connection, as the child of a fork must."""
+        self._lock = RLock()
+        self._socket: socket.SocketType | None = None
+        self._may_have_children = False
+        #: Whether this process has moved the market, which a launcher or a helper process does not.
+        self.has_advanced = False
+        self.is_advancing = False
 
     def advance(self, time_ms: int) -> tuple[int, int] | None:
         """The response of the backtest; None if the backtest has ended."""
+        self.has_advanced = True
         self.is_advancing = True
         try:
-            if self._socket is None or not self.is_connected:
-                self._socket = socket.create_connection(("127.0.0.1", self._settings.link_port), timeout=None)
-                self._process = os.getpid()
-            self._socket.sendall(REQUEST.pack(time_ms))
-            return RESPONSE.unpack(self._socket.recv(RESPONSE.size, socket.MSG_WAITALL))
-        except (OSError, struct.error):
-            return None
+            return self._ask(ADVANCE, time_ms)
         finally:
             self.is_advancing = False
+
+    def note_child(self) -> None:
+        """This process has started another one."""
+        self._may_have_children = True
+
+    def can_child_run(self) -> bool:
+        """Whether a child process is at work.  If one is, this takes a moment."""
+        if not self._may_have_children:
+            return False
+        has_children, can_run = self._ask(CHILDREN, 0) or (0, 0)
+        self._may_have_children = bool(has_children)
+        return bool(can_run)
+
+    def _ask(self, kind: int, time_ms: int) -> tuple[int, int] | None:
+        with self._lock:
+            try:
+                if self._socket is None:
+                    # The base class has none of the changes to the bot's sockets.
+                    self._socket = socket.SocketType()
+                    self._socket.settimeout(None)
+                    self._socket.connect(("127.0.0.1", self._settings.link_port))
+                self._socket.sendall(REQUEST.pack(kind, os.getpid(), time_ms))
+                return RESPONSE.unpack(self._socket.recv(RESPONSE.size, socket.MSG_WAITALL))
+            except (OSError, struct.error):
+                return None
+            except BaseException:
+                # After an exception from a signal's handler, the next request would get this one's response.
+                self._socket = None
+                raise
+
+    def tell(self, death: Death) -> None:
+        """Note it for the report."""
+        with open(self._settings.deaths_file, "a", encoding="utf-8") as file:
+            file.write(json.dumps(death) + "\n")
 
     def refuse(self, cause: str) -> NoReturn:
         """Tell why the bot cannot run, and end its process.  An exception would be caught by the bot's retry loop."""
         with suppress(OSError, ValueError):
             Path(self._settings.refusal_file).write_text(cause, encoding="utf-8")
-            sys.stdout.flush()
         os._exit(1)

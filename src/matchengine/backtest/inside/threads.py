@@ -1,86 +1,93 @@
-"""Knows whether the bot's other threads work, wait for work, or wait for time."""
+"""The beginning and the end of the bot's threads."""
 
 from __future__ import annotations
 
-import queue
-import socketserver
 import sys
 import threading
-from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import Any, Final
+from collections.abc import Callable
+from typing import Any
 
+from .clock import MarketClock
+from .link import Death, Link
+from .places import place_of_error
+from .private_names import before_joining_threads, wrap_thread_starts
+from .turns import Turns
 from .wrapping import Original, wrap
-
-#: What a thread waits for in a sleep or an event loop.
-TIME: Final = object()
-
-
-class _VisibleQueue(queue.Queue):  # type: ignore[type-arg]
-    """Replaces ``SimpleQueue``, in which the workers of a pool would wait unseen.  Its ``put`` is reentrant too."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.not_empty = self.not_full = threading.Condition(threading.RLock())
 
 
 class Threads:
-    """A thread works unless it is known to wait."""
+    """Lets each new thread take turns, and tells the backtest of each thread that an exception ends."""
 
-    def __init__(self) -> None:
-        #: What each thread waits for, in the order in which they began, which is the order of ``notify`` too.
-        self._waits: dict[threading.Thread, tuple[object, ...]] = {}
+    def __init__(self, clock: MarketClock, link: Link, turns: Turns) -> None:
+        self._clock = clock
+        self._link = link
+        self._turns = turns
+        #: The identifiers of threads that have done their work.  Such a thread still lives while it passes its turn on.
+        self._ended: set[int | None] = set()
 
     def install(self) -> None:
-        """Watch the waits that only another thread or a client can end."""
-        vars(queue)["SimpleQueue"] = _VisibleQueue
-        wrap(threading.Condition, "notify", self._notify)
-        wrap(socketserver.BaseServer, "serve_forever", self._serve_forever)
+        """Follow all threads from now on."""
+        wrap_thread_starts(self._start_in_turn)
+        wrap(threading.Thread, "start", self._start_watched)
+        wrap(threading.Thread, "is_alive", self._is_alive)
+        wrap(threading.Thread, "join", self._join)
+        before_joining_threads(self._end_main_thread)
 
-    @contextmanager
-    def waiting(self, *causes: object) -> Iterator[None]:
-        """This thread waits for any of the causes: :data:`TIME`, a condition, a thread's end, or a server's clients."""
-        thread = threading.current_thread()
-        self._waits[thread] = causes
+    def _start_in_turn(self, start: Original, function: Callable[..., object], *arguments: Any, **options: Any) -> Any:
+        thread = self._turns.add()
+
+        def run(*own_arguments: Any, **own_options: Any) -> None:
+            self._ended.discard(threading.get_ident())
+            self._turns.begin(thread)
+            try:
+                function(*own_arguments, **own_options)
+            finally:
+                self._ended.add(threading.get_ident())
+                self._turns.end(thread)
+
         try:
-            yield
-        finally:
-            self._waits.pop(thread, None)
+            return start(run, *arguments, **options)
+        except Exception:
+            self._turns.remove(thread)
+            raise
 
-    def is_woken(self) -> bool:
-        """Whether another thread has ended this thread's wait."""
-        return not self._causes(threading.current_thread(), self._waits)
+    def _start_watched(self, start: Original, thread: threading.Thread) -> None:
+        """Around ``run``, because a bot may replace ``threading.excepthook``."""
+        own_run = thread.run
 
-    def working(self) -> list[threading.Thread]:
-        """The other threads that work."""
-        waits = self._waits.copy()
-        return [each for each in _other_threads() if not self._causes(each, waits)]
+        def run() -> None:
+            try:
+                own_run()
+            except Exception as error:
+                self._tell_death(thread, error)
+                raise
+            finally:
+                vars(thread).pop("run", None)
 
-    def waiting_for_time(self) -> list[threading.Thread]:
-        """The other threads that wait for time."""
-        waits = self._waits.copy()
-        return [each for each in _other_threads() if TIME in self._causes(each, waits)]
+        vars(thread)["run"] = run
+        start(thread)
 
-    @staticmethod
-    def _causes(thread: threading.Thread, waits: dict[threading.Thread, tuple[object, ...]]) -> tuple[object, ...]:
-        causes = waits.get(thread, ())
-        has_joined = any(isinstance(each, threading.Thread) and each not in threading.enumerate() for each in causes)
-        return () if has_joined else causes
+    def _tell_death(self, thread: threading.Thread, error: BaseException) -> None:
+        if not self._clock.has_ended:
+            self._link.tell(Death(thread.name, self._clock.now_ms, type(error).__name__, place_of_error(error)))
 
-    def _notify(self, notify: Original, condition: threading.Condition, n: int = 1) -> None:
-        # A thread counts as working from here, although the system wakes it later.
-        waiters = [thread for thread, causes in self._waits.copy().items() if condition in causes]
-        for thread in waiters[:n]:
-            self._waits.pop(thread, None)
-        notify(condition, n)
+    def _is_alive(self, is_alive: Original, thread: threading.Thread) -> bool:
+        return bool(is_alive(thread)) and thread.ident not in self._ended
 
-    def _serve_forever(self, serve: Original, server: object, *arguments: Any, **options: Any) -> None:
-        with self.waiting(server):
-            serve(server, *arguments, **options)
+    def _join(self, join: Original, thread: threading.Thread, timeout: float | None = None) -> None:
+        join(thread, 0)  # raises for a thread that cannot be joined
+        self._turns.wait(lambda: not threading.Thread.is_alive(thread), timeout)
 
+    def _end_main_thread(self) -> None:
+        self._ended.add(threading.get_ident())
 
-def _other_threads() -> list[threading.Thread]:
-    # Threads that were started from C stay listed while they run no Python, and so does a main thread that has ended.
-    running = sys._current_frames()  # noqa: SLF001 - documented
-    others = [each for each in threading.enumerate() if each is not threading.current_thread()]
-    return [each for each in others if each.ident in running and each.is_alive()]
+        def have_all_ended() -> bool:
+            return not any(not each.daemon and threading.Thread.is_alive(each) for each in threading.enumerate())
+
+        # With no other thread, the process ends now, and its exit code tells of the error.
+        error = getattr(sys, "last_value", None)
+        if error is not None and not have_all_ended():
+            self._tell_death(threading.main_thread(), error)
+        # If this thread is away, an ended one may still be looking for a thread to give the turn to.
+        self._turns.yield_turn()
+        self._turns.wait(have_all_ended)

@@ -1,84 +1,250 @@
-"""Watches the connections that the bot opens."""
+"""The bot's connections.
+
+Rules of this file.  A request to one of our servers takes no time, and nothing else happens meanwhile: its sender
+continues when the whole response, and the events that it has caused, are in this process.  So the venue gets requests
+in the order in which the bot sends them, and its speed decides nothing.  The bot then reads from a buffer.
+"""
 
 from __future__ import annotations
 
+import os
+import select
 import socket
+import stat
 from collections.abc import Iterable
-from typing import Any
-from weakref import WeakKeyDictionary
+from select import select as real_select
+from typing import Any, Final
+from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from .clock import MarketClock
-from .conversations import Conversation, VenueConversation
-from .link import ClockSettings
+from .conversations import Conversation
+from .link import ClockSettings, Link
+from .polling import Polling
 from .wrapping import Original, wrap
+
+_real_poll: Final = getattr(select, "poll", None)
+_CHUNK_BYTES: Final = 256 * 1024
+#: Of a stream that the bot does not read, no more is taken.  The venue then treats it as any slow client.
+_MAX_UNREAD_BYTES: Final = 16 * 1024 * 1024
+#: The real time for which an event loop waits for another program's response, and then for each further part of it.
+_RESPONSE_S: Final = 10.0
+_REST_OF_RESPONSE_S: Final = 0.01
+_TLS_HANDSHAKE: Final = b"\x16\x03"
+_OTHER_TLS: Final = (
+    "it speaks TLS to Binance or a chat service without Python's module ssl, as Twisted and pyOpenSSL do. "
+    "Use a newer version of its client, or uninstall pyOpenSSL."
+)
+#: Windows has no ``poll``.
+POLL_IN: Final[int] = getattr(select, "POLLIN", 0)
+
+
+def really_readable(descriptors: list[int], timeout_s: float | None) -> list[int]:
+    """Those that have something to read within so much real time."""
+    if _real_poll is None:
+        return real_select(descriptors, [], [], timeout_s)[0]
+    poll = _real_poll()  # `select` takes no descriptor above 1023
+    for each in descriptors:
+        poll.register(each, POLL_IN)
+    return [each for each, _ in poll.poll(None if timeout_s is None else timeout_s * 1000)]
+
+
+class Inbox:
+    """What one of our servers has sent on a connection, and the bot has not read yet."""
+
+    def __init__(self) -> None:
+        self.conversation = Conversation()
+        #: The market's time before which the bot sees nothing of it.
+        self.due_ms = 0
+        self._unread = bytearray()
+        self._has_ended = False
+
+    def is_readable(self, connection: socket.socket, now_ms: int) -> bool:
+        """Whether :meth:`take` has something, if only the end of the connection."""
+        while not self._has_ended and len(self._unread) < _MAX_UNREAD_BYTES:
+            if not really_readable([connection.fileno()], 0):
+                break
+            self._fetch(connection)
+        return now_ms >= self.due_ms and (self._has_ended or bool(self._unread))
+
+    def wait_for_responses(self, connection: socket.socket) -> None:
+        """Return when no request is in flight."""
+        while self.conversation.in_flight and not self._has_ended:
+            really_readable([connection.fileno()], None)
+            self._fetch(connection)
+
+    def _fetch(self, connection: socket.socket) -> None:
+        try:
+            data = socket.SocketType.recv(connection, _CHUNK_BYTES)
+        except ConnectionError:
+            data = b""
+        self._has_ended = not data
+        self._unread += data
+        self.conversation.received(data)
+
+    def take(self, size: int, flags: int) -> bytes:
+        """As ``recv``."""
+        data = bytes(self._unread[:size])
+        if not flags & socket.MSG_PEEK:
+            del self._unread[:size]
+        return data
 
 
 class Traffic:
-    """Lets the venue catch up before it gets a request, and knows which requests are in flight."""
+    """A connection leads to one of our servers, to the bot itself, or to another program, such as a database."""
 
-    def __init__(self, settings: ClockSettings, clock: MarketClock) -> None:
-        self._settings = settings
+    def __init__(self, settings: ClockSettings, clock: MarketClock, link: Link, polling: Polling) -> None:
+        self._our_ports = (settings.venue_port, settings.message_port)
         self._clock = clock
-        self._conversations: WeakKeyDictionary[socket.socket, Conversation] = WeakKeyDictionary()
-        #: Whether a request may have caused events or subscriptions.  Whoever settles the venue resets it.
-        self.has_sent = False
+        self._link = link
+        self._polling = polling
+        self._sockets: WeakValueDictionary[int, socket.socket] = WeakValueDictionary()
+        self._inboxes: WeakKeyDictionary[socket.socket, Inbox] = WeakKeyDictionary()
+        #: The ports and paths at which the bot listens.
+        self._own_places: set[object] = set()
+        #: The connections to other programs, each with the real time for which more is expected on it.
+        self._expected_s: WeakKeyDictionary[socket.socket, float] = WeakKeyDictionary()
+        #: The sockets of compiled code that have stayed silent.  On any other, a response is expected.
+        self._silent: set[int] = set()
+        self.is_waiting_for_venue = False
 
     def install(self) -> None:
         """Watch all sockets from now on."""
+        wrap(socket.socket, "__init__", self._create)
+        wrap(socket.socket, "listen", self._listen)
         wrap(socket.socket, "connect", self._connect)
         wrap(socket.socket, "connect_ex", self._connect)
         wrap(socket.socket, "send", self._send)
         wrap(socket.socket, "sendall", self._send)
-        wrap(socket.socket, "recv", self._recv)
-        wrap(socket.socket, "recv_into", self._recv_into)
         if hasattr(socket.socket, "sendmsg"):
             wrap(socket.socket, "sendmsg", self._sendmsg)
 
-    def conversations(self, descriptors: Iterable[Any]) -> list[Conversation]:
-        """The conversations on these file descriptors."""
-        wanted = set(descriptors)
-        connections = (reference() for reference in self._conversations.keyrefs())
-        return [self._conversations[each] for each in connections if each is not None and each.fileno() in wanted]
+    # --- connecting and sending ------------------------------------------------------------
+
+    def _create(self, create: Original, connection: socket.socket, *arguments: Any, **options: Any) -> None:
+        create(connection, *arguments, **options)
+        self._sockets[connection.fileno()] = connection
+
+    def _listen(self, listen: Original, server: socket.socket, *arguments: Any) -> None:
+        listen(server, *arguments)
+        self._own_places.add(_place_of(server.getsockname()))
 
     def _connect(self, connect: Original, connection: socket.socket, address: Any) -> Any:
-        port = address[1] if isinstance(address, tuple) else None
-        if port == self._settings.venue_port:
-            # The venue closes a new connection that is silent during a long advance.
-            self._clock.catch_up_for_read()
-            self._conversations[connection] = VenueConversation()
-        elif port != self._settings.link_port and connection.type == socket.SOCK_STREAM:
-            self._conversations[connection] = Conversation()
+        place = _place_of(address)
+        if place not in self._our_ports:
+            if connection.type == socket.SOCK_STREAM and place not in self._own_places:
+                self._expected_s[connection] = _REST_OF_RESPONSE_S
+            return connect(connection, address)
+        # The venue closes a new connection that is silent during a long advance.
+        self._clock.catch_up_for_read()
+        self._inboxes[connection] = Inbox()
         return connect(connection, address)
-
-    def _send(self, send: Original, connection: socket.socket, data: Any, *flags: Any) -> Any:
-        conversation = self._conversations.get(connection)
-        if isinstance(conversation, VenueConversation):
-            if bytes(data).startswith(b"GET "):
-                self._clock.catch_up_for_read()
-            else:
-                self._clock.catch_up()
-            self.has_sent = True
-        count = send(connection, data, *flags)
-        if conversation is not None:
-            conversation.sent(bytes(data)[:count])
-        return count
 
     def _sendmsg(self, sendmsg: Original, connection: socket.socket, buffers: Any, *options: Any) -> Any:
         return self._send(lambda _, data: sendmsg(connection, [data], *options), connection, b"".join(buffers))
 
-    def _recv(self, recv: Original, connection: socket.socket, size: int, flags: int = 0) -> Any:
-        data = recv(connection, size, flags)
-        self._note_received(connection, data, flags)
-        return data
-
-    def _recv_into(
-        self, recv: Original, connection: socket.socket, buffer: Any, nbytes: int = 0, flags: int = 0
-    ) -> Any:
-        count = recv(connection, buffer, nbytes, flags)
-        self._note_received(connection, bytes(memoryview(buffer)[:count]), flags)
+    def _send(self, send: Original, connection: socket.socket, data: Any, *flags: Any) -> Any:
+        inbox = self._inboxes.get(connection)
+        if inbox is None:
+            if connection in self._expected_s:
+                self._expected_s[connection] = _RESPONSE_S
+            return send(connection, data, *flags)
+        data = bytes(data)
+        if data.startswith(_TLS_HANDSHAKE):
+            self._link.refuse(_OTHER_TLS)
+        if data.startswith(b"GET "):
+            self._clock.catch_up_for_read()
+        else:
+            self._clock.catch_up()
+        count = send(connection, data, *flags)
+        requests = inbox.conversation.sent(data[:count])
+        self._wait_for_responses(connection, inbox)
+        for request in requests:
+            self._conclude(request, inbox)
         return count
 
-    def _note_received(self, connection: socket.socket, data: bytes, flags: int) -> None:
-        conversation = self._conversations.get(connection)
-        if conversation is not None and not flags & socket.MSG_PEEK:
-            conversation.received(data)
+    def _wait_for_responses(self, connection: socket.socket, inbox: Inbox) -> None:
+        self.is_waiting_for_venue = True
+        try:
+            inbox.wait_for_responses(connection)
+        finally:
+            self.is_waiting_for_venue = False
+
+    def _conclude(self, request: bytes, inbox: Inbox) -> None:
+        delay_ms = inbox.conversation.delay_ms
+        inbox.due_ms = max(self._polling.after_request(request), self._clock.now_ms + delay_ms)
+        may_cause_events = inbox.conversation.is_websocket or not request.startswith(b"GET ")
+        if may_cause_events and self._has_streams():
+            self._clock.settle()
+
+    # --- for the turns ---------------------------------------------------------------------
+
+    def _open_inboxes(self) -> list[Inbox]:
+        return [inbox for connection, inbox in list(self._inboxes.items()) if connection.fileno() >= 0]
+
+    def _has_streams(self) -> bool:
+        return any(inbox.conversation.is_websocket for inbox in self._open_inboxes())
+
+    def due_times(self) -> list[int]:
+        """When the bot gets more from our servers without asking."""
+        times = [inbox.due_ms for inbox in self._open_inboxes() if inbox.due_ms > self._clock.now_ms]
+        if self._clock.next_event_ms and self._has_streams():
+            times.append(self._clock.next_event_ms)
+        return times
+
+    def deliver_events(self) -> None:
+        """Have the venue send the events of streams, if they are due."""
+        if 0 < self._clock.next_event_ms <= self._clock.now_ms and self._has_streams():
+            self._clock.settle()
+
+    # --- for the waits ---------------------------------------------------------------------
+
+    def socket_at(self, descriptor: int) -> socket.socket | None:
+        """The socket with this descriptor, unless it is none, or compiled code has made it."""
+        connection = self._sockets.get(descriptor)
+        return connection if connection is not None and connection.fileno() == descriptor else None
+
+    def inbox_of(self, connection: socket.socket | None) -> Inbox | None:
+        """None unless the connection leads to one of our servers."""
+        return None if connection is None else self._inboxes.get(connection)
+
+    def leads_to_other_program(self, connection: socket.socket) -> bool:
+        """Whether what the bot reads from it takes real time."""
+        return connection in self._expected_s
+
+    def wait_for_other_programs(self, descriptors: Iterable[int]) -> None:
+        """Wait in real time until another program answers on one of these, if one is expected to."""
+        expected_s = {each: seconds for each in descriptors if (seconds := self._expected_s_at(each))}
+        if not expected_s or really_readable(list(expected_s), max(expected_s.values())):
+            return
+        for descriptor in expected_s:
+            connection = self.socket_at(descriptor)
+            if connection is None:
+                self._silent.add(descriptor)
+            else:
+                self._expected_s[connection] = 0
+
+    def note_readable(self, descriptor: int) -> None:
+        """The bot learns that there is something to read, so the rest of it takes no long time."""
+        connection = self.socket_at(descriptor)
+        if connection is None:
+            self._silent.discard(descriptor)
+        elif connection in self._expected_s:
+            self._expected_s[connection] = _REST_OF_RESPONSE_S
+
+    def _expected_s_at(self, descriptor: int) -> float:
+        connection = self.socket_at(descriptor)
+        if connection is not None:
+            return self._expected_s.get(connection, 0)
+        return _RESPONSE_S if descriptor not in self._silent and _is_socket(descriptor) else 0
+
+
+def _place_of(address: Any) -> object:
+    """The port, or the path of a Unix socket."""
+    return address[1] if isinstance(address, tuple) else address
+
+
+def _is_socket(descriptor: int) -> bool:
+    try:
+        return stat.S_ISSOCK(os.fstat(descriptor).st_mode)
+    except OSError:
+        return True  # Windows waits only for sockets, and they are no files

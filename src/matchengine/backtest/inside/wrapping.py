@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from functools import wraps
+from functools import partial, wraps
 from types import ModuleType
 from typing import Any
 
@@ -19,11 +19,22 @@ def wrap(owner: Any, name: str, wrapper: Callable[..., Any]) -> None:
     def call(*arguments: Any, **options: Any) -> Any:
         return wrapper(original, *arguments, **options)
 
-    setattr(owner, name, call)
+    setattr(owner, name, _like_builtin(call) if isinstance(owner, ModuleType) else call)
 
 
-def replace_everywhere(original: object, replacement: object) -> None:
+def _like_builtin(function: Original) -> Original:
+    """A function that does not become a method if a class keeps it, as in ``class Bot: clock = time.monotonic``."""
+    return wraps(function)(_Unbound(function))
+
+
+class _Unbound(partial):  # type: ignore[type-arg]
+    def __get__(self, instance: object, owner: type | None = None) -> _Unbound:
+        return self
+
+
+def replace_everywhere(original: object, replacement: Original) -> None:
     """Replace an object in its module, and in those that have imported it by name.  This package keeps the original."""
+    replacement = _like_builtin(replacement)
     modules: list[object] = list(sys.modules.values())
     for module in modules:
         names = vars(module) if isinstance(module, ModuleType) else {}

@@ -1,15 +1,34 @@
-"""Where a connection leads: to this computer, to Binance, or onward through a proxy."""
+"""Where a connection leads: to this computer, to Binance, to a chat service, or onward through a proxy."""
 
 from __future__ import annotations
 
 import re
 from ipaddress import ip_address
 from typing import Any, Final
-from urllib.parse import urlsplit
 
 _BINANCE_HOST: Final = re.compile(r"(.+\.)?binance(future|ops)?\.(com\.)?[a-z]+\.?", re.IGNORECASE)
+#: Binance's usual domains, for lists that take no pattern.
+BINANCE_DOMAINS: Final = ("binance.com", "binance.us", "binance.vision", "binancefuture.com")
+#: The services through which bots tell their owners what they do, by their domains.
+MESSENGERS: Final = {
+    "api.telegram.org": "Telegram",
+    "discord.com": "Discord",
+    "discordapp.com": "Discord",
+    "slack.com": "Slack",
+    "webhook.office.com": "Teams",
+    "chat.googleapis.com": "Google Chat",
+    "oapi.dingtalk.com": "DingTalk",
+    "qyapi.weixin.qq.com": "WeCom",
+    "open.feishu.cn": "Feishu",
+    "api.pushover.net": "Pushover",
+    "ntfy.sh": "ntfy",
+}
+
+#: "CONNECT host:port HTTP/1.1", or a request with a whole URL, as in "GET http://user@host/ HTTP/1.1".
 _HTTP_PROXY: Final = re.compile(rb"(?:CONNECT (?=\S+ HTTP/)|[A-Z]+ (?:http|ws)s?://)(?:[^\s/]*@)?(\[\S+?\]|[\w.-]+)")
+#: Version 4, CONNECT, a port that is not 0, the address, the user's name, and in SOCKS4a the host's name.
 _SOCKS4: Final = re.compile(rb"\x04\x01(?!\0\0)..(?P<ip>.{4})[^\0]*\0(?:(?P<name>[\w.-]+)\0)?", re.DOTALL)
+#: Version 5, CONNECT or UDP, a reserved byte, an IPv4 or IPv6 address or else a name with its length, and the port.
 _SOCKS5: Final = re.compile(rb"\x05[\x01\x03]\0(?:[\x01\x04](?P<ip>.{4}|.{16})|\x03.(?P<name>[\w.:-]+))..", re.DOTALL)
 #: Every protocol of proxies names the host within so many bytes.
 _HEAD_BYTES: Final = 1024
@@ -30,9 +49,10 @@ def is_binance(host: str) -> bool:
     return _BINANCE_HOST.fullmatch(host) is not None
 
 
-def is_binance_url(url: str) -> bool:
-    """Whether the host of a URL is Binance's."""
-    return is_binance(urlsplit(url).hostname or "")
+def messenger_at(host: str) -> str:
+    """The name of the chat service that has this host; ``""`` for any other host."""
+    name = f".{host.lower()}"
+    return next((service for domain, service in MESSENGERS.items() if name.endswith(f".{domain}")), "")
 
 
 def proxied_host(data: Any) -> str:

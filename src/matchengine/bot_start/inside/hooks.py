@@ -9,6 +9,8 @@ from importlib.machinery import ModuleSpec
 from types import ModuleType
 from typing import Any
 
+Original = Callable[..., Any]
+
 
 def after_import(name: str, on_import: Callable[[Any], None]) -> None:
     """Pass a module to ``on_import`` before its importer gets it.  A bot pays only for the libraries that it uses."""
@@ -18,30 +20,30 @@ def after_import(name: str, on_import: Callable[[Any], None]) -> None:
         sys.meta_path.insert(0, _ImportWatcher(name, on_import))
 
 
-def before_call(owner: Any, name: str, on_call: Callable[..., None]) -> None:
-    """Pass the arguments of each call to ``on_call`` first, if this system and version have that method."""
-    method = getattr(owner, name, None)
-    if method is None:
+def wrap(owner: Any, name: str, wrapper: Original) -> None:
+    """Let ``wrapper`` take the calls of a function, if this system and version have it.
+
+    It gets the original function, and then the arguments.
+    """
+    original = getattr(owner, name, None)
+    if original is None:
         return
 
-    @wraps(method)
+    @wraps(original)
     def call(*arguments: Any, **options: Any) -> Any:
-        on_call(*arguments, **options)
-        return method(*arguments, **options)
+        return wrapper(original, *arguments, **options)
 
     setattr(owner, name, call)
 
 
-def after_creation(kind: Any, on_created: Callable[[Any], object]) -> None:
-    """Pass each new instance of a class to ``on_created``."""
-    constructor = kind.__init__
+def before_call(owner: Any, name: str, on_call: Callable[..., None]) -> None:
+    """Pass the arguments of each call to ``on_call`` first."""
 
-    @wraps(constructor)
-    def create(instance: Any, *arguments: Any, **options: Any) -> None:
-        constructor(instance, *arguments, **options)
-        on_created(instance)
+    def call(original: Original, /, *arguments: Any, **options: Any) -> Any:
+        on_call(*arguments, **options)
+        return original(*arguments, **options)
 
-    kind.__init__ = create
+    wrap(owner, name, call)
 
 
 class _ImportWatcher:

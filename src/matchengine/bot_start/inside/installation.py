@@ -1,4 +1,4 @@
-"""Sets up a bot's process: the guard first, then the redirection, then the caller's module."""
+"""Sets up a bot's process: the guard first, then the caller's module, then the redirection."""
 
 import json
 import os
@@ -6,6 +6,7 @@ import sys
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 
+from .client_keys import ClientKeys
 from .guard import ConnectionGuard
 from .redirection import Redirection
 from .settings import SETTINGS_VARIABLE, BotSettings
@@ -15,9 +16,11 @@ def install() -> None:
     """The settings stay in the environment, so that the bot's child processes are set up too."""
     settings = BotSettings(**json.loads(os.environ[SETTINGS_VARIABLE]))
     ConnectionGuard(settings).install()
-    Redirection(settings).install()
     if settings.module:
         _load(Path(settings.module))
+    # Last, so that the guard and the module see where a connection really leads.
+    Redirection(settings).install()
+    ClientKeys(settings.kept_keys).install()
 
 
 def _load(path: Path) -> None:

@@ -1,85 +1,110 @@
-"""Gives each Binance client that the bot creates the venue's addresses and key."""
+"""Leads every connection to Binance's hosts to the venue, whichever library makes it.
+
+Rules of this file.  A redirected host resolves to a mark, an address that stands for its server, and a connection to
+that mark gets the server's real address.  Two steps, because some libraries take only the address from a lookup, and
+keep their own port.  Marks are loopback addresses, so a connection that escapes the second step stays on this computer.
+"""
 
 from __future__ import annotations
 
-import inspect
-from functools import partial, wraps
+import os
+import socket
 from typing import Any, Final
 
-from .client_addresses import at_gateway, redirect_binance_sdk, redirect_ccxt, redirect_python_binance
-from .destinations import is_binance_url
-from .hooks import after_creation, after_import, before_call
+from .destinations import is_binance, messenger_at
+from .hooks import Original, after_import, wrap
 from .settings import BotSettings
+from .unencrypted import UnencryptedObject, unencrypted_socket
 
-_SDK_CLIENTS: Final = {
-    "binance_sdk_spot": "Spot",
-    "binance_sdk_derivatives_trading_usds_futures": "DerivativesTradingUsdsFutures",
-}
+_VENUE_MARK: Final = "127.66.0.1"
+_MESSAGES_MARK: Final = "127.66.0.2"
 
 
 class Redirection:
-    """Changes each library when the bot imports it."""
+    """With a ``message_port`` in its settings, it also leads the hosts of chat services there."""
 
     def __init__(self, settings: BotSettings) -> None:
-        self._settings = settings
+        self._has_messages = bool(settings.message_port)
+        is_ipv6 = ":" in settings.venue_host
+        self._venue_mark = f"::ffff:{_VENUE_MARK}" if is_ipv6 else _VENUE_MARK
+        self._servers = {self._venue_mark: (settings.venue_host, settings.venue_port)}
+        if self._has_messages:
+            self._servers[_MESSAGES_MARK] = ("127.0.0.1", settings.message_port)
 
     def install(self) -> None:
-        """Watch for the libraries, for the rest of the process."""
-        # The classes for futures and of ccxt.pro derive from these two.
-        after_import("ccxt.binance", self._change_ccxt)
-        after_import("ccxt.async_support.binance", self._change_ccxt)
-        after_import("binance", self._change_python_binance)
-        after_import("binance_common.configuration", self._change_sdk_keys)
-        for name in _SDK_CLIENTS:
-            after_import(name, self._change_sdk_addresses)
+        """Redirect the rest of the process."""
+        for name in ("getaddrinfo", "gethostbyname", "gethostbyname_ex"):
+            wrap(socket, name, self._look_up)
+        for name in ("connect", "connect_ex"):
+            wrap(socket.socket, name, self._connect)
+        after_import("ssl", self._redirect_tls)
+        after_import("asyncio", self._redirect_proactor)
+        after_import("pycares", self._redirect_resolver)
 
-    def _change_ccxt(self, module: Any) -> None:
-        after_creation(module.binance, partial(redirect_ccxt, url=self._settings.url))
-        after_creation(module.binance, self._set_ccxt_key)
-        # A bot may assign its key later.  ccxt calls this method before it signs.
-        before_call(module.binance, "check_required_credentials", self._set_ccxt_key)
+    def _mark_of(self, host: object) -> str:
+        """The mark for a host; ``""`` if it is not redirected."""
+        name = os.fsdecode(host) if isinstance(host, (str, bytes)) else ""
+        if is_binance(name):
+            return self._venue_mark
+        return _MESSAGES_MARK if self._has_messages and messenger_at(name) else ""
 
-    def _set_ccxt_key(self, client: Any, *_: object, **__: object) -> None:
-        if client.apiKey not in self._settings.kept_keys:
-            client.apiKey = self._settings.key
-            client.secret = self._settings.secret
+    def _server_at(self, address: Any) -> Any:
+        if not isinstance(address, tuple):
+            return address
+        return self._servers.get(self._mark_of(address[0]) or address[0], address)
 
-    def _change_python_binance(self, module: Any) -> None:
-        # Other libraries, and files of bots, are named "binance" too.
-        if not hasattr(module, "BinanceSocketManager"):
-            return
-        url = self._settings.url
-        redirect_python_binance(url)
-        self._replace_key_arguments(module.client.BaseClient)
+    def _look_up(self, look_up: Original, host: Any, *arguments: Any, **options: Any) -> Any:
+        return look_up(self._mark_of(host) or host, *arguments, **options)
 
-        # Many bots choose the testnet with `client.API_URL = ...`.
-        def assign(client: object, name: str, value: object) -> None:
-            if name.endswith("_URL") and isinstance(value, str) and is_binance_url(value):
-                value = at_gateway(value, url)
-            object.__setattr__(client, name, value)
+    def _connect(self, connect: Original, connection: socket.socket, address: Any) -> Any:
+        return connect(connection, self._server_at(address))
 
-        module.client.BaseClient.__setattr__ = assign
-        module.BinanceSocketManager.__setattr__ = assign
+    def _redirect_proactor(self, asyncio: Any) -> None:
+        """The event loop of Windows does not call the methods of sockets."""
 
-    def _change_sdk_keys(self, module: Any) -> None:
-        self._replace_key_arguments(module.ConfigurationRestAPI)
-        self._replace_key_arguments(module.ConfigurationWebSocketAPI)
+        def connect(original: Original, proactor: Any, connection: socket.socket, address: Any) -> Any:
+            return original(proactor, connection, self._server_at(address))
 
-    def _change_sdk_addresses(self, module: Any) -> None:
-        client = getattr(module, _SDK_CLIENTS[module.__name__])
-        after_creation(client, partial(redirect_binance_sdk, url=self._settings.url))
+        wrap(getattr(asyncio, "IocpProactor", None), "connect", connect)
 
-    def _replace_key_arguments(self, kind: Any) -> None:
-        """Before the constructor runs, because it copies the key into headers."""
-        constructor = kind.__init__
-        signature = inspect.signature(constructor)
+    def _redirect_resolver(self, pycares: Any) -> None:
+        """With this library, which ccxt installs, aiohttp looks up names in C."""
 
-        @wraps(constructor)
-        def create(*arguments: Any, **options: Any) -> None:
-            call = signature.bind(*arguments, **options)
-            if call.arguments.get("api_key") not in self._settings.kept_keys:
-                call.arguments.update(api_key=self._settings.key, api_secret=self._settings.secret)
-                call.arguments.pop("private_key", None)
-            constructor(*call.args, **call.kwargs)
+        def look_up(original: Original, channel: Any, *arguments: Any, **options: Any) -> Any:
+            if arguments:
+                return original(channel, self._mark_of(arguments[0]) or arguments[0], *arguments[1:], **options)
+            return original(channel, **{name: self._mark_of(value) or value for name, value in options.items()})
 
-        kind.__init__ = create
+        for name in ("getaddrinfo", "gethostbyname"):
+            wrap(pycares.Channel, name, look_up)
+
+    def _redirect_tls(self, ssl: Any) -> None:
+        """No server here could show Binance's certificate, so these connections go without TLS."""
+
+        def wrap_socket(original: Original, context: Any, sock: socket.socket, *arguments: Any, **options: Any) -> Any:
+            host = options.get("server_hostname")
+            if self._mark_of(host) or self._is_redirected(sock):
+                return unencrypted_socket(sock, os.fsdecode(host or ""))
+            return original(context, sock, *arguments, **options)
+
+        def wrap_bio(
+            original: Original,
+            context: Any,
+            incoming: Any,
+            outgoing: Any,
+            server_side: bool = False,
+            server_hostname: Any = None,
+            session: Any = None,
+        ) -> Any:
+            if self._mark_of(server_hostname):
+                return UnencryptedObject(incoming, outgoing, os.fsdecode(server_hostname))
+            return original(context, incoming, outgoing, server_side, server_hostname, session)
+
+        wrap(ssl.SSLContext, "wrap_socket", wrap_socket)
+        wrap(ssl.SSLContext, "wrap_bio", wrap_bio)
+
+    def _is_redirected(self, connection: socket.socket) -> bool:
+        try:
+            return connection.getpeername()[:2] in self._servers.values()
+        except OSError:
+            return False

@@ -12,9 +12,9 @@ STARTUP_DIRECTORY: Final = str(Path(__file__).with_name("startup"))
 class BotSettings(NamedTuple):
     """The arguments of ``prepare_bot``, and the file in which the guard lists what it has blocked."""
 
-    url: str
-    key: str
-    secret: str
+    venue_host: str
+    venue_port: int
+    message_port: int
     kept_keys: list[str]
     only_binance: bool
     module: str

@@ -18,6 +18,7 @@ import aiohttp
 import msgspec
 from aiohttp import WSMsgType, web
 
+from matchengine.embedded.faults.foreign_keys import ForeignKeys
 from matchengine.embedded.faults.interference import BotConnection, Interference
 from matchengine.embedded.faults.products import (
     CONNECTION_METHODS,
@@ -56,12 +57,15 @@ async def proxying(
     certificate: ssl.SSLContext | None = None,
     stop_timeout_s: float = _STOP_TIMEOUT_S,
     direct: DirectRequests | None = None,
+    foreign_keys: ForeignKeys | None = None,
 ) -> AsyncIterator[Callable[[], Awaitable[None]]]:
     """Stand before the gateway at host:port during the block.  Then requests have ``stop_timeout_s`` to finish.
 
     The block gets a function that waits until the proxy has passed on what the gateway has sent on WebSockets.
-    A gateway in this event loop gets its REST requests through ``direct``.
+    A gateway in this event loop gets its REST requests through ``direct``.  ``foreign_keys`` signs for keys that the
+    gateway does not know.
     """
+    keys = foreign_keys or ForeignKeys()
     connections: dict[HttpConnection, BotConnection] = {}
     relays = set[_Relay]()
     weights = {product: dict.fromkeys(_WEIGHT_HEADERS, "0") for product in PRODUCTS}
@@ -79,10 +83,11 @@ async def proxying(
         other.connections.discard(connection)
         acting.opened(connection, is_socket=is_socket)
         if not is_socket:
+            request = await keys.signed_request(request)
             send = partial(direct.answer, request, http) if direct else partial(_send, request, session)
             with http.cancelling_when_lost() if ends_with_its_client(request) else contextlib.nullcontext():
-                return await _RestCall(request, send, weights[product or SPOT]).run(connection, acting)
-        relays.add(relay := _Relay(request, product or SPOT, connection, acting))
+                return await _RestCall(request, send, weights[product or SPOT], keys).run(connection, acting)
+        relays.add(relay := _Relay(request, product or SPOT, connection, acting, keys))
         try:
             return await relay.run(session)
         finally:
@@ -153,9 +158,13 @@ class _RestCall:
     """A BotCall by REST.  A product's calls share ``weights``, the latest headers about request weight."""
 
     def __init__(
-        self, request: web.BaseRequest, send: Callable[[], Awaitable[web.Response]], weights: dict[str, str]
+        self,
+        request: web.BaseRequest,
+        send: Callable[[], Awaitable[web.Response]],
+        weights: dict[str, str],
+        keys: ForeignKeys,
     ) -> None:
-        self.api_key = request.headers.get("X-MBX-APIKEY", "")
+        self.api_key = keys.meant_by(request.headers.get("X-MBX-APIKEY", ""))
         self._weights = weights
         self._request = request
         self._send = send
@@ -200,8 +209,14 @@ class _Relay:
     _upstream: aiohttp.ClientWebSocketResponse
 
     def __init__(
-        self, request: web.BaseRequest, product: Product, connection: BotConnection, interference: Interference
+        self,
+        request: web.BaseRequest,
+        product: Product,
+        connection: BotConnection,
+        interference: Interference,
+        keys: ForeignKeys,
     ) -> None:
+        self.keys = keys
         self._request = request
         self._product = product
         self._socket = web.WebSocketResponse(autoping=False, compress=False)
@@ -224,7 +239,11 @@ class _Relay:
 
     async def run(self, session: aiohttp.ClientSession) -> web.StreamResponse:
         try:
-            self._upstream = await session.ws_connect(self._request.rel_url, autoping=False, max_msg_size=0)
+            # By Binance's hosts, the gateway tells the streams of spot from those of futures.
+            host = {"Host": self._request.host}
+            self._upstream = await session.ws_connect(
+                self._request.rel_url, headers=host, autoping=False, max_msg_size=0
+            )
         except aiohttp.ClientError as error:
             self._interference.closed(self._connection)
             refusal = error.response if isinstance(error, _HandshakeRefusedError) else web.Response(status=502)
@@ -270,6 +289,8 @@ class _Relay:
         return None
 
     async def _take(self, text: str | bytes, calls: asyncio.TaskGroup) -> None:
+        if self._is_api:
+            text = self.keys.signed_message(text)
         if request := self._request_in(text):
             calls.create_task(self._interference.serve(request, _SocketCall(self, text), self._connection))
             return
@@ -378,9 +399,9 @@ class _SocketCall:
         self._relay = relay
         match _decoded(text):
             case {"params": {"apiKey": str(api_key)}}:
-                self.api_key = api_key
+                self.api_key = relay.keys.meant_by(api_key)
             case _:
-                self.api_key = relay.session_key
+                self.api_key = relay.keys.meant_by(relay.session_key)
         # Undecoded, because the signature depends on how numbers are written.
         self._request = msgspec.json.decode(text, type=dict[str, msgspec.Raw])
         self._answer: dict[str, Any] = {}

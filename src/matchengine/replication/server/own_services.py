@@ -94,7 +94,8 @@ class _Service(OwnService):
             except MatchEngineError as error:
                 await abort_for_stock_client(context, error)
             except Exception as error:
-                has_status = isinstance(error, grpc.aio.AbortError) or context.code() or context.done()
+                own_code: object = context.code()  # None until a handler sets one, although the stubs say otherwise
+                has_status = isinstance(error, grpc.aio.AbortError) or bool(own_code) or context.done()
                 if has_status:
                     raise
                 # gRPC's own logger is silent in a program that has not set up logging.

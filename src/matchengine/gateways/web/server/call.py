@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from hashlib import blake2b
 from math import inf
 from secrets import token_bytes
@@ -17,6 +18,11 @@ from matchengine.venue.client.windows import Window
 ENDS_ON_CLOSE_HEADER: Final = "X-Matchengine-End-On-Close"
 #: Of an IdempotencyKey in the protocol.
 _NAME_BYTES: Final = 16
+
+
+def random_name() -> bytes:
+    """A name for a request that repeats no other."""
+    return token_bytes(_NAME_BYTES)
 
 
 class Call(NamedTuple):
@@ -42,6 +48,8 @@ class Call(NamedTuple):
     window: Window | None = None
     #: Its ``timestamp``.
     signed_ns: int = 0
+    #: Gives a name that no other request has.
+    new_name: Callable[[], bytes] = random_name
 
     @property
     def trader(self) -> str:
@@ -62,7 +70,7 @@ class Call(NamedTuple):
 
     def as_new(self) -> Call:
         """The call as one that repeats no other: a bot may mean two equal orders in one millisecond."""
-        return self._replace(name=token_bytes(_NAME_BYTES))
+        return self._replace(name=self.new_name())
 
     def idempotency_key(self, step: str) -> pb.IdempotencyKey:
         """The key of one of the call's commands.  It is a hash, because no signature may get into the log."""

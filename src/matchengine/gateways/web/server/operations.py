@@ -172,7 +172,17 @@ def _call_of(server: Server, key: ApiKey, parameters: Parameters, name: bytes, i
     deadline_s = asyncio.get_running_loop().time() + TIMEOUT_S
     wants_figures = parameters.flag("explain")
     call = Call(
-        parameters, key.account, deadline_s, key.owner, key, name, wants_figures, is_name_shared, window, signed_ns
+        parameters,
+        key.account,
+        deadline_s,
+        key.owner,
+        key,
+        name,
+        wants_figures,
+        is_name_shared,
+        window,
+        signed_ns,
+        server.new_name,
     )
     return call if server.settings.is_idempotent else call.as_new()
 

@@ -7,13 +7,14 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
+from itertools import count
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeVar
 
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.server.binance_sockets import BinanceSockets
 from matchengine.gateways.web.server.binance_weights import AddressWeights
-from matchengine.gateways.web.server.call import Call
+from matchengine.gateways.web.server.call import Call, random_name
 from matchengine.gateways.web.server.clocks import MACHINE_CLOCK, GatewayClock
 from matchengine.gateways.web.server.connection import Backlog
 from matchengine.gateways.web.server.keys import KeyFile
@@ -94,6 +95,12 @@ class Server:
         #: By account, at a strict gateway.
         self.turns = defaultdict[int, Turns](Turns)
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
+        self.new_name: Callable[[], bytes] = random_name
+
+    def count_new_names(self) -> None:
+        """Make the client ids that the gateway chooses the same in every run; only for a new cluster's only gateway."""
+        numbers = count()
+        self.new_name = lambda: b"%d" % next(numbers)
 
     async def close(self) -> None:
         """Close the connections for reads."""

@@ -1,0 +1,53 @@
+"""Tells whether the child processes of a bot can still run, so that the market's time waits for them."""
+
+from __future__ import annotations
+
+import time
+from typing import Final, NamedTuple
+
+import psutil
+
+#: The real time in which a process that works uses some CPU time, even where that is counted in ticks.
+_SAMPLE_S: Final = 0.05
+_RUNNABLE: Final = (psutil.STATUS_RUNNING, psutil.STATUS_DISK_SLEEP)
+
+
+class _Activity(NamedTuple):
+    is_runnable: bool
+    cpu_s: float
+
+
+class Children:
+    """A child is idle if it sleeps, and has used no CPU time since the last look."""
+
+    def __init__(self) -> None:
+        self._last: dict[int, _Activity] = {}
+
+    def look_at(self, parent: int) -> tuple[bool, bool]:
+        """Whether the process has descendants, and whether one of them can run."""
+        found = _activities(parent)
+        can_run = found != self._last or any(each.is_runnable for each in found.values())
+        self._last = found
+        if found and can_run:
+            time.sleep(_SAMPLE_S)
+        return bool(found), bool(found) and can_run
+
+
+def _activities(parent: int) -> dict[int, _Activity]:
+    found: dict[int, _Activity] = {}
+    try:
+        descendants = psutil.Process(parent).children(recursive=True)
+    except psutil.Error:
+        return found
+    for each in descendants:
+        try:
+            with each.oneshot():
+                status = each.status()
+                times = each.cpu_times()
+        except psutil.Error:
+            continue
+        if status != psutil.STATUS_ZOMBIE:
+            # Windows calls every process running.
+            is_runnable = status in _RUNNABLE and not psutil.WINDOWS
+            found[each.pid] = _Activity(is_runnable, times.user + times.system)
+    return found
