@@ -360,11 +360,9 @@ def test_ctrl_c_gives_a_report_so_far_at_a_venue_file():
     assert json.loads(run.stdout)["ended"].startswith("2024-03-01T07:00")
 
 
-@pytest.mark.nightly
-def test_freqtrade_runs_through_a_week():
+def run_freqtrade(minutes, *options, has_servers):
     if not FREQTRADES_PYTHON.exists():
         pytest.skip("freqtrade is not installed: tests/install.sh freqtrade installs it")
-    minutes = 9 * 1440
     write_candles(minutes)
     pricing = {"price_side": "other", "use_order_book": True, "order_book_top": 1}
     keys = {"key": "made-up", "secret": "made-up"}
@@ -376,10 +374,10 @@ def test_freqtrade_runs_through_a_week():
         "stake_amount": 1000,
         "entry_pricing": pricing,
         "exit_pricing": pricing,
-        "exchange": {"name": "binance", "pair_whitelist": ["BTC/USDT"], "enable_ws": True, **keys},
+        "exchange": {"name": "binance", "pair_whitelist": ["BTC/USDT"], "enable_ws": has_servers, **keys},
         "pairlists": [{"method": "StaticPairList"}],
         "api_server": {
-            "enabled": True,
+            "enabled": has_servers,
             "listen_ip_address": "127.0.0.1",
             "listen_port": 8080,
             "username": "owner",
@@ -391,6 +389,21 @@ def test_freqtrade_runs_through_a_week():
     Path("config.json").write_text(json.dumps(configuration))
     Path("user_data/strategies").mkdir(parents=True)
     Path("user_data/strategies/daily.py").write_text((BOTS / "freqtrade_strategy.py").read_text())
-    run = backtest(FREQTRADES_PYTHON, "-m", "freqtrade", "trade", "--strategy=Daily")
+    run = backtest(FREQTRADES_PYTHON, "-m", "freqtrade", "trade", "--strategy=Daily", options=(CANDLES, *options))
     check_result(run, minutes)
-    assert [fill["time"][11:13] for fill in read_fills()] == ["04", "16"] * 6 + ["04"]
+    assert json.loads(run.stdout)["dead_threads"] == []
+    return run.stderr, [fill["time"][11:13] for fill in read_fills()]
+
+
+@pytest.mark.nightly
+def test_freqtrade_runs_through_a_week():
+    _, hours = run_freqtrade(9 * 1440, has_servers=False)
+    assert hours == ["04", "16"] * 6 + ["04"]
+
+
+@pytest.mark.nightly
+def test_freqtrade_runs_with_its_streams_and_its_api_server():
+    """Only for 14 hours, because that server wakes ten times a second."""
+    output, hours = run_freqtrade(60 * 60, "--past=46h", has_servers=True)
+    assert "Uvicorn running" in output
+    assert hours == ["04", "16"]

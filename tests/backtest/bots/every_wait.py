@@ -192,9 +192,11 @@ def child_that_is_polled():
 
 
 @takes(60)
-def pool_of_processes_that_stays():
-    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+def pools_of_processes_that_stay():
+    context = multiprocessing.get_context("spawn")
+    with ProcessPoolExecutor(1, context) as pool, context.Pool(1) as other:
         assert pool.submit(eval, WORK).result(timeout=5)
+        assert other.apply_async(eval, [WORK]).get(timeout=5)
         time.sleep(60)
 
 

@@ -12,15 +12,10 @@ from matchengine.testing import Venue
 
 pytestmark = pytest.mark.ci
 
-FILE = """
-extends = "binance"
-instruments = { BTCUSDT.flow = false, ETHUSDT.flow = false, ETHBTC.flow = false }
-"""
-
 
 @pytest.fixture
 def file(tmp_path):
-    (tmp_path / "venue.toml").write_text(FILE)
+    (tmp_path / "venue.toml").write_text('extends = "binance"')
     return tmp_path / "venue.toml"
 
 

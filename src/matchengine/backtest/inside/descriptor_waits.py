@@ -47,14 +47,17 @@ class DescriptorWaits:
         wrap(socket.socket, "recv_into", self._recv_into)
         for name in ("accept", "recvfrom", "recvfrom_into"):
             wrap(socket.socket, name, self._receive)
+        connection = import_module("multiprocessing.connection")
         if sys.platform == "win32":
             import asyncio  # noqa: PLC0415 - other systems need not load it
 
             # The usual loop of Windows has no selector, and bypasses the methods of sockets.
             asyncio.ProactorEventLoop.__new__ = lambda *_: asyncio.SelectorEventLoop()  # type: ignore[method-assign, assignment]
+            wrap(connection, "wait", self._wait_for_handles)
+            wrap(connection.PipeConnection, "recv", self._recv_from_handle)
         else:
             wrap(os, "read", self._read)
-            wrap(import_module("multiprocessing.connection"), "wait", _wait_for_connections)
+            wrap(connection, "wait", _wait_for_connections)
 
     # --- several descriptors ---------------------------------------------------------------
 
@@ -156,8 +159,20 @@ class DescriptorWaits:
             raise BlockingIOError(errno.EWOULDBLOCK, os.strerror(errno.EWOULDBLOCK))
         raise socket.timeout("timed out")  # noqa: UP041 - it is a class of its own in Python 3.9
 
+    # --- the threads of a pool, which wait for its pipes for as long as it lives -------------
+
+    def _wait_for_handles(self, wait: Original, object_list: Any, timeout: float | None = None) -> Any:
+        if _is_main_thread():
+            return wait(object_list, timeout)
+        self._turns.wait(lambda: wait(object_list, 0), timeout)
+        return wait(object_list, 0)
+
+    def _recv_from_handle(self, recv: Original, pipe: Any) -> Any:
+        if not _is_main_thread():
+            self._turns.wait(pipe.poll)
+        return recv(pipe)
+
     def _read(self, read: Original, descriptor: int, size: int) -> Any:
-        """A pool of processes has a thread that reads their results, for as long as the pool lives."""
         if not _is_main_thread() and _is_blocking_pipe(descriptor):
             self._turns.wait(lambda: really_readable([descriptor], 0))
         return read(descriptor, size)

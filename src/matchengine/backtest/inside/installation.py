@@ -74,9 +74,6 @@ def _replace_clocks(clock: MarketClock, link: Link, on_read: Callable[[], None])
         on_read()
         return read()
 
-    for name in ("monotonic", "perf_counter"):
-        replace_everywhere(getattr(time, name), lambda: monotonic_ns() / 1e9)
-        replace_everywhere(getattr(time, f"{name}_ns"), monotonic_ns)
     try:
         import time_machine  # noqa: PLC0415 - the bot's environment may lack it
     except ImportError:
@@ -84,6 +81,10 @@ def _replace_clocks(clock: MarketClock, link: Link, on_read: Callable[[], None])
     traveller = time_machine.travel(clock.now_ms / 1000, tick=False).start()
     clock.on_moved = lambda moved_ms: traveller.shift(timedelta(milliseconds=moved_ms))
     wrap(traveller, "time_ns", wall_clock_ns)
+    # Not earlier: time-machine 2 writes into the C structure of whatever `time.monotonic` is.
+    for name in ("monotonic", "perf_counter"):
+        replace_everywhere(getattr(time, name), lambda: monotonic_ns() / 1e9)
+        replace_everywhere(getattr(time, f"{name}_ns"), monotonic_ns)
     # urllib3 takes the market's date for a wrong clock.
     warnings.filterwarnings("ignore", "System time is way off")
     # time-machine leaves these two out.

@@ -11,7 +11,7 @@ from __future__ import annotations
 from _thread import allocate_lock, get_ident, start_new_thread
 from collections.abc import Callable
 from contextlib import suppress
-from time import monotonic as real_monotonic
+from time import perf_counter as real_time
 from time import sleep as real_sleep
 from typing import Final
 
@@ -181,10 +181,10 @@ class Turns:
 
     def _wait_in_real_time(self, is_over: Condition, deadline_ms: int | None) -> None:
         clock = self._clock
-        began_s = real_monotonic()
+        began_s = real_time()
         began_ms = clock.now_ms
         while not is_over():
-            if deadline_ms is not None and real_monotonic() - began_s >= (deadline_ms - began_ms) / 1000:
+            if deadline_ms is not None and real_time() - began_s >= (deadline_ms - began_ms) / 1000:
                 if clock.has_ended:
                     clock.move_to(max(clock.now_ms, deadline_ms))
                 return
