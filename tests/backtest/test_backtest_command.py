@@ -271,9 +271,12 @@ def test_each_client_reaches_the_venue_with_its_own_key(bots_python):
     assert "Zx81kQ" not in all_output(run)
 
 
-def test_a_bot_that_cannot_reach_binance_has_no_result():
-    text = """
-proxy = urllib.request.ProxyHandler({"https": "http://127.0.0.1:3128"})
+@pytest.mark.parametrize(
+    ("proxy", "blocked"), [("127.0.0.1", "api.binance.com through a proxy"), ("192.0.2.1", "192.0.2.1:3128")]
+)
+def test_a_bot_that_cannot_reach_binance_has_no_result(proxy, blocked):
+    text = f"""
+proxy = urllib.request.ProxyHandler({{"https": "http://{proxy}:3128"}})
 del os.environ["NO_PROXY"]
 with socket.create_server(("127.0.0.1", 3128)):
     try:
@@ -282,7 +285,7 @@ with socket.create_server(("127.0.0.1", 3128)):
         time.sleep(1e6)
 """
     run = run_text(text, exit_code=2)
-    assert "api.binance.com through a proxy" in run.stderr
+    assert blocked in run.stderr
     assert not run.stdout
 
 
@@ -335,6 +338,7 @@ assert (settings["leverage"], settings["marginType"]) == (7, "ISOLATED"), settin
         ("send('https://api.binance.com/api/v3/klines?symbol=BTCUSDT&interval=1d&limit=31')", "--past 30d"),
         ("send('https://fapi.binance.com/fapi/v1/ticker/price?symbol=BTCUSDT')", "add --futures"),
         ("buy('0.00001')", "NOTIONAL"),
+        ("send('https://data.binance.vision/data/spot/daily.zip')", "/data/spot/daily.zip"),
     ],
 )
 def test_the_advice_for_a_bot_without_fills_follows_from_its_requests(request_text, advice):

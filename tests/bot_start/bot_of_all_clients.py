@@ -16,7 +16,7 @@ def ccxt_clients(library):
     sandbox.set_sandbox_mode(True)
     demo = library.binance({"apiKey": "own", "secret": "own"})
     demo.enable_demo_trading(True)
-    late = library.binance()
+    late = library.binance({"urls": {"api": {"private": "http://relay.test/api/v3"}}})
     late.apiKey = late.secret = "own"
     return sandbox, demo, late
 
@@ -38,7 +38,7 @@ for key in ("own", "second"):
     client.API_URL = "https://testnet.binance.vision/api"
     client.get_account()
 
-spot = Spot(ConfigurationRestAPI("own", "own"))
+spot = Spot(ConfigurationRestAPI("own", "own", "https://relay.test"))
 futures = DerivativesTradingUsdsFutures(ConfigurationRestAPI("own", "own", "https://demo-fapi.binance.com"))
 spot.rest_api.get_account()
 futures.rest_api.account_information_v3()

@@ -69,6 +69,20 @@ def test_binances_hosts_lead_to_the_venue_or_nowhere(run_bot, only_binance):
 
 
 @pytest.mark.ci
+def test_a_bot_that_knows_binances_address_sends_it_nothing_in_a_drill(run_bot):
+    program = """
+import contextlib, socket
+socks = b"\\5\\1\\0\\1" + socket.inet_aton(socket.gethostbyname("api.binance.com")) + b"\\1\\xbb"
+for data in (socks, b"GET /api/v3/account HTTP/1.1\\r\\nX-MBX-APIKEY: own\\r\\nHost: api.binance.com\\r\\n\\r\\n"):
+    with contextlib.suppress(PermissionError), socket.create_connection(("192.0.2.1", 80)) as connection:
+        connection.sendall(data)
+"""
+    _, received, blocked = run_bot("-c", program, only_binance=True)
+    assert not any(data for _, data in received)
+    assert blocked == ["binance.com through a proxy", "api.binance.com at an address of the bot's own"]
+
+
+@pytest.mark.ci
 def test_the_guard_of_a_drill_blocks_nothing_else(run_bot):
     output, received, blocked = run_bot(HERE / "connecting_bot.py", "chat.test", only_binance=True)
     assert not any(json.loads(output).values())

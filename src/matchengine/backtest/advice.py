@@ -34,11 +34,11 @@ def causes(
     return [each for each in found if each]
 
 
-def last_resort(market: Market, requests: Sequence[SentRequest], streams: Collection[str]) -> str:
+def last_resort(market: Market, requests: Sequence[SentRequest], streams: Collection[str], *, has_orders: bool) -> str:
     """What to say at the end of a run that shows no cause."""
     if not requests and not streams:
         return "it has sent no request to Binance; look for an error in its output"
-    if any(each.is_trading for each in requests):
+    if has_orders:
         return "its orders were accepted, but the price has not reached them"
     if streams or not all(each.operation.endswith(_INTRODUCTIONS) for each in requests):
         return "it has sent no order, so its signal may not have come; try a longer run"

@@ -37,6 +37,7 @@ _GRACE_S: Final = 3.0
 #: The real time between two looks at why the bot has not traded yet.
 _ADVICE_S: Final = 5.0
 _MAIN_THREAD: Final = "MainThread"
+_NO_PROXY: Final = "Take the proxy out of the bot's settings, if it has one."
 _FOR_CRON: Final = "it has ended before the market; if cron or a scheduler starts it, give its period, as in --every 1d"
 
 
@@ -132,6 +133,9 @@ class _Run:
             self._running.close()
             self._player.forget_bot()
             ending = self._wait_for_next_start() or self._run_bot()
+        has_reached_binance = bool(self._venue.requests() or self._venue.asked_streams())
+        if self._prepared.blocked() and not has_reached_binance and not ending.has_crashed:
+            raise InputError(f"the bot cannot run: it has never reached Binance. {_NO_PROXY}{self._circumstances()}")
         if any(each.thread == _MAIN_THREAD for each in self._deaths()) and not ending.has_crashed:
             return ending._replace(text=f"{ending.text}, but the bot's main thread has crashed", has_crashed=True)
         return ending
@@ -186,10 +190,7 @@ class _Run:
     def _require_binance(self) -> None:
         for target in self._prepared.blocked():
             if is_binance(target.partition(" ")[0].partition(":")[0]):
-                raise InputError(
-                    f"it has tried to reach {target}, which the backtest cannot lead to its market. "
-                    "Take the proxy out of the bot's settings, if it has one."
-                )
+                raise InputError(f"it has tried to reach {target}, which cannot be led to the market. {_NO_PROXY}")
 
     def _circumstances(self) -> str:
         """Further lines for a bot that cannot run."""
@@ -217,7 +218,9 @@ class _Run:
     def conduct(self, ending: Ending) -> Conduct:
         """What the journal does not tell about the bot."""
         venue = self._venue
-        usual = advice.last_resort(self._market, venue.requests(), venue.asked_streams())
+        usual = advice.last_resort(
+            self._market, venue.requests(), venue.asked_streams(), has_orders=venue.has_taken_order()
+        )
         return Conduct(
             blocked=[*self._prepared.blocked(), *self._messages.refused],
             deaths=self._deaths(),

@@ -19,8 +19,8 @@ import time
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
 WAITS = []
-#: Works for a moment of real time.
-WORK = "sum(range(5 * 10**6))"
+#: Works for a moment of real time, and often reads the clock.
+WORK = "sum(range(5 * 10**6)) + len([__import__('time').time() for _ in range(20_000)])"
 
 
 def takes(seconds):
@@ -130,7 +130,7 @@ def scheduler():
 @takes(600)
 def event_loop_with_a_thread():
     async def main():
-        await asyncio.wait_for(asyncio.to_thread(eval, WORK), 1)
+        await asyncio.wait_for(asyncio.to_thread(sum, range(5 * 10**6)), 1)
         await asyncio.gather(asyncio.sleep(600), asyncio.to_thread(time.sleep, 60))
 
     asyncio.run(main())
@@ -213,6 +213,7 @@ def lock_that_the_clock_does_not_know():
 
 if __name__ == "__main__":
     for wait, seconds in WAITS:
+        print(wait.__name__)
         began = time.time()
         wait()
         assert time.time() - began == seconds, (wait.__name__, time.time() - began)

@@ -47,17 +47,18 @@ class DescriptorWaits:
         wrap(socket.socket, "recv_into", self._recv_into)
         for name in ("accept", "recvfrom", "recvfrom_into"):
             wrap(socket.socket, name, self._receive)
-        connection = import_module("multiprocessing.connection")
         if sys.platform == "win32":
             import asyncio  # noqa: PLC0415 - other systems need not load it
 
             # The usual loop of Windows has no selector, and bypasses the methods of sockets.
             asyncio.ProactorEventLoop.__new__ = lambda *_: asyncio.SelectorEventLoop()  # type: ignore[method-assign, assignment]
+            connection = import_module("multiprocessing.connection")
             wrap(connection, "wait", self._wait_for_handles)
             wrap(connection.PipeConnection, "recv", self._recv_from_handle)
         else:
+            # First, because the next module keeps the function that it finds at its import.
             wrap(os, "read", self._read)
-            wrap(connection, "wait", _wait_for_connections)
+            wrap(import_module("multiprocessing.connection"), "wait", self._wait_for_connections)
 
     # --- several descriptors ---------------------------------------------------------------
 
@@ -161,9 +162,26 @@ class DescriptorWaits:
 
     # --- the threads of a pool, which wait for its pipes for as long as it lives -------------
 
+    def _wait_for_connections(self, wait: Original, object_list: Any, timeout: float | None = None) -> Any:
+        if timeout is None:
+            self._let_pool_read()
+            return wait(object_list)
+        # The original repeats its wait until the clock has passed the deadline, which a standing clock never does.
+        with selectors.DefaultSelector() as selector:
+            for each in object_list:
+                selector.register(each, selectors.EVENT_READ)
+            return [key.fileobj for key, _ in selector.select(timeout)]
+
+    def _let_pool_read(self) -> None:
+        """One thread of ``multiprocessing.Pool`` spins while there is a result, until another one has read it."""
+        if not _is_main_thread():
+            self._turns.yield_turn()
+
     def _wait_for_handles(self, wait: Original, object_list: Any, timeout: float | None = None) -> Any:
         if _is_main_thread():
             return wait(object_list, timeout)
+        if timeout is None:
+            self._let_pool_read()
         self._turns.wait(lambda: wait(object_list, 0), timeout)
         return wait(object_list, 0)
 
@@ -205,16 +223,6 @@ class _PollObject:
         readers = [descriptor for descriptor, events in self._events.items() if events & POLL_IN]
         timeout_s = None if timeout is None or timeout < 0 else timeout / 1000
         return list(self._waits.wait_for(readers, POLL_IN, poll, timeout_s).items())
-
-
-def _wait_for_connections(wait: Original, object_list: Any, timeout: float | None = None) -> Any:
-    """The original repeats its wait until the clock has passed the deadline, which a standing clock never does."""
-    if timeout is None:
-        return wait(object_list)
-    with selectors.DefaultSelector() as selector:
-        for each in object_list:
-            selector.register(each, selectors.EVENT_READ)
-        return [key.fileobj for key, _ in selector.select(timeout)]
 
 
 def _descriptor_of(file: Any) -> int:

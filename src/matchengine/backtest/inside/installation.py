@@ -15,7 +15,7 @@ import warnings
 from _thread import start_new_thread
 from collections.abc import Callable
 from datetime import timedelta
-from typing import Any
+from typing import Any, Final
 
 from .clock import MarketClock
 from .descriptor_waits import DescriptorWaits
@@ -29,6 +29,8 @@ from .waits import install_waits
 from .watchdog import RefusedInput, Watchdog
 from .wrapping import Original, replace_everywhere, wrap
 
+_FIRST_PROCESS_VARIABLE: Final = "MATCHENGINE_FIRST_PROCESS"
+
 
 def install() -> None:
     """Replace the waits and the clocks, and start the watchdog."""
@@ -39,7 +41,12 @@ def install() -> None:
     traffic = Traffic(settings, clock, link, polling)
     turns = Turns(clock, link, traffic)
 
+    first_process = int(os.environ.setdefault(_FIRST_PROCESS_VARIABLE, str(os.getpid())))
+
     def on_read() -> None:
+        # A worker that reads the clock for each row of its work must not move the market.
+        if not link.has_advanced and os.getpid() != first_process:
+            return
         if (until_ms := polling.after_read()) and turns.takes_turns():
             turns.wait_until(never, until_ms)
         elif polling.must_yield():

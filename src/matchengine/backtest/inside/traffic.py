@@ -31,8 +31,8 @@ _RESPONSE_S: Final = 10.0
 _REST_OF_RESPONSE_S: Final = 0.01
 _TLS_HANDSHAKE: Final = b"\x16\x03"
 _OTHER_TLS: Final = (
-    "it speaks TLS to Binance or a chat service without Python's module ssl, as Twisted and pyOpenSSL do. "
-    "Use a newer version of its client, or uninstall pyOpenSSL."
+    "it speaks TLS to Binance or a chat service without Python's module ssl, as Twisted does. "
+    "Use a newer version of its client."
 )
 #: Windows has no ``poll``.
 POLL_IN: Final[int] = getattr(select, "POLLIN", 0)

@@ -30,8 +30,12 @@ _HTTP_PROXY: Final = re.compile(rb"(?:CONNECT (?=\S+ HTTP/)|[A-Z]+ (?:http|ws)s?
 _SOCKS4: Final = re.compile(rb"\x04\x01(?!\0\0)..(?P<ip>.{4})[^\0]*\0(?:(?P<name>[\w.-]+)\0)?", re.DOTALL)
 #: Version 5, CONNECT or UDP, a reserved byte, an IPv4 or IPv6 address or else a name with its length, and the port.
 _SOCKS5: Final = re.compile(rb"\x05[\x01\x03]\0(?:[\x01\x04](?P<ip>.{4}|.{16})|\x03.(?P<name>[\w.:-]+))..", re.DOTALL)
-#: Every protocol of proxies names the host within so many bytes.
-_HEAD_BYTES: Final = 1024
+_HOST_HEADER: Final = re.compile(rb"[A-Z]+ /\S* HTTP/1\.[01]\r\n(?:.+\n)*?[Hh]ost: *([\w.-]+)")
+#: Every protocol of proxies, and a usual request, names the host within so many bytes.
+_HEAD_BYTES: Final = 4096
+#: The addresses to which Binance's hosts and the chat services resolve; see :mod:`redirection`.
+VENUE_MARK: Final = "127.66.0.1"
+MESSAGES_MARK: Final = "127.66.0.2"
 
 
 def is_local(host: str) -> bool:
@@ -61,5 +65,12 @@ def proxied_host(data: Any) -> str:
     if request := _HTTP_PROXY.match(head):
         return request[1].decode(errors="replace")
     if request := _SOCKS5.fullmatch(head) or _SOCKS4.fullmatch(head):
-        return request["name"].decode() if request["name"] else str(ip_address(request["ip"]))
+        host = request["name"].decode() if request["name"] else str(ip_address(request["ip"]))
+        return "binance.com" if host == VENUE_MARK else host
     return ""
+
+
+def requested_host(data: Any) -> str:
+    """The host that these bytes name as the beginning of an HTTP request, or ``""`` if they are none."""
+    request = _HOST_HEADER.match(bytes(memoryview(data)[:_HEAD_BYTES]))
+    return request[1].decode() if request else ""

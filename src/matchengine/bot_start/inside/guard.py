@@ -15,7 +15,7 @@ from importlib import import_module
 from typing import Any, Final, NoReturn
 
 from .commands import guarded_python, program_name, split_command
-from .destinations import is_binance, is_local, proxied_host
+from .destinations import is_binance, is_local, proxied_host, requested_host
 from .hooks import after_import, before_call
 from .settings import SETTINGS_VARIABLE, STARTUP_DIRECTORY, BotSettings
 
@@ -113,12 +113,19 @@ class ConnectionGuard:
         if is_refused:
             self._refuse(f"{host}:{port}" if port else host)
 
-    def _check_sent(self, _socket: object, data: Any, *_: object, **__: object) -> None:
+    def _check_sent(self, connection: object, data: Any, *_: object, **__: object) -> None:
         """Even "localhost" is refused, because the proxy may be a tunnel to another computer."""
         host = proxied_host(data)
         is_refused = is_binance(host) if self._settings.only_binance else bool(host)
         if is_refused:
             self._refuse(f"{host} through a proxy")
+        # A bot that has Binance's address from elsewhere escapes the redirection, and would send its key without TLS.
+        if is_binance(named := requested_host(data)) and self._leads_elsewhere(connection):
+            self._refuse(f"{named} at an address of the bot's own")
+
+    def _leads_elsewhere(self, connection: object) -> bool:
+        peer = connection.getpeername() if isinstance(connection, socket.socket) else None
+        return isinstance(peer, tuple) and not is_local(peer[0]) and peer[0] != self._settings.venue_host
 
     def _check_child(self, program: Any, arguments: Any, variables: Any) -> None:
         # Windows has a command line instead of a list.

@@ -6,10 +6,10 @@ import sys
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 
-from .client_keys import ClientKeys
 from .guard import ConnectionGuard
 from .redirection import Redirection
 from .settings import SETTINGS_VARIABLE, BotSettings
+from .usual_clients import UsualClients
 
 
 def install() -> None:
@@ -20,7 +20,7 @@ def install() -> None:
         _load(Path(settings.module))
     # Last, so that the guard and the module see where a connection really leads.
     Redirection(settings).install()
-    ClientKeys(settings.kept_keys).install()
+    UsualClients(settings.kept_keys).install()
 
 
 def _load(path: Path) -> None:

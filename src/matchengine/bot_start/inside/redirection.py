@@ -9,15 +9,12 @@ from __future__ import annotations
 
 import os
 import socket
-from typing import Any, Final
+from typing import Any
 
-from .destinations import is_binance, messenger_at
+from .destinations import MESSAGES_MARK, VENUE_MARK, is_binance, messenger_at
 from .hooks import Original, after_import, wrap
 from .settings import BotSettings
 from .unencrypted import UnencryptedObject, unencrypted_socket
-
-_VENUE_MARK: Final = "127.66.0.1"
-_MESSAGES_MARK: Final = "127.66.0.2"
 
 
 class Redirection:
@@ -26,10 +23,10 @@ class Redirection:
     def __init__(self, settings: BotSettings) -> None:
         self._has_messages = bool(settings.message_port)
         is_ipv6 = ":" in settings.venue_host
-        self._venue_mark = f"::ffff:{_VENUE_MARK}" if is_ipv6 else _VENUE_MARK
+        self._venue_mark = f"::ffff:{VENUE_MARK}" if is_ipv6 else VENUE_MARK
         self._servers = {self._venue_mark: (settings.venue_host, settings.venue_port)}
         if self._has_messages:
-            self._servers[_MESSAGES_MARK] = ("127.0.0.1", settings.message_port)
+            self._servers[MESSAGES_MARK] = ("127.0.0.1", settings.message_port)
 
     def install(self) -> None:
         """Redirect the rest of the process."""
@@ -39,6 +36,7 @@ class Redirection:
             wrap(socket.socket, name, self._connect)
         after_import("ssl", self._redirect_tls)
         after_import("asyncio", self._redirect_proactor)
+        after_import("urllib3.contrib.pyopenssl", _keep_ssl)
         after_import("pycares", self._redirect_resolver)
 
     def _mark_of(self, host: object) -> str:
@@ -46,7 +44,7 @@ class Redirection:
         name = os.fsdecode(host) if isinstance(host, (str, bytes)) else ""
         if is_binance(name):
             return self._venue_mark
-        return _MESSAGES_MARK if self._has_messages and messenger_at(name) else ""
+        return MESSAGES_MARK if self._has_messages and messenger_at(name) else ""
 
     def _server_at(self, address: Any) -> Any:
         if not isinstance(address, tuple):
@@ -108,3 +106,8 @@ class Redirection:
             return connection.getpeername()[:2] in self._servers.values()
         except OSError:
             return False
+
+
+def _keep_ssl(pyopenssl: Any) -> None:
+    """Older versions of requests make urllib3 speak TLS through pyOpenSSL, where it could not be left out."""
+    pyopenssl.inject_into_urllib3 = lambda: None

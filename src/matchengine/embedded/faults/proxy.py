@@ -78,7 +78,8 @@ async def proxying(
             connections[http] = BotConnection(http.transport)
             http.on_lost = partial(forget, http)
         connection = connections[http]
-        product = product_at(request.path)
+        # A redirected bot may ask Binance's other hosts for anything, and its user must learn of that.
+        product = product_at(request.path) or (SPOT if "binance." in request.host else None)
         acting, other = (interference, spared) if product else (spared, interference)
         other.connections.discard(connection)
         acting.opened(connection, is_socket=is_socket)

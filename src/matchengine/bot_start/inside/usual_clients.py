@@ -1,6 +1,7 @@
-"""Gives a made-up key to the clients of the usual libraries, which refuse to send a request without a usable one.
+"""Lets the clients of ccxt, python-binance and Binance's SDK trade at the venue, whatever their settings.
 
-The venue takes that key for the bot's account.  So a bot runs although its owner has taken its real keys away.
+They refuse to send a request without a usable key, so they get a made-up one, which the venue takes for the bot's
+account.  An address that is not Binance's, such as that of a relay or of another venue, is replaced by one that is.
 """
 
 from __future__ import annotations
@@ -8,13 +9,17 @@ from __future__ import annotations
 import inspect
 from collections.abc import Sequence
 from typing import Any, Final
+from urllib.parse import urlsplit
 
+from .destinations import is_binance
 from .hooks import Original, after_import, before_call, wrap
 
 _MADE_UP: Final = "madeup"
+#: The keys of ccxt's ``urls`` that a client uses now, or after its bot has switched to the testnet or the demo.
+_NETWORKS: Final = ("api", "test", "demo")
 
 
-class ClientKeys:
+class UsualClients:
     """Changes each library when the bot imports it.  A client with one of the ``kept_keys`` stays as it is."""
 
     def __init__(self, kept_keys: Sequence[str]) -> None:
@@ -32,6 +37,7 @@ class ClientKeys:
         def create(constructor: Original, client: Any, *arguments: Any, **options: Any) -> None:
             constructor(client, *arguments, **options)
             self._set_ccxt_key(client)
+            client.urls.update({name: _at_binance(client.urls[name]) for name in _NETWORKS if name in client.urls})
             # ccxt refuses to sign for the testnet of futures, which Binance has closed.  Here it leads to the venue.
             client.options["disableFuturesSandboxWarning"] = True
 
@@ -52,6 +58,12 @@ class ClientKeys:
     def _change_sdk(self, module: Any) -> None:
         wrap(module.ConfigurationRestAPI, "__init__", self._create_with_key)
         wrap(module.ConfigurationWebSocketAPI, "__init__", self._create_with_key)
+        for kind in (
+            module.ConfigurationRestAPI,
+            module.ConfigurationWebSocketAPI,
+            module.ConfigurationWebSocketStreams,
+        ):
+            wrap(kind, "__init__", _create_for_binance)
 
     def _create_with_key(self, constructor: Original, *arguments: Any, **options: Any) -> None:
         """The key changes before the constructor runs, because that copies it into headers."""
@@ -60,3 +72,23 @@ class ClientKeys:
             call.arguments.update(api_key=_MADE_UP, api_secret=_MADE_UP)
             call.arguments.pop("private_key", None)
         constructor(*call.args, **call.kwargs)
+
+
+def _create_for_binance(constructor: Original, configuration: Any, *arguments: Any, **options: Any) -> None:
+    constructor(configuration, *arguments, **options)
+    for name in vars(configuration).keys() & {"base_path", "stream_url"}:
+        setattr(configuration, name, _at_binance(getattr(configuration, name)))
+
+
+def _at_binance(address: Any) -> Any:
+    """The same path at a host of Binance.  ccxt also has nested tables of addresses."""
+    if isinstance(address, dict):
+        return {name: _at_binance(each) for name, each in address.items()}
+    if not isinstance(address, str):
+        return address
+    parts = urlsplit(address)
+    if not parts.hostname or is_binance(parts.hostname):
+        return address
+    # ccxt recognizes an error of futures by the host.
+    host = "fapi.binance.com" if parts.path.startswith("/fapi") else "api.binance.com"
+    return f"{'https' if parts.scheme.startswith('http') else 'wss'}://{host}{parts.path}"
