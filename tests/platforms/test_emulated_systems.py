@@ -183,13 +183,13 @@ def run_at_mocks(directory, *command, **variables):
     return json.loads(ended.stdout)
 
 
-def backtest(directory, python, bot_python, bot, **variables):
+def backtest(directory, python, bot_python, *bot, **variables):
     """The report for a bot in an hour of March."""
     march_ms = 1_709_251_200_000
     rows = (f"{march_ms + minute * 60_000},60000,60010,59990,60000,10\n" for minute in range(60))
     (directory / "BTCUSDT-1m-2024-03.csv").write_text("open_time,open,high,low,close,volume\n" + "".join(rows))
     command = ["-m", "matchengine.cli.main", "backtest", "BTCUSDT-1m-2024-03.csv", "--timeout", "200", "--json"]
-    output, _ = run_at_mocks(directory, *python, *command, "--", bot_python, bot, **variables)
+    output, _ = run_at_mocks(directory, *python, *command, "--", bot_python, *bot, **variables)
     return json.loads(output)
 
 
@@ -219,11 +219,12 @@ def test_a_backtest_runs_on_windows(pure_windows_python, tmp_path, namespaces):
 def test_threads_take_turns_on_windows(pure_windows_python, tmp_path, namespaces):
     variables = own_wine_server(tmp_path)
 
-    def run_bot(name):
+    def run_bot(name, *arguments):
         bot = f"Z:{ROOT}/tests/backtest/bots/{name}"
-        return backtest(tmp_path, pure_windows_python, f"Z:{WINDOWS_PYTHON}/python.exe", bot, **variables)
+        return backtest(tmp_path, pure_windows_python, f"Z:{WINDOWS_PYTHON}/python.exe", bot, *arguments, **variables)
 
-    assert run_bot("every_wait.py")["ending"] == "the bot has ended by itself"
+    # Wine reports our own CPU time as that of any other process, so a child that stays never looks idle there.
+    assert run_bot("every_wait.py", "pools_of_processes_that_stay")["ending"] == "the bot has ended by itself"
     results = []
     for _ in range(2):
         assert run_bot("four_threads.py")["fills"] > 40

@@ -1,4 +1,7 @@
-"""Waits in each way that the clock follows, and fails unless the wait takes the right time.  It needs no library."""
+"""Waits in each way that the clock follows, and fails unless the wait takes the right time.
+
+It needs no library.  Its arguments name waits to leave out.
+"""
 
 import _thread
 import asyncio
@@ -212,9 +215,10 @@ def lock_that_the_clock_does_not_know():
 
 
 if __name__ == "__main__":
-    for wait, seconds in WAITS:
+    chosen = [each for each in WAITS if each[0].__name__ not in sys.argv]
+    for wait, seconds in chosen:
         print(wait.__name__)
         began = time.time()
         wait()
         assert time.time() - began == seconds, (wait.__name__, time.time() - began)
-    print(len(WAITS), "waits took their time")
+    print(len(chosen), "waits took their time")

@@ -35,10 +35,11 @@ class Market(KeptTrades):
     async def sequence_of(self, _symbol):
         return None
 
-    async def listed(self, symbol):
+    async def quoted(self, symbol, or_delisted=False):
         return symbol
 
-    ever_listed = listed
+    def name_of(self, symbol):
+        return symbol
 
     async def last_trade(self, symbol):
         return await self.history.last_trade(symbol)

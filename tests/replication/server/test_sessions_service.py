@@ -349,6 +349,6 @@ async def test_at_level_0_an_operator_is_told_what_is_missing(node, serving, fai
 
 @pytest.mark.parametrize("command", [b"x", open_envelope("", 7)], ids=["short", "like an envelope"])
 async def test_a_command_without_a_session_is_refused_before_the_log(node, command):
-    with pytest.raises(RefusedError, match=r"in client sessions only; send the command through Node\.client"):
+    with pytest.raises(RefusedError, match=r"in client sessions only; send the command with Node\.apply"):
         await node.propose(command)
     assert command not in node.engine.proposed

@@ -38,7 +38,7 @@ REQUESTS = (
     bug("a late request uses up its key", SessionMachine._statuses,
         {"statuses.append(SessionStatus.LATE)": "statuses.append(SessionStatus.LATE); executed.update(names)"},
         seed=1),
-    bug("a repetition gets the reports of its neighbour", FirstAnswers._first_answer,
+    bug("a repetition gets the reports of its neighbour", FirstAnswers.kept_for,
         {"parts_of(kept.sizes)[request]": "parts_of(kept.sizes)[request - 1]"}),
     bug("the keys of a batch with a large answer are not kept", FirstAnswers.remember_all,
         {"self.remember(IdempotencyKey(name, made_ns), _owner(owner), now_ns, own)": "pass"}, habits=dividing),
@@ -69,5 +69,5 @@ REQUESTS = (
     bug("a trader's gateway gets the reports of all its accounts", Grants.visible_to,
         {"batch.startswith(_FOR_TRADERS)": "batch.startswith(_FOR_TRADERS) and not client.startswith(TRADER)"}),
     bug("a batch gets the reports of counterparties", Grants.visible_to, {"return []": "return None"}),
-    bug("the keys of a batch have no owners", FirstAnswers._first_answer, {"_owner(kept.owners[request])": "None"}),
+    bug("the keys of a batch have no owners", FirstAnswers.kept_for, {"_owner(kept.owners[request])": "None"}),
 )  # fmt: skip

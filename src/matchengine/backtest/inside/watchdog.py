@@ -47,9 +47,7 @@ class Watchdog:
         while not self._clock.has_ended:
             self._free_blocked_turn()
             self._judge_standstill()
-            # Otherwise our own work would make an idle worker look busy to its parent.
-            is_idle_worker = self._stood_s > 0 and threading.active_count() == 1 and self._only_serves_another_process()
-            real_sleep(_NOTICE_S if is_idle_worker else _POLL_S)
+            real_sleep(_POLL_S)
 
     def _free_blocked_turn(self) -> None:
         cpu_s = process_time()

@@ -129,8 +129,6 @@ class FirstAnswers:
         self._by_name: dict[bytes, KeptAnswer] = {}
         self._limits = limits
         self._bytes = 0
-        #: How many of them are for a single request.  Only those can be kept under a second name.
-        self._singles = 0
 
     # --- finding ---------------------------------------------------------------------------
 
@@ -147,8 +145,6 @@ class FirstAnswers:
 
     def names_in_use(self, table: RequestTable) -> list[bytes]:
         """The keys of a table, each replaced by its second name if an answer is kept under that name."""
-        if not self._singles:
-            return table.keys
         seconds = map(second_name, table.keys, table.owners)
         return [second if second in self._by_name else name for name, second in zip(table.keys, seconds, strict=True)]
 
@@ -216,7 +212,6 @@ class FirstAnswers:
         self.in_order.append(kept)
         self._by_name.update(zip(kept.names, repeat(kept)))
         self._bytes += _bytes_of(kept)
-        self._singles += isinstance(kept, FirstAnswer)
 
     def turn_back(self, now_ns: int) -> None:
         """The log's time has been set back.  Without this, requests could be refused until it is reached again."""
@@ -224,7 +219,6 @@ class FirstAnswers:
         earlier = self.in_order
         self.in_order = deque()
         self._bytes = 0
-        self._singles = 0
         for kept in earlier:
             made_ns = min(kept.made_ns, now_ns + MAX_AHEAD_NS)
             self.add(replace(kept, made_ns=made_ns, executed_ns=min(kept.executed_ns, now_ns)))
@@ -235,7 +229,6 @@ class FirstAnswers:
             # The empty deque runs the loop without a step of Python for each name.
             deque(map(self._by_name.pop, oldest.names), maxlen=0)
             self._bytes -= _bytes_of(oldest)
-            self._singles -= isinstance(oldest, FirstAnswer)
             self.forgotten_ns = max(self.forgotten_ns, oldest.made_ns)
 
     def _must_forget(self, now_ns: int) -> bool:
