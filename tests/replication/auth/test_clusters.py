@@ -66,7 +66,7 @@ async def test_the_authority_is_replaced_while_clients_trade(own_certificates, a
                 authority.issue(Identity(AccessRole.NODE, name), (), 30)
                 await trade()
             authority.issue(Identity(AccessRole.TRADER, "tom"), (), 30)
-            for name in ("ada", "vera", "fay", "eve", "ended"):
+            for name in ("ada", "vera", "fay", "gus", "eve", "ended"):
                 shutil.rmtree(own_certificates / name)
             await trade()
             assert authority.retire() == 1
