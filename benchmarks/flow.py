@@ -20,7 +20,7 @@ from matchengine.exchange.codec import Attributes, CommandRecord, CommandType, O
 from matchengine.exchange.layout import KIND_RULES, KIND_TEXT_ORDERS
 from matchengine.exchange.money_codec import AssetNaming, FundingRequest, pack_asset, pack_funding, pack_naming
 from matchengine.exchange.types import Limit, MovementKind, Rule, SelfTrade
-from matchengine.tools.replay.flash import load_flash
+from matchengine.readers.recordings.flash import load_flash
 
 ROOT = Path(__file__).resolve().parents[1]
 SYMBOL = "BENCH"

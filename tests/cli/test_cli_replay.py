@@ -11,7 +11,7 @@ import pytest
 from matchengine.cli.kernel_build import describe
 from matchengine.cli.main import main
 from matchengine.exchange.layout import MAX_COMMANDS
-from matchengine.tools.replay.flash import HEADER, MAGIC, RECORD, VERSION
+from matchengine.readers.recordings.flash import HEADER, MAGIC, RECORD, VERSION
 
 KEYS = [
     "format",

@@ -8,7 +8,7 @@ import pytest
 from pyarrow import csv
 
 from matchengine import data
-from matchengine.tools.replay.flash import HEADER, MAGIC, RECORD, VERSION
+from matchengine.readers.recordings.flash import HEADER, MAGIC, RECORD, VERSION
 from matchengine.v1 import exchange_pb2 as pb
 
 CSV = """action,cl_ord_id,side,price,quantity,time_in_force

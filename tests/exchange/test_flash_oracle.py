@@ -7,7 +7,8 @@ import json
 import pytest
 from implementations import BUILDS, every_build
 
-from matchengine.tools.replay import flash
+from matchengine.readers.recordings import flash
+from matchengine.tools.replay.flash_reports import judge_flash, report_lines
 from matchengine.tools.replay.recorded_answers import RecordedAnswer
 
 #: As published with the data.
@@ -31,7 +32,7 @@ def _answers(engine, workload, size):
 @pytest.mark.ci
 def test_recorded_streams(shared_data, build, name):
     recording = flash.load_flash(shared_data / "flash" / f"{name}.bin.xz")
-    outcome = flash.judge_flash(recording, _answers(build(), recording.workload, 1000), None)
+    outcome = judge_flash(recording, _answers(build(), recording.workload, 1000), None)
     assert outcome.sha256 == HASHES[name]
 
 
@@ -44,7 +45,7 @@ def test_edge_cases(shared_data, tmp_path):
         path.write_bytes(_recording(case["in"]))
         recording = flash.load_flash(path)
         for build in BUILDS.values():
-            found = list(flash.report_lines(recording, _answers(build(), recording.workload, 100)))
+            found = list(report_lines(recording, _answers(build(), recording.workload, 100)))
             assert sorted(found, key=_by_seq_and_type) == case["expected"], name
 
 

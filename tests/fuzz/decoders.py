@@ -33,6 +33,9 @@ from matchengine.exchange import layout
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.layout import NewerLayoutError
 from matchengine.exchange.matching_engine import MatchingEngine
+from matchengine.readers.recordings.flash import HEADER, MAGIC, RECORD, load_flash
+from matchengine.readers.recordings.lobster import load_lobster
+from matchengine.readers.recordings.order_file import load_orders
 from matchengine.replication.auth.identity import parse_identity
 from matchengine.replication.backends.hashicorp import bridge_frames as bridge
 from matchengine.replication.client.leader_finder import parse_addresses
@@ -82,9 +85,6 @@ from matchengine.replication.storage.snapshot_file import SnapshotReader, Snapsh
 from matchengine.replication.storage.stable import StableFile
 from matchengine.replication.transport import wire
 from matchengine.testing.simulated_files import SimulatedFileSystem
-from matchengine.tools.replay.flash import HEADER, MAGIC, RECORD, load_flash
-from matchengine.tools.replay.lobster import load_lobster
-from matchengine.tools.replay.order_file import load_orders
 from matchengine.v1 import exchange_pb2
 from matchengine.venue.server.answer_reports import AnswerReports
 from matchengine.venue.server.batches import check_gateway_orders, check_orders

@@ -23,9 +23,9 @@ from matchengine.data.archive import ArchiveSettings, archive
 from matchengine.exchange.client_ids import number_of
 from matchengine.export.kafka_records import KafkaRecords
 from matchengine.export.rows import EXPORTED_COLUMNS, accepted_slices
+from matchengine.readers.recordings.order_file import command_of
 from matchengine.sync import ExchangeClient
 from matchengine.testing import Venue
-from matchengine.tools.replay.order_file import command_of
 from matchengine.v1 import exchange_pb2 as pb
 
 SYMBOL = "BTCUSDT"

@@ -14,16 +14,23 @@ from matchengine.data.tables import DIGITS, column_table, decimals, joined
 from matchengine.exchange.codec import unpack_commands
 from matchengine.exchange.types import CommandType, Side, TimeInForce
 from matchengine.readers.files import read_recording
+from matchengine.readers.recordings.flash import is_flash, load_flash
+from matchengine.readers.recordings.lobster import load_lobster
+from matchengine.readers.recordings.order_file import (
+    ATTRIBUTES,
+    COLUMNS,
+    DECIMALS,
+    command_of,
+    contradiction,
+    read_orders,
+)
 from matchengine.readers.table_reader import leave_out
-from matchengine.tools.replay.flash import is_flash, load_flash
-from matchengine.tools.replay.lobster import load_lobster
-from matchengine.tools.replay.order_file import ATTRIBUTES, COLUMNS, DECIMALS, command_of, contradiction, read_orders
 from matchengine.util.user_files import expand_home
 from matchengine.venue.client.columns import ANSWER_COLUMNS
 
 if TYPE_CHECKING:
+    from matchengine.readers.recordings.workload import ReplayWorkload
     from matchengine.sync import ExchangeClient
-    from matchengine.tools.replay.workload import ReplayWorkload
 
 #: Commands that are sent at once.
 _BATCH: Final = 1000

@@ -33,7 +33,7 @@ from matchengine.flows.order_rules import OrderRules
 from matchengine.flows.price_mover import PriceMover
 from matchengine.flows.recorded_prices import RecordedPrices
 from matchengine.flows.recording import Recording
-from matchengine.tools.replay.order_file import command_of
+from matchengine.readers.recordings.order_file import command_of
 from matchengine.traders.agents import Agents, MarketSettings
 from matchengine.traders.market import order_grid, short_stakes, top_ups
 from matchengine.v1 import exchange_pb2 as pb

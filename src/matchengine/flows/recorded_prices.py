@@ -7,7 +7,7 @@ from typing import Final
 from matchengine.exchange.levels import FUTURES
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.flows.recording import Recording
-from matchengine.tools.replay.order_file import command_of
+from matchengine.readers.recordings.order_file import command_of
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.server.instrument_rules import pack_instrument
 from matchengine.venue.typed_commands import pack_commands

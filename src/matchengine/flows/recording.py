@@ -12,11 +12,11 @@ from matchengine.errors import InputError
 from matchengine.exchange.codec import unpack_batch
 from matchengine.exchange.decimals import format_units
 from matchengine.exchange.types import CommandType, Side, TimeInForce
-from matchengine.tools.replay.flash import load_flash
-from matchengine.tools.replay.lobster import load_lobster
-from matchengine.tools.replay.lobster_files import find_files, read_messages
-from matchengine.tools.replay.order_file import read_one_flow
-from matchengine.tools.replay.workload import ReplayWorkload
+from matchengine.readers.recordings.flash import load_flash
+from matchengine.readers.recordings.lobster import load_lobster
+from matchengine.readers.recordings.lobster_files import find_files, read_messages
+from matchengine.readers.recordings.order_file import read_one_flow
+from matchengine.readers.recordings.workload import ReplayWorkload
 
 #: The pace of a recording without times.
 _COMMANDS_PER_S: Final = 100

@@ -1,1 +1,1 @@
-"""Reads the files that users bring: recordings, candles and rosters."""
+"""Reads the files that users bring: tables, and recordings of order flow."""

@@ -16,7 +16,7 @@ from matchengine.gateways.fix.settings import SessionSettings
 from matchengine.gateways.web.server.limits import DEFAULT_LIMITS
 from matchengine.gateways.web.server.signatures import ApiKey
 from matchengine.gateways.web.server.strict import StrictRules
-from matchengine.tools.replay.replay import RecordingFormat
+from matchengine.readers.recordings.workload import RecordingFormat
 from matchengine.traders.agents import AGENTS
 from matchengine.traders.market import USUAL_SIZE
 from matchengine.venue.client.arguments import time_ns

@@ -25,9 +25,9 @@ from matchengine.gateways.web.market.markets import PERPETUAL
 from matchengine.gateways.web.server.keys import check_key
 from matchengine.gateways.web.server.signatures import ApiKey, parse_public_key
 from matchengine.gateways.web.server.strict import StrictRules
+from matchengine.readers.recordings.workload import RecordingFormat
 from matchengine.replication.auth.identity import AccessRole, Identity
 from matchengine.replication.config import check_address, is_loopback
-from matchengine.tools.replay.replay import RecordingFormat
 from matchengine.traders.market import USUAL_SIZE
 from matchengine.util.extras import MissingExtraError, needs_extra
 from matchengine.util.user_files import expand_home, read_text

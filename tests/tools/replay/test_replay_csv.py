@@ -11,8 +11,8 @@ import pytest
 from matchengine.cli.main import main
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.levels import NEWEST_LEVEL
-from matchengine.tools.replay import order_file
-from matchengine.tools.replay.workload import ACCOUNT, INSTRUMENT_NUMBER
+from matchengine.readers.recordings import order_file
+from matchengine.readers.recordings.workload import ACCOUNT, INSTRUMENT_NUMBER
 from matchengine.venue.typed_commands import pack_commands
 
 ORDERS = """action,cl_ord_id,side,price,quantity,time_in_force,symbol

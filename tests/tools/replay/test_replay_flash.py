@@ -8,7 +8,8 @@ import pytest
 
 from matchengine.cli.main import main
 from matchengine.errors import InputError
-from matchengine.tools.replay.flash import HEADER, MAGIC, RECORD, VERSION, judge_flash, load_flash, report_lines
+from matchengine.readers.recordings.flash import HEADER, MAGIC, RECORD, VERSION, load_flash
+from matchengine.tools.replay.flash_reports import judge_flash, report_lines
 from matchengine.tools.replay.plan import make_plan
 from matchengine.tools.replay.run import run_in_process
 

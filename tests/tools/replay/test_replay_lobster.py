@@ -7,7 +7,8 @@ import pytest
 
 from matchengine.cli.main import main
 from matchengine.errors import InputError
-from matchengine.tools.replay.lobster import book_differences, load_lobster, trade_differences
+from matchengine.readers.recordings.lobster import load_lobster
+from matchengine.tools.replay.comparison import book_differences, trade_differences
 
 COMMANDS = """seq,time,command,order_id,side,price,qty,origin
 1,34200.1,NEW,11,B,1000,50,data

@@ -12,9 +12,9 @@ from matchengine.errors import InputError
 from matchengine.exchange.layout import ANSWER_HEADER, BATCH_HEADER, COMMAND, KIND_ORDERS, REPORT, VERSION
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import ExecType, Side
-from matchengine.tools.replay import lobster_day
-from matchengine.tools.replay.lobster import load_lobster
-from matchengine.tools.replay.workload import ReplayWorkload, cancel, new_order, reduce
+from matchengine.readers.recordings import lobster_day
+from matchengine.readers.recordings.lobster import load_lobster
+from matchengine.readers.recordings.workload import ReplayWorkload, cancel, new_order, reduce
 
 NAME = "ABC_2012-06-21_34200000_57600000_{}_2.csv"
 NOTHING = "9999999999,0,-9999999999,0"

@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 
 from matchengine.errors import InputError
 from matchengine.exchange.layout import BATCH_HEADER, COMMAND
+from matchengine.readers.recordings.workload import BookRow, ReplayWorkload
 from matchengine.tools.replay.plan import IN_FLIGHT_AT_KILL, Aim, make_plan
-from matchengine.tools.replay.workload import BookRow, ReplayWorkload
 
 
 def workload(messages, books=()):

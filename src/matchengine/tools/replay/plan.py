@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from matchengine.errors import InputError
-from matchengine.tools.replay.workload import BookRow, ReplayWorkload
+from matchengine.readers.recordings.workload import BookRow, ReplayWorkload
 
 #: Number of batches that must be unanswered when the leader is killed.
 IN_FLIGHT_AT_KILL: Final = 8

@@ -15,18 +15,19 @@ from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_COMMANDS
 from matchengine.exchange.matching_engine import IS_COMPILED
+from matchengine.readers.recordings.flash import load_flash
+from matchengine.readers.recordings.lobster import load_lobster
+from matchengine.readers.recordings.order_file import load_orders
+from matchengine.readers.recordings.workload import RecordingFormat, ReplayWorkload
 from matchengine.replication.client.session import WINDOW
+from matchengine.tools.replay.comparison import lobster_trades, order_trades, trade_differences, write_trades
 from matchengine.tools.replay.files import ReportsFile, open_reports
-from matchengine.tools.replay.flash import judge_flash, load_flash
-from matchengine.tools.replay.lobster import load_lobster, lobster_trades, trade_differences, write_trades
-from matchengine.tools.replay.order_file import load_orders, order_trades
+from matchengine.tools.replay.flash_reports import judge_flash
 from matchengine.tools.replay.plan import ReplayPlan, make_plan
 from matchengine.tools.replay.recorded_answers import rejections_of
 from matchengine.tools.replay.run import ClusterRun, RunOutcome, run_in_process
-from matchengine.tools.replay.workload import ReplayWorkload
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 
-RecordingFormat = Literal["csv", "flash", "lobster"]
 NODES: Final = (0, 1, 3)
 MIN_WINDOW: Final = 16
 MAX_WINDOW: Final = 512

@@ -17,10 +17,10 @@ from matchengine.errors import ClusterError
 from matchengine.exchange.decimals import format_units
 from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
-from matchengine.tools.replay.lobster import book_differences
+from matchengine.readers.recordings.workload import INSTRUMENT_NUMBER, BookRow, ReplayWorkload
+from matchengine.tools.replay.comparison import book_differences
 from matchengine.tools.replay.plan import IN_FLIGHT_AT_KILL, Aim, ReplayPlan, Stretch
 from matchengine.tools.replay.recorded_answers import RecordedAnswer
-from matchengine.tools.replay.workload import INSTRUMENT_NUMBER, BookRow, ReplayWorkload
 from matchengine.v1.exchange_pb2 import Level, SubmitResponse
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 

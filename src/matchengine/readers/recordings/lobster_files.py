@@ -15,8 +15,8 @@ from typing import Final, NamedTuple, TypeAlias
 
 from matchengine.errors import InputError
 from matchengine.exchange.types import MAX_INT64, Side
+from matchengine.readers.files import find_file
 from matchengine.readers.table_reader import TableReader
-from matchengine.tools.replay.files import find_file
 
 _DIRECTIONS: Final = {1: Side.BUY, -1: Side.SELL}
 _LAST_KIND: Final = 7

@@ -1,4 +1,4 @@
-"""The binary recordings of flash1-dev's matching-engine benchmark: loader, translation, report lines.
+"""The binary recordings of flash1-dev's matching-engine benchmark.
 
 A recording is a 16-byte header and 40-byte records.  A modify cancels and re-inserts the order: the order loses its
 place in the queue, and the quantity of the modify is what remains open.
@@ -6,9 +6,7 @@ place in the queue, and the quantity of the modify is what remains open.
 
 from __future__ import annotations
 
-import hashlib
 from array import array
-from collections.abc import Iterable, Iterator
 from pathlib import Path
 from struct import Struct
 from typing import Final
@@ -18,14 +16,10 @@ import msgspec
 from matchengine.errors import InputError
 from matchengine.exchange.types import (
     MAX_INT64,
-    ExecType,
-    Reason,
     Side,
 )
 from matchengine.readers.files import read_recording
-from matchengine.tools.replay.files import ReportsFile
-from matchengine.tools.replay.recorded_answers import RecordedAnswer, reports_of
-from matchengine.tools.replay.workload import MAX_UINT64, ReplayWorkload, cancel, new_order, reenter
+from matchengine.readers.recordings.workload import MAX_UINT64, ReplayWorkload, cancel, new_order, reenter
 
 MAGIC: Final = 0x4D4542575F303031
 VERSION: Final = 1
@@ -33,9 +27,10 @@ HEADER: Final = Struct("<QII")
 #: type, side, ioc, pad, quantity, seq, order id, price in ticks, reserved
 RECORD: Final = Struct("<BBBBIQQqq")
 
-_NEW, _CANCEL, _MODIFY = 0, 1, 2
+_NEW: Final = 0
+CANCEL: Final = 1
+_MODIFY: Final = 2
 _SIDES: Final = (Side.BUY, Side.SELL)
-_LINES_PER_WRITE: Final = 4096
 
 
 class FlashRecording(msgspec.Struct, frozen=True):
@@ -44,13 +39,6 @@ class FlashRecording(msgspec.Struct, frozen=True):
     workload: ReplayWorkload
     sequences: array[int]
     types: bytes
-
-
-class FlashOutcome(msgspec.Struct, frozen=True):
-    """Number of trades, and the SHA-256 of the report stream."""
-
-    trades: int
-    sha256: str
 
 
 def is_flash(content: bytes) -> bool:
@@ -104,9 +92,9 @@ def _problem(record: _Record, previous: int) -> str:
         return f"seq {seq} is not above the previous one, {previous}"
     if kind == _NEW and order_id == MAX_UINT64:
         return f"order id {order_id} of a new order is not below {MAX_UINT64}"
-    if kind != _CANCEL and quantity == 0:
+    if kind != CANCEL and quantity == 0:
         return "qty 0 is not above 0"
-    if kind != _CANCEL and not 0 < price <= MAX_INT64:
+    if kind != CANCEL and not 0 < price <= MAX_INT64:
         return f"price {price} is not above 0"
     return ""
 
@@ -116,65 +104,6 @@ def _command(record: _Record) -> bytes:
     kind, side, ioc, _, quantity, _, order_id, price, _ = record
     if kind == _NEW:
         return new_order(order_id, _SIDES[side], price, quantity, ioc=bool(ioc))
-    if kind == _CANCEL:
+    if kind == CANCEL:
         return cancel(order_id)
     return reenter(order_id, price, quantity)
-
-
-def report_lines(recording: FlashRecording, answers: Iterable[RecordedAnswer]) -> Iterator[str]:
-    """The report stream in its canonical order: by seq, then by line type, then in order of execution.
-
-    Reports arrive in this order, except that the line of a modify has to follow its trades.
-    """
-    held: list[str] = []
-    held_command = -1
-    taker = 0
-    sequences, types = recording.sequences, recording.types
-    for command, report in reports_of(answers):
-        if held and command != held_command:
-            yield held.pop()
-        seq, exec_type = sequences[command], report.exec_type
-        if exec_type == ExecType.TRADE:
-            if taker:
-                yield f"1,{seq},{report.last_px},{report.last_qty},{report.cl_ord_id - 1},{taker - 1}"
-                taker = 0
-            else:
-                taker = report.cl_ord_id
-        elif exec_type == ExecType.NEW:
-            yield f"0,{seq},{report.side - 1},{report.cl_ord_id - 1},{report.price},{report.leaves_qty}"
-        elif exec_type == ExecType.CANCELED:
-            yield f"2,{seq},{report.side - 1},{report.cl_ord_id - 1},{report.price}"
-        elif exec_type == ExecType.REPLACED:
-            held.append(f"3,{seq},{report.side - 1},{report.cl_ord_id - 1},{report.price},{report.leaves_qty}")
-            held_command = command
-        elif exec_type == ExecType.CANCEL_REJECTED:
-            yield f"{4 if types[command] == _CANCEL else 5},{seq},{report.orig_cl_ord_id - 1 & MAX_UINT64}"
-        else:
-            raise InputError(f"seq {seq}: rejected ({Reason(report.reason).name}); the format has no line for this")
-    yield from held
-
-
-def judge_flash(
-    recording: FlashRecording, answers: Iterable[RecordedAnswer], reports: ReportsFile | None
-) -> FlashOutcome:
-    """Count the trades, hash the report stream, and write it to ``reports`` if given."""
-    digest, trades, first = hashlib.sha256(), 0, True
-    for lines in _chunks(report_lines(recording, answers)):
-        trades += sum(line.startswith("1,") for line in lines)
-        text = ("" if first else "\n") + "\n".join(lines)
-        first = False
-        digest.update(text.encode())
-        if reports is not None:
-            reports.write(text)
-    return FlashOutcome(trades, digest.hexdigest())
-
-
-def _chunks(lines: Iterator[str]) -> Iterator[list[str]]:
-    chunk: list[str] = []
-    for line in lines:
-        chunk.append(line)
-        if len(chunk) == _LINES_PER_WRITE:
-            yield chunk
-            chunk = []
-    if chunk:
-        yield chunk

@@ -20,7 +20,7 @@ from typing import Final, NamedTuple
 
 from matchengine.errors import InputError
 from matchengine.exchange.types import Side
-from matchengine.tools.replay.lobster_files import (
+from matchengine.readers.recordings.lobster_files import (
     MAX_ORDER_ID,
     BookLevels,
     LobsterBooks,
@@ -29,7 +29,7 @@ from matchengine.tools.replay.lobster_files import (
     MessageKind,
     read_messages,
 )
-from matchengine.tools.replay.workload import BookRow, cancel, new_order, reduce
+from matchengine.readers.recordings.workload import BookRow, cancel, new_order, reduce
 
 #: Messages between two comparisons of the book, each of which waits for all answers.
 _COMPARE_EVERY: Final = 32

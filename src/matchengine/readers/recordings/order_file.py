@@ -1,9 +1,9 @@
-"""Order flow in a CSV file, with one command in each row: its reader, and its replay."""
+"""Order flow in a CSV file, with one command in each row."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -12,14 +12,11 @@ from typing import Any, Final, TypeAlias
 from matchengine.errors import InputError
 from matchengine.exchange.client_ids import MAX_TEXT_ID, number_of
 from matchengine.exchange.codec import BATCH_HEADER_BYTES, COMMAND_BYTES
-from matchengine.exchange.decimals import format_units
 from matchengine.exchange.grants import LAST_ACCOUNT
 from matchengine.exchange.instruments import Instrument
 from matchengine.exchange.levels import NEWEST_LEVEL
 from matchengine.exchange.types import MAX_INT64, Side
-from matchengine.readers.table_reader import TableReader, one_of, optional
-from matchengine.tools.replay.recorded_answers import RecordedAnswer, trades_of
-from matchengine.tools.replay.workload import (
+from matchengine.readers.recordings.workload import (
     ACCOUNT,
     INSTRUMENT_NUMBER,
     MAX_UINT64,
@@ -29,6 +26,7 @@ from matchengine.tools.replay.workload import (
     reduce,
     reenter,
 )
+from matchengine.readers.table_reader import TableReader, one_of, optional
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.typed_commands import pack_commands
 
@@ -267,19 +265,3 @@ def _units(path: Path, name: str, texts: Iterable[str | None]) -> tuple[int, dic
         if units > 0:
             valid[text] = units
     return decimals, valid
-
-
-def order_trades(
-    workload: ReplayWorkload, ids: Sequence[int | str], answers: Iterable[RecordedAnswer]
-) -> list[tuple[object, ...]]:
-    """The fills in the answers: the number of the command from 1, the ids of taker and maker, price and quantity."""
-    return [
-        (
-            trade.command + 1,
-            ids[trade.taker - 1],
-            ids[trade.maker - 1],
-            format_units(trade.price, workload.price_decimals),
-            format_units(trade.quantity, workload.quantity_decimals),
-        )
-        for trade in trades_of(answers)
-    ]

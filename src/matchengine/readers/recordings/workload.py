@@ -6,12 +6,14 @@ valid.  The largest 64-bit id wraps to 0, and commands that name it are rejected
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, Literal
 
 import msgspec
 
 from matchengine.exchange.codec import COMMAND_BYTES, CommandRecord, Definition, pack_batch, pack_definition
 from matchengine.exchange.types import CommandType, OrderFlag, OrdType, Side, TimeInForce
+
+RecordingFormat = Literal["csv", "flash", "lobster"]
 
 MAX_UINT64: Final = 2**64 - 1
 ACCOUNT = 1

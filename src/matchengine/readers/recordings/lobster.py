@@ -6,13 +6,11 @@ Prices are in 1/10000 dollar.
 
 from __future__ import annotations
 
-import csv
 import math
 import re
 from array import array
 from bisect import bisect_right
-from collections.abc import Collection, Iterable, Iterator, Sequence
-from itertools import zip_longest
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -21,17 +19,16 @@ import msgspec
 from matchengine.errors import InputError
 from matchengine.exchange.layout import MAX_SYMBOL_BYTES
 from matchengine.exchange.types import MAX_INT64, Side
+from matchengine.readers.files import find_file
+from matchengine.readers.recordings.lobster_day import translate
+from matchengine.readers.recordings.lobster_files import MAX_LEVELS, find_files
+from matchengine.readers.recordings.workload import MAX_UINT64, BookRow, ReplayWorkload, cancel, new_order, reduce
 from matchengine.readers.table_reader import TableReader, column_key, one_of, optional
-from matchengine.tools.replay.files import ReportsFile, find_file
-from matchengine.tools.replay.lobster_day import translate
-from matchengine.tools.replay.lobster_files import MAX_LEVELS, find_files
-from matchengine.tools.replay.recorded_answers import RecordedAnswer, trades_of
-from matchengine.tools.replay.workload import MAX_UINT64, BookRow, ReplayWorkload, cancel, new_order, reduce
 
 PRICE_DECIMALS: Final = 4
 
 _COMMANDS_HEADER: Final = ("seq", "command", "order_id", "side", "price", "qty")
-_TRADES_HEADER: Final = ("seq", "taker_id", "maker_id", "price", "qty")
+TRADES_HEADER: Final = ("seq", "taker_id", "maker_id", "price", "qty")
 _SIDES: Final = {"B": Side.BUY, "S": Side.SELL}
 #: At the beginning of a name, before an underscore.
 _SYMBOL: Final = re.compile(rf"[A-Z0-9.]{{1,{MAX_SYMBOL_BYTES}}}(?=_|$)")
@@ -55,7 +52,7 @@ def load_lobster(directory: Path, ignore: Collection[str] = ()) -> LobsterRecord
         return LobsterRecording(workload, day.sequences, day.trades)
     sequences, commands = _load_commands(_table(directory, "commands", _COMMANDS_HEADER), ignore)
     books = tuple(_load_books(_table(directory, "book", ("seq",)), sequences))
-    trades = tuple(_load_trades(_table(directory, "trades", _TRADES_HEADER), sequences))
+    trades = tuple(_load_trades(_table(directory, "trades", TRADES_HEADER), sequences))
     return LobsterRecording(ReplayWorkload(_symbol(directory.name), PRICE_DECIMALS, commands, books), sequences, trades)
 
 
@@ -102,7 +99,7 @@ def _load_commands(table: TableReader, ignore: Collection[str]) -> tuple[array[i
 
 
 def _load_trades(table: TableReader, sequences: array[int]) -> Iterator[tuple[int, ...]]:
-    columns = {name: table.integer(0, MAX_UINT64, is_id=name.endswith("_id")) for name in _TRADES_HEADER}
+    columns = {name: table.integer(0, MAX_UINT64, is_id=name.endswith("_id")) for name in TRADES_HEADER}
     for trade in table.rows(columns, ignore=table.first):
         _check_reached(table, trade[0], sequences)
         yield trade
@@ -141,41 +138,3 @@ def _rising(table: TableReader, seq: int, previous: int) -> int:
 def _check_reached(table: TableReader, seq: int, sequences: array[int]) -> None:
     if not sequences or seq > sequences[-1]:
         raise table.error(f"seq {seq} comes after the last of the {len(sequences)} commands; their file is truncated")
-
-
-def lobster_trades(recording: LobsterRecording, answers: Iterable[RecordedAnswer]) -> list[tuple[int, ...]]:
-    """The fills in the answers, in the form of :attr:`LobsterRecording.trades`."""
-    sequences = recording.sequences
-    return [
-        (
-            sequences[trade.command],
-            trade.taker - 1,
-            trade.maker - 1,
-            trade.price,
-            trade.quantity,
-        )
-        for trade in trades_of(answers)
-    ]
-
-
-def trade_differences(wanted: Iterable[tuple[int, ...]], found: Iterable[tuple[int, ...]]) -> int:
-    """Number of positions at which the two differ; surplus trades count as differences."""
-    return sum(left != right for left, right in zip_longest(wanted, found))
-
-
-def book_differences(row: BookRow, asks: list[tuple[int, int]], bids: list[tuple[int, int]]) -> int:
-    """Number of non-empty cells of ``row`` that differ from the found (price, quantity) levels."""
-    return _side_differences(row.asks, asks) + _side_differences(row.bids, bids)
-
-
-def _side_differences(wanted: tuple[tuple[int | None, int | None], ...], found: list[tuple[int, int]]) -> int:
-    differences = 0
-    for level, cells in enumerate(wanted):
-        have = found[level] if level < len(found) else (None, None)
-        differences += sum(cell is not None and cell != value for cell, value in zip(cells, have, strict=True))
-    return differences
-
-
-def write_trades(trades: Iterable[Sequence[object]], reports: ReportsFile) -> None:
-    """Write the fills in the format of ``trades.csv``."""
-    csv.writer(reports, lineterminator="\n").writerows([_TRADES_HEADER, *trades])

@@ -1,0 +1,1 @@
+"""Loads recorded order flow in each of its formats, and translates it into commands."""
