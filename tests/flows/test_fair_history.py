@@ -10,6 +10,7 @@ from statistics import fmean, stdev
 from urllib.request import urlopen
 
 import pytest
+from tests.flows.live_venue import LiveVenue
 
 from matchengine import BUY, SELL
 from matchengine.flows.candle_file import FileCandle
@@ -173,12 +174,8 @@ CONTRACT_ROUTES = (*ROUTES, "premiumIndex", "markPriceKlines?interval=1m")
     ],
     ids=["spot", "contract", "backstop"],
 )
-def test_files_that_are_equal_up_to_an_open_show_the_same_market_there(
-    tmp_path, monkeypatch, base, table, prefix, routes, is_live
-):
-    monkeypatch.setattr("matchengine.flows.flows.InstrumentFlow._is_live", is_live)
-    if is_live:
-        monkeypatch.setattr("matchengine.flows.candle_flow.FollowedCandles.write_ahead", lambda _: False)
+def test_files_that_are_equal_up_to_an_open_show_the_same_market_there(tmp_path, base, table, prefix, routes, is_live):
+    kind = LiveVenue if is_live else Venue
     path = tmp_path / "candles.csv"
     flow = f"{table}.BTCUSDT.flow = {{ candles = '{path}', past = '2m' }}"
 
@@ -186,7 +183,7 @@ def test_files_that_are_equal_up_to_an_open_show_the_same_market_there(
         rows = [*["60040,59960,60010,20"] * 4, ending]
         path.write_text("".join(f"{1_709_251_200_000 + at * 60_000},60000,{row}\n" for at, row in enumerate(rows)))
         seen = {}
-        with Venue(f"extends = '{base}'", flow, clock_start=START) as venue:
+        with kind(f"extends = '{base}'", flow, clock_start=START) as venue:
             venue.advance(minutes=2)
             for route in routes:
                 name, _, query = route.partition("?")

@@ -3,11 +3,10 @@
 from decimal import Decimal
 
 import pytest
+from tests.flows.live_venue import LiveVenue
 
 from matchengine import BUY, IOC, SELL
-from matchengine.flows.candle_flow import FollowedCandles
 from matchengine.flows.contract_index import ContractIndex
-from matchengine.flows.flows import InstrumentFlow
 from matchengine.flows.market_access import MarkMove
 from matchengine.flows.node_access import NodeAccess
 from matchengine.testing import Venue
@@ -26,10 +25,7 @@ TRADERS = 'contracts.BTCUSDT.flow = { price = "60000", rate = 10 }'
 
 
 @pytest.fixture(params=["traders", "candles"])
-def live_flow(request, monkeypatch, tmp_path):
-    """A flow that acts as in real time, while the test decides when it has a turn."""
-    monkeypatch.setattr(InstrumentFlow, "_is_live", True)
-    monkeypatch.setattr(FollowedCandles, "write_ahead", lambda _: False)
+def live_flow(request, tmp_path):
     path = tmp_path / "candles.csv"
     path.write_text("".join(f"{1_700_000_040_000 + 60_000 * at},60000,60100,59900,60000,0\n" for at in range(3)))
     return TRADERS if request.param == "traders" else f"contracts.BTCUSDT.flow.candles = '{path}'"
@@ -40,7 +36,7 @@ def contract(venue):
 
 
 def test_a_sweep_ends_near_the_mark_and_loses_money(live_flow):
-    with Venue(MARKET, live_flow, clock_start="2030-01-07") as venue:
+    with LiveVenue(MARKET, live_flow, clock_start="2030-01-07") as venue:
         selfish = venue.client("selfish")
         for side, stop, limit in (SELL, "59400", "58000"), (BUY, "60600", "62000"):
             venue.advance(seconds=1)
@@ -57,15 +53,15 @@ def test_unbacked_stops_change_neither_the_marks_nor_the_book(live_flow, monkeyp
     seen = []
     move = ContractIndex.move
 
-    async def watched_move(index, access, instrument, path):
+    async def watched_move(index, access, instrument, path, mark_path):
         view = await access.view(BTC)
         seen[-1].append((path, view.bids, view.asks))
-        await move(index, access, instrument, path)
+        await move(index, access, instrument, path, mark_path)
 
     monkeypatch.setattr(ContractIndex, "move", watched_move)
     for distances in (), range(1, 11):
         seen.append([])
-        with Venue(MARKET, live_flow, clock_start="2030-01-07") as venue:
+        with LiveVenue(MARKET, live_flow, clock_start="2030-01-07") as venue:
             client = venue.client("other")
             mark = Decimal(contract(venue).mark_price)
             for distance in distances:
@@ -86,7 +82,7 @@ def test_a_pin_between_a_flows_read_and_its_mark_stays(live_flow, monkeypatch):
         await set_marks(access, instrument, [MarkMove(replaced=0, mark=59_000 * 10**8)])
         await set_marks(access, instrument, moves)
 
-    with Venue(MARKET, live_flow, clock_start="2030-01-07") as venue:
+    with LiveVenue(MARKET, live_flow, clock_start="2030-01-07") as venue:
         monkeypatch.setattr(NodeAccess, "set_marks", set_marks_after_an_operator)
         venue.advance(seconds=5)
         assert Decimal(contract(venue).mark_price) == 59_000
@@ -101,11 +97,11 @@ def test_a_mark_replaces_only_the_pin_that_it_names():
 
 
 @pytest.mark.parametrize("is_live", [False, True])
-def test_an_unpredictable_flow_repeats_only_in_a_test_venue(is_live, monkeypatch):
-    monkeypatch.setattr(InstrumentFlow, "_is_live", is_live)
+def test_an_unpredictable_flow_repeats_only_in_a_test_venue(is_live):
+    kind = LiveVenue if is_live else Venue
     runs = [[], []]
     for marks in runs:
-        with Venue(MARKET, TRADERS, "contracts.BTCUSDT.flow.unpredictable = true", clock_start="2030-01-07") as venue:
+        with kind(MARKET, TRADERS, "contracts.BTCUSDT.flow.unpredictable = true", clock_start="2030-01-07") as venue:
             for _ in range(4):
                 venue.advance(seconds=1)
                 marks.append(contract(venue).mark_price)

@@ -7,6 +7,7 @@ from functools import lru_cache
 from itertools import count
 
 import pytest
+from tests.flows.live_venue import LiveVenue
 
 from matchengine import BUY, IOC, SELL
 from matchengine.testing import Venue
@@ -250,12 +251,8 @@ def test_an_account_near_its_liquidation_can_close_after_a_sweep_of_large_ticks(
 
 @pytest.mark.parametrize("source", ["traders", "candles"])
 @pytest.mark.parametrize(("maintenance_rate", "ticks"), [(4000, 180), (2000, 81), (560, 3), (0, 1)])
-def test_the_backstop_of_a_live_flow_follows_the_contracts_terms(
-    source, maintenance_rate, ticks, tmp_path, monkeypatch
-):
-    monkeypatch.setattr("matchengine.flows.flows.InstrumentFlow._is_live", True)
-    monkeypatch.setattr("matchengine.flows.candle_flow.FollowedCandles.write_ahead", lambda _: False)
-    with Venue(MARKET, *flow_of(source, [60_000] * 3, tmp_path), brackets(maintenance_rate)) as venue:
+def test_the_backstop_of_a_live_flow_follows_the_contracts_terms(source, maintenance_rate, ticks, tmp_path):
+    with LiveVenue(MARKET, *flow_of(source, [60_000] * 3, tmp_path), brackets(maintenance_rate)) as venue:
         venue.advance(seconds=5)
         for side, direction in (BUY, 1), (SELL, -1):
             venue.client("one").market_order(BTC, side, "50", cl_ord_id=side)
@@ -284,12 +281,10 @@ def test_the_backstop_stays_within_the_price_limits():
     ],
 )
 def test_a_flow_warns_once_if_its_backstop_is_no_exit_for_everybody(
-    source, terms, maintenance_rate, remedies, tmp_path, monkeypatch, caplog
+    source, terms, maintenance_rate, remedies, tmp_path, caplog
 ):
-    monkeypatch.setattr("matchengine.flows.flows.InstrumentFlow._is_live", True)
-    monkeypatch.setattr("matchengine.flows.candle_flow.FollowedCandles.write_ahead", lambda _: False)
     market = MARKET.replace('tick = "1"', terms)
-    with Venue(market, *flow_of(source, [60_000] * 3, tmp_path), brackets(maintenance_rate)) as venue:
+    with LiveVenue(market, *flow_of(source, [60_000] * 3, tmp_path), brackets(maintenance_rate)) as venue:
         venue.advance(seconds=5)
     warnings = [text for text in caplog.messages if "a large order can" in text]
     for warning, remedy in zip(warnings, remedies, strict=True):

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from matchengine.errors import MatchEngineError, RefusedError
+from matchengine.exchange.instruments import Instrument
 from matchengine.flows.bookmarks import read_bookmark, write_bookmark
 from matchengine.flows.candle_file import CandleFile, FileCandle
 from matchengine.flows.candle_path import CLOSE, CandlePaths, PricePath, VolumePath, outline
@@ -24,6 +25,7 @@ from matchengine.flows.clock import EagerTimer, VenueClock
 from matchengine.flows.events import OnEvent
 from matchengine.flows.file_dates import FileDates, StoppedAt
 from matchengine.flows.flows import InstrumentFlow
+from matchengine.flows.mark_path import MarkPath
 from matchengine.flows.node_access import NodeAccess
 from matchengine.flows.order_rules import MAX_PARTS, OrderRules
 from matchengine.flows.price_mover import PriceMover
@@ -178,15 +180,18 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         if not self._turned_ns:  # the first turn after a start, which lays the book
             self._has_book = False
         candle, offset_ms = self._present()
-        mover = self._new_mover()
+        mark_path = self._present_mark_path(offset_ms)
+        mover = PriceMover(self._access, self.symbol, self._index, mark_path=mark_path, is_live=self.is_live)
         try:
             if 0 <= offset_ms < self._length_ms:
-                await self._trade_until(mover, self._moment_at(offset_ms))
+                await self._trade_until(mover, self._moment_at(offset_ms), mark_path)
             if self._status.last_price and not self._has_book:
                 await mover.move([])
                 self._has_book = True
         except (RefusedError, ValueError) as error:
             self._say_once(f"the flow skips some prices in the file: {error}", kind="left out")
+        if self._index and mark_path:  # the mark has a close of its own
+            await self._move_index(self._index.price, self._present_mark_path(offset_ms))
         if self._is_at_end(candle, offset_ms):
             self._has_ended = True
             bookmarks = f"{self._bookmark} and all other *{self._bookmark.suffix}"
@@ -213,19 +218,28 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
             self._candle_ms, self._passed, self._lots = candle.time_ms, 0, 0
         return candle, offset_ms
 
+    def _present_mark_path(self, offset_ms: int) -> MarkPath | None:
+        if not 0 <= offset_ms < self._length_ms:
+            return None
+        return self._mark_path_at(self._path.candle, self._rules.instrument, has_closed=self._passed > CLOSE)
+
+    def _mark_path_at(self, candle: FileCandle, contract: Instrument, *, has_closed: bool) -> MarkPath | None:  # noqa: ARG002
+        """The path of the mark during a candle; only a contract with files of marks has one."""
+        return None
+
     def _is_at_end(self, candle: FileCandle, offset_ms: int) -> bool:
         return candle.time_ms + offset_ms >= self.dates.end_ms and not self._is_in_past
 
     def _moment_at(self, offset_ms: int) -> int:
         return max(self._passed - 1, self._volume.traded_moment(bisect_right(self._offsets_ms, offset_ms) - 1))
 
-    async def _trade_until(self, mover: PriceMover, moment: int) -> None:
+    async def _trade_until(self, mover: PriceMover, moment: int, mark_path: MarkPath | None) -> None:
         try:
             prices, last = await self._trade_stages(mover, moment)
             await self._trade(mover, self._trades(prices, last, self._volume.lots_at(moment)))
         except RefusedError:
             # Users' orders can be the cause, and must not hold the mark back.
-            await self._move_index(self._path.price_at(moment))
+            await self._move_index(self._path.price_at(moment), mark_path)
             raise
         self._passed = moment + 1
         self._save()
@@ -236,7 +250,7 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         last = self._rules.ticks(self._status.last_price)
         after = max(self._passed - 1, 0)
         # Strangers' orders must not delay the mark of a live contract.
-        if after == moment or (self._is_live and self._index):
+        if after == moment or (self.is_live and self._index):
             return whole, last
         view = await mover.view()
         if not needs_stages(view, last, whole):
@@ -305,21 +319,33 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         candle, offset_ms = self._present()
         if self._is_at_end(candle, offset_ms):
             return False
-        if 0 <= offset_ms < self._length_ms:
-            moment = self._moment_at(offset_ms)
-            trades = self._trades(self._outline_until(moment), run.last_price, self._volume.lots_at(moment))
-            if trades and not run.write(trades):
-                return False
-            self._passed = moment + 1
-            self._lots += sum(lots for _, lots in trades)
+        if 0 <= offset_ms < self._length_ms and not self._write_until(run, offset_ms):
+            return False
         self._turned_ns = self._clock.now_ns()
+        return True
+
+    def _write_until(self, run: QuietRun, offset_ms: int) -> bool:
+        """Whether the run has taken the trades up to a time in the present candle."""
+        index = self._index
+        mark_path = self._present_mark_path(offset_ms)
+        if index and mark_path and not run.are_clear([index.mark, mark_path.mark.low, mark_path.mark.high]):
+            return False
+        moment = self._moment_at(offset_ms)
+        trades = self._trades(self._outline_until(moment), run.last_price, self._volume.lots_at(moment))
+        if trades and not run.write(trades, mark_path):
+            return False
+        self._passed = moment + 1
+        self._lots += sum(lots for _, lots in trades)
+        if index and mark_path:  # the mark has a close of its own
+            run.move_index([index.price], self._present_mark_path(offset_ms))
         return True
 
     def _begin_run(self) -> QuietRun | None:
         """None unless the flow is trading in a market that is as it has left it."""
         access = self._access
         is_trading = self._turned_ns and self._has_book and not self._is_waiting
-        if not (is_trading and isinstance(access, NodeAccess)):
+        # A run has no backstop, which a live contract needs.
+        if self.is_live or not (is_trading and isinstance(access, NodeAccess)):
             return None
         view = access.private_view(self._instrument.instrument)
         if view is None or view.status.instrument != self._instrument:

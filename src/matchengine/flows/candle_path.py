@@ -95,7 +95,8 @@ class PricePath:
         return self._stretch([start + point for start, leg in legs for point in leg.points])
 
     def _stretch(self, points: Sequence[float]) -> list[int]:
-        _, _, high, low, _, _ = self.candle
+        high = self.candle.high
+        low = self.candle.low
         prices = self._unfolded(points)
         for at, price in enumerate(prices):
             if price > high:
@@ -106,7 +107,8 @@ class PricePath:
 
     def _unfolded(self, points: Sequence[float]) -> list[int]:
         """Inside the candle's range, these prices keep the order of the points, or reverse it."""
-        _, first, _, _, close, _ = self.candle
+        first = self.candle.open
+        close = self.candle.close
         walk = self._walk
         end = walk.end
         open_wick, close_wick = _wicks(self.candle, self._direction, self._padding)
@@ -207,9 +209,15 @@ class CandlePaths:
 
 
 def _wicks(candle: FileCandle, direction: int, padding: float) -> list[float]:
-    """The padded wicks at the open and at the close.  A negative padding takes at most half of a wick."""
+    """The padded wicks at the open and at the close.  A negative padding takes at most half of each."""
     behind, ahead = (candle.low, candle.high)[::direction]
     ticks = min(padding, (candle.high - candle.low) / 2)
     wicks = (abs(candle.open - behind), abs(ahead - candle.close))
-    # A missing wick stands for any that is shorter than the padding.
-    return [max(wick + ticks if wick else ticks / 2, wick / 2) for wick in wicks]
+    return [_padded(wick, ticks) for wick in wicks]
+
+
+def _padded(wick: int, padding: float) -> float:
+    if not wick:
+        # A missing wick stands for any that is shorter than the padding.
+        return max(padding / 2, 0)
+    return max(wick + padding, wick / 2)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -16,9 +15,8 @@ from msgspec.structs import replace
 from matchengine.errors import MatchEngineError
 from matchengine.exchange.decimals import mark_decimals, marks_per_tick
 from matchengine.exchange.instruments import Instrument
-from matchengine.flows.candle_file import CandleFile, read_marks
+from matchengine.flows.candle_file import CandleFile, FileCandle, read_marks
 from matchengine.flows.candle_flow import FollowedCandles
-from matchengine.flows.candle_path import CLOSE
 from matchengine.flows.contract_index import ContractIndex
 from matchengine.flows.events import OnEvent, VenueEvent
 from matchengine.flows.funding_file import HOUR_MS, read_funding
@@ -36,8 +34,6 @@ _NOTICE_MS: Final = 60_000
 class FollowedContract(FollowedCandles):
     """Trades the candles of ``file`` in the contract of ``entry``, and reads the other files of ``flow``."""
 
-    _index: ContractIndex
-
     def __init__(
         self, entry: InstrumentEntry, flow: CandleFlow, file: CandleFile, bookmark: Path, on_event: OnEvent
     ) -> None:
@@ -53,8 +49,9 @@ class FollowedContract(FollowedCandles):
         self._marks: MarkCandles | None = None
         if flow.marks:
             self._marks = MarkCandles(name_of_files(flow.marks), file, read_marks(flow, entry, on_event), on_event)
-        self._mark_path: MarkPath | None = None
         self._history = MarkHistory(bookmark.parent, entry.symbol)
+        #: False until the first turn, before which the flow lacks the venue's clock.
+        self._keeps_history = False
         if assumptions := [*_assumptions(flow)]:
             on_event(VenueEvent("warning", f"{entry.symbol}: {'; '.join(assumptions)}"))
 
@@ -69,72 +66,32 @@ class FollowedContract(FollowedCandles):
         rules = OrderRules(status)
         if self._marks and status.last_price and await index.read(access, rules.instrument):
             self._index = index
-            index.price = rules.ticks(status.last_price)
+            index.resume_at(rules.ticks(status.last_price))
         else:
             await super().lead(index, access)
 
-    # --- marks -----------------------------------------------------------------------------
-
     async def turn(self, seconds: float) -> Iterable[str]:
         """See :class:`flows.InstrumentFlow`."""
-        if self._marks or self._history.path.exists():
-            self._index.on_marks = self._record
-        if self._is_live:  # otherwise it has no backstop
+        self._keeps_history = self._keeps_history or bool(self._marks) or self._history.path.exists()
+        if self.is_live:  # otherwise it has no backstop
             self._warn_of_backstop(await self._access.exit_rate(self._rules.instrument))
-        with self._on_mark_path() as path:
-            rejections = await super().turn(seconds)
-            if path:
-                path.is_closed = self._has_closed(path)
-                await self._move_index(self._index.price)
-        return rejections
+        return await super().turn(seconds)
 
-    def write_ahead(self) -> bool:
-        """See :class:`clock.EagerTimer`."""
-        if self._due_funding_ms() is not None:
-            return False
-        run = self._run = self._run or self._begin_run()
-        if run is None:
-            return False
-        with self._on_mark_path() as path:
-            if path and not run.are_clear([self._index.mark, path.mark.low, path.mark.high]):
-                return False
-            is_written = super().write_ahead()
-            if path and is_written:
-                path.is_closed = self._has_closed(path)
-                run.move_index([self._index.price])
-        return is_written
+    # --- marks -----------------------------------------------------------------------------
 
-    @contextmanager
-    def _on_mark_path(self) -> Iterator[MarkPath | None]:
-        """Only for one turn, so that a control between two turns takes the mark to its own price."""
-        self._index.mark_path = self._present_mark_path()
-        try:
-            yield self._index.mark_path
-        finally:
-            self._index.mark_path = None
+    def _mark_path_at(self, candle: FileCandle, contract: Instrument, *, has_closed: bool) -> MarkPath | None:
+        return self._marks.path_at(candle, marks_per_tick(contract), has_closed=has_closed) if self._marks else None
 
-    def _present_mark_path(self) -> MarkPath | None:
-        if self._marks is None:
-            return None
-        candle, offset_ms = self._present()
-        if not 0 <= offset_ms < self._length_ms:
-            return None
-        if self._mark_path and candle.time_ms <= self._mark_path.last_ms:
-            return self._mark_path
-        path = self._mark_path = self._marks.path_at(candle, marks_per_tick(self._rules.instrument))
-        if path:  # a restart may be after its close
-            path.is_closed = self._has_closed(path)
-        return path
-
-    def _has_closed(self, path: MarkPath) -> bool:
-        return self._candle_ms == path.last_ms and self._passed > CLOSE
-
-    def _record(self, contract: Instrument, marks: Sequence[int]) -> None:
-        if path := self._index.mark_path:
-            marks = path.shown(marks)
-        self._history.add(self._clock.now_ns() // NS_IN_MS, marks, mark_decimals(contract))
+    def record_marks(self, contract: Instrument, marks: Sequence[int]) -> None:
+        """Add a move of the index to the mark's candles."""
+        if self._keeps_history:
+            self._history.add(self._clock.now_ns() // NS_IN_MS, marks, mark_decimals(contract))
 
     # --- funding ---------------------------------------------------------------------------
+
+    def write_ahead(self) -> bool:
+        """See :class:`clock.EagerTimer`.  A rate is set in an ordinary turn."""
+        return self._due_funding_ms() is None and super().write_ahead()
 
     def due_ns(self) -> int:
         """See :class:`clock.Timer`.  After a failure, the next turn tries the rate again."""

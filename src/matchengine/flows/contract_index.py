@@ -10,9 +10,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from enum import Enum, auto
 from itertools import pairwise
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeAlias
 
 from matchengine.errors import RefusedError
 from matchengine.exchange.decimals import marks_per_tick
@@ -27,20 +28,34 @@ _FOLLOWED: Final = "followed"
 _OVERRIDDEN: Final = re.compile(r"overridden ([0-9]+)")
 
 
-class ContractIndex:
-    """Prices are ticks.  The file ``bookmark`` tells the next start whose pin it finds."""
+OnMarks: TypeAlias = Callable[[Instrument, Sequence[int]], None]
 
-    def __init__(self, bookmark: Path) -> None:
+
+class Pin(Enum):
+    """Who has pinned the mark."""
+
+    #: The mark follows the last price.
+    NOBODY = auto()
+    #: The mark follows the index.
+    VENUE = auto()
+    #: The mark stays until it is released.
+    OPERATOR = auto()
+
+
+class ContractIndex:
+    """Prices are ticks.  The file ``bookmark`` tells the next start whose pin it finds.
+
+    A move with a ``mark_path`` takes its marks from there; without one, the mark is the price.  ``on_marks`` gets what
+    the mark's candles show of each move.
+    """
+
+    def __init__(self, bookmark: Path, on_marks: OnMarks | None = None) -> None:
         #: 0 while the venue knows no value.
         self.price = 0
         #: The mark that goes with the price, counted in its last decimal.
         self.mark = 0
-        #: While a flow with files of marks takes a turn.  Without it, the mark is the price.
-        self.mark_path: MarkPath | None = None
-        #: Is told the marks of each move.
-        self.on_marks: Callable[[Instrument, Sequence[int]], None] | None = None
-        #: Whether an operator has pinned the mark.
-        self.is_overridden = False
+        self.pin = Pin.NOBODY
+        self._on_marks = on_marks
         self._bookmark = bookmark
         #: None until the bookmark is read.
         self._saved: str | None = None
@@ -54,11 +69,17 @@ class ContractIndex:
         self.observe(contract, await access.pinned_mark(contract))
         return self.price
 
-    async def move(self, access: MarketAccess, contract: Instrument, path: Sequence[int]) -> None:
+    def resume_at(self, price: int) -> None:
+        """Take a price without moving the mark, which an earlier run has taken from a file."""
+        self.price = price
+
+    async def move(
+        self, access: MarketAccess, contract: Instrument, path: Sequence[int], mark_path: MarkPath | None = None
+    ) -> None:
         """Take each price of ``path`` in turn, and let the mark follow.  RefusedError above the highest mark."""
         await self.read(access, contract)
         before = self.price, self.mark
-        if moves := self.moves_for(contract, path):
+        if moves := self.moves_for(contract, path, mark_path):
             try:
                 await access.set_marks(contract, moves)
             except RefusedError:
@@ -69,7 +90,7 @@ class ContractIndex:
     def override(self) -> None:
         """Note that an operator has pinned the mark, perhaps at the index itself."""
         self._own_marks.clear()
-        self.is_overridden = True
+        self.pin = Pin.OPERATOR
         self._save()
 
     async def release(self, access: MarketAccess, contract: Instrument) -> None:
@@ -83,31 +104,31 @@ class ContractIndex:
         if self._saved is None:
             self._resume(contract, pinned_mark)
         self._pinned_mark = pinned_mark
-        self.is_overridden = bool(pinned_mark) and pinned_mark not in self._own_marks
-        if self.is_overridden or not pinned_mark:
+        if not pinned_mark:
+            self.pin = Pin.NOBODY
+        else:
+            self.pin = Pin.VENUE if pinned_mark in self._own_marks else Pin.OPERATOR
+        if self.pin is not Pin.VENUE:
             self._own_marks.clear()
         elif pinned_mark == self.mark:
             self._own_marks = {pinned_mark}
         self._save()
 
-    def moves_for(self, contract: Instrument, path: Sequence[int]) -> list[MarkMove]:
+    def moves_for(self, contract: Instrument, path: Sequence[int], mark_path: MarkPath | None) -> list[MarkMove]:
         """Move along ``path``; returns the moves of the mark that the caller has to send."""
         self.price = path[-1]
         self._save()
-        if self.mark_path:
-            marks = [mark for price in path for mark in self.mark_path.marks_for(price)]
+        if mark_path:
+            marks = [mark for price in path for mark in mark_path.marks_for(price)]
         else:
             marks = [price * marks_per_tick(contract) for price in path]
         self.mark = marks[-1]
-        if self.on_marks:
-            self.on_marks(contract, marks)
+        if self._on_marks:
+            self._on_marks(contract, mark_path.shown(marks) if mark_path else marks)
         return self._claim(marks)
 
-    def risks_on_path(self, contract: Instrument, risks: ContractRisks) -> ContractRisks:
+    def risks_on_path(self, contract: Instrument, risks: ContractRisks, path: MarkPath) -> ContractRisks:
         """The risks that depend on the mark, at the prices of the index that take the mark there."""
-        path = self.mark_path
-        if path is None:
-            return risks
 
         def prices_for(mark_ticks: Sequence[int]) -> list[int]:
             marks = (ticks * marks_per_tick(contract) for ticks in mark_ticks)
@@ -121,8 +142,9 @@ class ContractIndex:
     def _claim(self, marks: list[int]) -> list[MarkMove]:
         """Note marks as the venue's own; returns the moves that have to be sent."""
         is_there = len(marks) == 1 and self._own_marks == set(marks)
-        if self.is_overridden or is_there:
+        if self.pin is Pin.OPERATOR or is_there:
             return []
+        self.pin = Pin.VENUE
         self._own_marks.update(marks)
         # While nothing is pinned, the first mark names itself, because 0 would replace any pin.
         chain = [self._pinned_mark or marks[0], *marks]
@@ -142,7 +164,7 @@ class ContractIndex:
     def _save(self) -> None:
         text = ""
         if self.price:
-            text = f"overridden {self.price}" if self.is_overridden else _FOLLOWED
+            text = f"overridden {self.price}" if self.pin is Pin.OPERATOR else _FOLLOWED
         if text != self._saved:
             write_bookmark(self._bookmark, text)
             self._saved = text

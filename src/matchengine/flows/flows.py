@@ -28,6 +28,7 @@ from matchengine.flows.bookmarks import read_bookmark, write_bookmark
 from matchengine.flows.clock import VenueClock
 from matchengine.flows.contract_index import ContractIndex
 from matchengine.flows.events import OnEvent, VenueEvent
+from matchengine.flows.mark_path import MarkPath
 from matchengine.flows.market_access import ClusterAccess, MarketAccess, batches_of
 from matchengine.flows.order_rules import OrderRules
 from matchengine.flows.price_mover import PriceMover
@@ -77,6 +78,8 @@ class InstrumentFlow(ABC):
         self.has_begun = asyncio.Event()
         #: Only in a contract, from :meth:`lead` on.
         self._index: ContractIndex | None = None
+        #: Whether strangers share the market, as in real time.  Their orders then must not change a contract's course.
+        self.is_live = False
         self._turn_s = turn_s
         self._on_event = on_event
         self._instrument, self._status = pb.Instrument(), pb.InstrumentStatusResponse()
@@ -90,14 +93,6 @@ class InstrumentFlow(ABC):
     @property
     def _account(self) -> int:
         return first_account(self._instrument.instrument)
-
-    @property
-    def _is_live(self) -> bool:
-        """Whether the flow runs in real time, and neither in a test venue nor in a past."""
-        return isinstance(self._clock, _MachineClock)
-
-    def _new_mover(self) -> PriceMover:
-        return PriceMover(self._access, self.symbol, self._index, is_live=self._is_live)
 
     @abstractmethod
     def _enter(self, status: pb.InstrumentStatusResponse) -> None:
@@ -122,9 +117,9 @@ class InstrumentFlow(ABC):
             with suppress(RefusedError):  # too high a price, which the first turn reports
                 await index.move(access, rules.instrument, [price])
 
-    async def _move_index(self, price: int) -> None:
+    async def _move_index(self, price: int, mark_path: MarkPath | None = None) -> None:
         if self._index and price:
-            await self._index.move(self._access, instrument_of(self._instrument), [price])
+            await self._index.move(self._access, instrument_of(self._instrument), [price], mark_path)
 
     async def look(self) -> bool:
         """Adapt to the instrument as it is listed now; returns whether it takes orders."""
@@ -140,7 +135,7 @@ class InstrumentFlow(ABC):
 
     async def run(self, addresses: Sequence[str]) -> None:
         """Take turns in real time, until cancelled."""
-        self.follow(ClusterAccess(addresses), _MachineClock())
+        self.follow(ClusterAccess(addresses), _MachineClock(), is_live=True)
         try:
             while due_ns := self.due_ns():
                 await asyncio.sleep((due_ns - time.time_ns()) / _SECOND_NS)
@@ -149,17 +144,18 @@ class InstrumentFlow(ABC):
             await self._access.close()
         await asyncio.Event().wait()  # a flow that has ended does not end its venue
 
-    def follow(self, access: MarketAccess, clock: VenueClock | _MachineClock) -> None:
+    def follow(self, access: MarketAccess, clock: VenueClock | _MachineClock, *, is_live: bool) -> None:
         """Be due by this clock from now on.  The caller closes ``access`` in the end."""
         self._access = access
         self._clock = clock
+        self.is_live = is_live
         self._turned_ns = 0
         self._is_in_past = False
         self.has_begun.clear()
 
     def follow_past(self, access: MarketAccess, clock: VenueClock, begin_ns: int) -> None:
         """The same for a past, which begins after ``begin_ns``."""
-        self.follow(access, clock)
+        self.follow(access, clock, is_live=False)
         self._turned_ns = begin_ns
         self._is_in_past = True
 
@@ -287,7 +283,7 @@ class SimulatedTraders(InstrumentFlow):
             self._warn_of_backstop(self._exit_rate)
         agents.short.clear()
         agents.rejected.clear()
-        if self._flow.unpredictable and self._is_live:
+        if self._flow.unpredictable and self.is_live:
             agents.forget_seed()
         if self._must_renew:
             self._must_renew = False
@@ -317,7 +313,7 @@ class SimulatedTraders(InstrumentFlow):
 
         The agents would skip that price.  In a live market they may, since users' orders must not change its course.
         """
-        if self._is_live and not is_gap:
+        if self.is_live and not is_gap:
             return False
         status = self._status
         if not (self._index and status.last_price):
@@ -329,7 +325,8 @@ class SimulatedTraders(InstrumentFlow):
         ):
             return False
         try:
-            await self._new_mover().move([rules.price_text(value)], is_gap=is_gap)
+            mover = PriceMover(self._access, self.symbol, self._index, is_live=self.is_live)
+            await mover.move([rules.price_text(value)], is_gap=is_gap)
         except RefusedError:
             # Users' orders can be the cause, and must not hold the mark back.
             await self._move_index(value)

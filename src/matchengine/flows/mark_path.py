@@ -1,8 +1,9 @@
 """The path of a contract's mark through a candle of its own file.
 
 Rules of this file.  The mark takes the walk of the last price, at the distance that it had at the open, and stays
-within its own range.  An extreme that it does not reach so is touched for an instant at the last price's extreme, and
-shows in its candle only at the close.  A walk stretched to the mark's prices would tell by its slope what comes.
+within its own range.  If that walk misses the mark's low or high, the mark touches it for an instant at the last
+price's extreme, and its candle shows that only at the close.  A walk stretched to the mark's prices would tell by its
+slope what comes.
 """
 
 from __future__ import annotations
@@ -71,6 +72,7 @@ class MarkCandles:
     def __init__(self, name: str, traded: CandleFile, marks: CandleFile, on_event: OnEvent) -> None:
         self._traded = traded.candles
         self._marks = marks.candles
+        self._path: MarkPath | None = None
         shorter, longer = sorted((traded, marks), key=lambda file: INTERVALS[file.interval])
         self._length_ms = INTERVALS[longer.interval]
         self._origin_ms = longer.candles[0].time_ms
@@ -88,9 +90,15 @@ class MarkCandles:
             text = f"the mark follows the last price in {len(missing):,} candles, first {date_text(missing[0])}"
             on_event(VenueEvent("warning", f"{name}: has gaps, so {text}"))
 
-    def path_at(self, candle: FileCandle, tick: int) -> MarkPath | None:
-        """A new path for the time around a candle of the last price; None if the files have no mark for it."""
-        start_ms = self._start_of(candle.time_ms)
+    def path_at(self, candle: FileCandle, tick: int, *, has_closed: bool) -> MarkPath | None:
+        """The path for the time around a candle of the last price; None if the files have no mark for it."""
+        if self._path is None or candle.time_ms > self._path.last_ms:
+            self._path = self._new_path(self._start_of(candle.time_ms), tick)
+        if self._path:
+            self._path.is_closed = has_closed and candle.time_ms == self._path.last_ms
+        return self._path
+
+    def _new_path(self, start_ms: int, tick: int) -> MarkPath | None:
         marks = self._within(self._marks, start_ms)
         return MarkPath(self._within(self._traded, start_ms), reduce(merge_candles, marks), tick) if marks else None
 

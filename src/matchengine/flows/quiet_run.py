@@ -20,9 +20,11 @@ from matchengine.exchange.codec import CommandRecord
 from matchengine.exchange.decimals import marks_per_tick
 from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.flows.contract_index import ContractIndex
+from matchengine.flows.mark_path import MarkPath
 from matchengine.flows.market_access import MarketView, batches_of
+from matchengine.flows.mover_batch import BOOK_ORDERS, MoverBatch, cancellations, level_lots
 from matchengine.flows.node_access import NodeAccess, answer_in, pack_marks, rejections
-from matchengine.flows.price_mover import BOOK_ORDERS, MoverBatch, cancellations, level_lots, provide
+from matchengine.flows.price_mover import provide
 from matchengine.replication.contracts.backend import Outcome
 from matchengine.venue_file.model import first_account
 
@@ -62,7 +64,7 @@ class QuietRun:
         notional = free.get(listed.assets.quote, 0) / (lot * Decimal(listed.tick_size))
         return int(lots) // 2, int(notional) // 2
 
-    def write(self, trades: Sequence[tuple[int, int]]) -> bool:
+    def write(self, trades: Sequence[tuple[int, int]], mark_path: MarkPath | None) -> bool:
         """Propose the prices and lots of a turn; False if the run declines them."""
         low, _ = min(trades)
         high, _ = max(trades)
@@ -72,7 +74,7 @@ class QuietRun:
         if not (is_clear and self._are_plain(trades) and self._can_pay(traded_lots, low, highest)):
             return False
         commands = [] if self._traded_lots else cancellations(self._instrument)
-        self.move_index([price for price, _ in trades])
+        self.move_index([price for price, _ in trades], mark_path)
         for price, lots in trades:
             self._cross(commands, price, lots)
         self._outcomes += map(self._access.propose, batches_of(commands))
@@ -80,10 +82,10 @@ class QuietRun:
         self._highest = highest
         return True
 
-    def move_index(self, path: Sequence[int]) -> None:
+    def move_index(self, path: Sequence[int], mark_path: MarkPath | None) -> None:
         """Propose the marks of a contract for these prices."""
         instrument = self._view.rules.instrument
-        if self._index and (moves := self._index.moves_for(instrument, path)):
+        if self._index and (moves := self._index.moves_for(instrument, path, mark_path)):
             self._outcomes.append(self._access.propose(pack_marks(instrument, moves)))
 
     def are_clear(self, marks: Sequence[int]) -> bool:

@@ -13,7 +13,7 @@ from matchengine.errors import RefusedError
 from matchengine.flows.candle_file import read_candles
 from matchengine.flows.candle_flow import FollowedCandles
 from matchengine.flows.contract_flow import FollowedContract
-from matchengine.flows.contract_index import ContractIndex
+from matchengine.flows.contract_index import ContractIndex, Pin
 from matchengine.flows.events import OnEvent, VenueEvent
 from matchengine.flows.file_dates import share_calendars
 from matchengine.flows.flows import InstrumentFlow, RecordedOrders, SimulatedTraders
@@ -114,7 +114,9 @@ class DeclaredVenue:
 
     def _index_of(self, symbol: str) -> ContractIndex:
         if symbol not in self._indexes:
-            self._indexes[symbol] = ContractIndex(self.directory / f"{quote(symbol, safe='')}.index")
+            flow = self._flows.get(symbol)
+            on_marks = flow.record_marks if isinstance(flow, FollowedContract) else None
+            self._indexes[symbol] = ContractIndex(self.directory / f"{quote(symbol, safe='')}.index", on_marks)
         return self._indexes[symbol]
 
     async def _trade_the_past(self, founder: NodeConfig, now_ns: Callable[[], int]) -> None:
@@ -141,7 +143,7 @@ class DeclaredVenue:
         for contract in contracts:
             symbol = contract.instrument.symbol
             has_source = symbol in self._flows or self.file.up.test
-            is_frozen = self._index_of(symbol).is_overridden or not has_source
+            is_frozen = self._index_of(symbol).pin is Pin.OPERATOR or not has_source
             if contract.is_pinned and is_frozen:
                 remedy = f"`matchengine futures mark {symbol} last` releases it"
                 self._on_event(VenueEvent("warning", f"{symbol}: the mark stays at {contract.mark_price}; {remedy}"))

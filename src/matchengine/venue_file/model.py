@@ -77,6 +77,8 @@ class UpSettings(msgspec.Struct, frozen=True):
     feed_memory: int | None = None
     #: It includes the key ``strict`` of each instrument.
     strict: StrictRules | None = None
+    #: Lets a test venue's flows act as they do in real time, for our own tests of that.  No key of a file sets it.
+    has_live_flows: bool = False
 
     @property
     def as_binance(self) -> bool:
