@@ -242,6 +242,27 @@ def test_what_cannot_be_followed_has_no_result(text, cause):
     assert not run.stdout
 
 
+def test_a_refused_run_leaves_no_report_that_looks_like_its_own():
+    run_text("buy()")
+    run_text("buy()", options=(CANDLES, "--past=9d"), exit_code=2)
+    assert {each.suffix for each in Path("backtest").iterdir()} == {".old"}
+
+
+def test_numpy_and_the_dates_of_files_follow_the_seed_and_the_market():
+    require_packages("numpy")
+    text = """
+import numpy, pathlib, shutil
+print("drawn", numpy.random.rand(), numpy.random.default_rng().random())
+pathlib.Path("cache").write_text("old")
+assert time.time() == os.path.getmtime("cache")
+time.sleep(600)
+assert time.time() - pathlib.Path("cache").stat().st_mtime == 600
+shutil.copy2("cache", "copy", follow_symlinks=False)
+"""
+    first, second = (re.findall("drawn .*", run_text(text).stderr) for _ in range(2))
+    assert first == second != []
+
+
 def test_a_crash_has_its_date():
     text = """
 time.sleep(4280)

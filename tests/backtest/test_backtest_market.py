@@ -165,7 +165,10 @@ def test_a_bot_finds_the_settings_of_its_owner():
 
 def test_the_history_of_all_markets_begins_with_the_latest_file():
     market, _ = market_of(candles("BTCUSDT.csv"), candles("ETHUSDT.csv", first_minute=2), past_s=180)
-    assert (market.first_ms, market.start_ms) == (FIRST_MS + 2 * MINUTE_MS, FIRST_MS + 5 * MINUTE_MS)
+    assert (market.timelines["ETHUSDT"].first_ms, market.start_ms) == (
+        FIRST_MS + 2 * MINUTE_MS,
+        FIRST_MS + 5 * MINUTE_MS,
+    )
 
 
 def test_a_market_with_a_shorter_past_has_a_later_history():
@@ -174,4 +177,19 @@ def test_a_market_with_a_shorter_past_has_a_later_history():
         f'instruments.BTCUSDT.flow = {{ candles = "{candles("a.csv")}", past = "6m" }}\n'
         f'instruments.ETHUSDT.flow = {{ candles = "{candles("b.csv")}", past = "2m" }}\n'
     )
-    assert market_of_venue_file(Path("venue.toml"), None).first_ms == FIRST_MS + 4 * MINUTE_MS
+    assert market_of_venue_file(Path("venue.toml"), None).timelines["ETHUSDT"].first_ms == FIRST_MS + 4 * MINUTE_MS
+
+
+@pytest.mark.parametrize(
+    ("keys", "option", "expected"),
+    [
+        ("", None, ("through", 1)),
+        (', fills = "touch", spread = 2', None, ("touch", 2)),
+        (', fills = "through"', "touch", ("touch", 1)),
+    ],
+)
+def test_a_venue_file_has_a_backtests_fills_unless_it_or_the_option_names_others(keys, option, expected):
+    flow = f'instruments.BTCUSDT.flow = {{ candles = "{candles("a.csv")}"{keys} }}'
+    Path("venue.toml").write_text(f'extends = "binance"\n{flow}')
+    (flow,) = market_of_venue_file(Path("venue.toml"), None, option).flows().values()
+    assert (flow.fills, flow.spread_ticks) == expected

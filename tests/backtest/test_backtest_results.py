@@ -8,7 +8,9 @@ from decimal import Decimal
 import pytest
 from msgspec.structs import replace
 
-from matchengine.backtest.report import as_json, as_text, fills_csv
+from matchengine.backtest.inputs import Inputs
+from matchengine.backtest.report import Report, as_text
+from matchengine.backtest.report_data import as_json, fills_csv
 from matchengine.backtest.report_page import as_html
 from matchengine.backtest.results import KEEP_HISTORY, Conduct, collect
 from matchengine.embedded import request_log
@@ -29,7 +31,12 @@ def minute_with(venue, **prices):
 
 
 def results_of(venue, began):
-    return collect(venue, "alice", began=began, ending="the files have ended", conduct=Conduct([], [], [], 0, [], []))
+    conduct = Conduct([], [], [], 0, [], [])
+    return collect(venue, "alice", began=began, ending="the files have ended", conduct=conduct, played={})
+
+
+def report_of(results):
+    return Report(results, [], Inputs("1.0", "python <b>.py", 1, 0, None, []))
 
 
 @pytest.fixture(scope="module")
@@ -53,7 +60,7 @@ def test_a_year_in_two_pairs_equals_the_balances_at_the_last_prices(spot):
     def equity_at(price):
         return held["USDT"] + (held["BTC"] + held["ETH"] * Decimal("0.051")) * price
 
-    report = as_json(results)
+    report = as_json(report_of(results))
     assert report["initial_equity"] == "100000"
     assert Decimal(report["final_equity"]) == equity_at(63000)
     assert report["buy_and_hold"] == {"final_equity": "106050", "profit": "6050", "return": "0.0605"}
@@ -62,25 +69,20 @@ def test_a_year_in_two_pairs_equals_the_balances_at_the_last_prices(spot):
     assert {results.drawdown.peak, results.drawdown.trough} <= {*results.equity}
     bitcoin, ether = results.fills
     assert results.fees == bitcoin.fee * bitcoin.price + ether.fee * ether.price * 60000 > 0
-    assert "106,050.00 USDT (+6,050.00 USDT, +6.05%)" in as_text(results)
+    assert "106,050.00 USDT (+6,050.00 USDT, +6.05%)" in as_text(report_of(results))
 
 
 def test_a_bots_text_stays_text(spot):
     results, _ = spot
     results = replace(results, blocked=["<img>\x1b"], fills=[replace(results.fills[0], cl_ord_id="=1+1")])
-    page = as_html(results)
+    page = as_html(report_of(results))
     assert "&lt;script&gt;" in page
-    assert "<script" not in page
+    assert page.count("<script") == 2, "its own data and code"
+    assert "<b>" not in page
     assert "<img" not in page
-    assert "<img>\\x1b" in as_text(results)
+    assert "<img>\\x1b" in as_text(report_of(results))
     (row,) = csv.DictReader(fills_csv(results).splitlines())
     assert (row["side"], row["quantity"], row["cl_ord_id"]) == ("BUY", "1", "'=1+1")
-
-
-def test_fills_in_one_place_share_a_marker(spot):
-    results, _ = spot
-    page = as_html(replace(results, fills=results.fills * 1000))
-    assert page.count('<path class="buy"') == page.count("and 999 more") == 2
 
 
 def test_funding_a_liquidation_and_an_open_short_equal_the_wallet():
@@ -106,7 +108,7 @@ def test_funding_a_liquidation_and_an_open_short_equal_the_wallet():
     realized = sum(fill.realized_profit for fill in results.fills)
     assert wallet.balance == opening + realized + funding - results.fees - results.liquidation_fees
     assert results.liquidations == 1
-    assert '<path class="liquidation"' in as_html(results)
+    assert '"kinds":"bl"' in as_html(report_of(results))
     assert [each.count for each in results.refusals] == [1], "one order of the batch"
 
 
@@ -118,8 +120,8 @@ def test_a_run_without_time_or_prices_counts_more_refusals_than_the_log_keeps(mo
             post(venue, "/api/v3/order", symbol="BTCUSDT", side="BUY", **terms)
         results = results_of(venue, venue.now())
 
-    (refusal,) = as_json(results)["refusals"]
+    (refusal,) = as_json(report_of(results))["refusals"]
     assert (refusal["count"], refusal["reason"]) == (3, "Filter failure: PRICE_FILTER")
     assert "price=1.001" in refusal["example"]
-    assert as_json(results)["profit"] == "0"
-    assert "10 BTC, for which no market has a price in USDT" in as_html(results)
+    assert as_json(report_of(results))["profit"] == "0"
+    assert "10 BTC, for which no market has a price in USDT" in as_html(report_of(results))

@@ -81,7 +81,8 @@ def test_the_guides_command_leads_from_a_file_to_a_report(tmp_path):
         sum(price * quantity for _, price, quantity in fills) / 1000, abs=0.01
     )
     assert report["markets"] == {"BTCUSDT": {"first_price": str(CLOSES[72]), "last_price": str(CLOSES[-1])}}
-    assert (tmp_path / "backtest/report.html").read_text().count('<path class="buy"') == 2
+    assert '"kinds":"bsbs"' in (tmp_path / "backtest/report.html").read_text()
+    assert (report["doubts"], report["closed_trades"]) == ([], 2)
 
 
 @pytest.mark.ci

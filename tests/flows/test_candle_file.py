@@ -14,6 +14,7 @@ from pyarrow import parquet
 from matchengine.errors import InputError
 from matchengine.flows import candle_formats, candle_rows
 from matchengine.flows.candle_file import CandleFile, FileCandle, read_candles
+from matchengine.gateways.web.market.recorded_sums import CandleSums
 from matchengine.venue_file.model import CandleFlow, InstrumentEntry
 from matchengine.venue_file.reading import read_venue
 
@@ -119,6 +120,33 @@ SAVED = {
 @pytest.mark.parametrize("form", SAVED)
 def test_each_form_gives_the_same_candles(read, form):
     assert read(SAVED[form]) == CLEAN
+
+
+WITH_SUMS = rows(lambda time: int(time.timestamp()) * 1000, ",1,250.5,30,1.5,120.25,0")
+NAMES_OF_SUMS = (
+    "close_time,Quote asset volume,Number of trades,Taker buy base asset volume,Taker buy quote asset volume"
+)
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        zipped(WITH_SUMS),
+        f"{HEADER.strip()},close_time,quote_volume,count,taker_buy_volume,taker_buy_quote_volume,ignore\n{WITH_SUMS}",
+        german(f"{HEADER.strip()},{NAMES_OF_SUMS},ignore\n{WITH_SUMS}", ";"),
+        json.dumps([line.split(",") for line in WITH_SUMS.split()]),
+    ],
+)
+def test_binances_further_columns_are_read(read, events, content):
+    file = read(content)
+    assert file.candles == CLEAN.candles
+    assert {*map(CandleSums.unpack, file.sums)} == {(0, 250_50000000, 30, 1_50000000, 120_25000000)}
+    assert events == []
+
+
+def test_one_row_without_them_leaves_all_out(read, events):
+    assert read(WITH_SUMS.replace(",30,", ",,", 1)) == CLEAN
+    assert "ignored the taker volume and the number of trades, which line 1 lacks" in events[0].text
 
 
 @pytest.mark.parametrize("header", ["time,open,high,low,close\n", ""])

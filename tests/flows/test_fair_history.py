@@ -158,6 +158,59 @@ def test_no_strategy_gains_at_a_venue(tmp_path, count):
     assert max(found.values()) < MAX_T, found
 
 
+def coarse_candles(count):
+    """Of trades at a bid and an ask that are one tick apart, around a fair value that seldom leaves them."""
+    chance = random.Random(1)
+    value = 700.5
+    for minute in range(count):
+        prices = [math.floor(value := value + chance.gauss(0, 0.1)) + chance.randrange(2) for _ in range(40)]
+        yield FileCandle(1_709_251_200_000 + minute * 60_000, prices[0], max(prices), min(prices), prices[-1], 1000)
+
+
+def profits_at_the_best_prices(directory, candles, flow):
+    """In ticks, of each fill until the close two minutes later.  The taker bets against the candle's move."""
+    path = directory / "candles.csv"
+    path.write_text("".join(",".join(map(str, candle)) + "\n" for candle in candles))
+    file = f"instruments.ACME = {{ tick = '1', lot = '1', flow = {{ candles = '{path}', past = '{PAST}m', {flow} }} }}"
+    chance = random.Random(2)
+    with Venue(file, clock_start=START) as venue:
+        maker, taker, reader = venue.client(1), venue.client(2), venue.reader(1)
+        for minute in range(len(candles) - PAST - 2):
+            venue.advance(to=START + timedelta(minutes=minute, seconds=chance.randrange(55)))
+            maker.cancel_all("ACME")
+            book = reader.depth("ACME")
+            if move := sign(int(book.last_price) - candles[PAST + minute].open):
+                taker.market_order("ACME", BUY if move < 0 else SELL, "1", cl_ord_id=minute + 1)
+            side, best = chance.choice([(BUY, book.bids[0]), (SELL, book.asks[0])])
+            maker.new_order("ACME", side, "1", best.price, cl_ord_id=minute + 1)
+        fills = {"maker": venue.fills(1), "taker": venue.fills(2)}
+
+    def profit(fill):
+        later = candles[PAST + (fill.time - START) // timedelta(minutes=1) + 2].close
+        return float(later - fill.price) * (1 if fill.side == BUY else -1)
+
+    return {name: [*map(profit, own)] for name, own in fills.items()}
+
+
+def signed_t(profits):
+    return fmean(profits) / stdev(profits) * math.sqrt(len(profits))
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("candles", [fair_candles, coarse_candles])
+def test_neither_a_maker_nor_a_taker_gains_under_a_backtests_rules(tmp_path, candles):
+    profits = profits_at_the_best_prices(tmp_path, [*candles(PAST + 300)], "fills = 'through', spread = 1")
+    assert max(map(signed_t, profits.values())) < MAX_T / 2, profits
+    if candles is coarse_candles:
+        assert fmean(profits["taker"]) > -0.75, "the taker pays no more than the real spread"
+
+
+@pytest.mark.ci
+def test_the_maker_exposes_fills_at_a_touch(tmp_path):
+    profits = profits_at_the_best_prices(tmp_path, [*coarse_candles(PAST + 300)], "fills = 'touch', spread = 1")
+    assert signed_t(profits["maker"]) > MAX_T / 2
+
+
 ROUTES = ("depth", "trades", "aggTrades", "klines?interval=1m", "klines?interval=1h")
 ROUTES += ("ticker/24hr", "ticker/price", "ticker/bookTicker")
 SPOT_ROUTES = (*ROUTES, "avgPrice", "ticker", "ticker/tradingDay", "uiKlines?interval=1m")

@@ -64,7 +64,7 @@ class Founder:
     async def turn(self, flow, seconds):
         """One turn by gRPC, as in an ordinary venue; returns the reasons of its rejections."""
         access = ClusterAccess([self.place.address])
-        flow.follow(access, VenueClock(0))
+        flow.follow(access, VenueClock(0), is_live=False)
         try:
             assert await flow.look()
             return [*await flow.turn(seconds)]

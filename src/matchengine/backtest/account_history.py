@@ -1,4 +1,4 @@
-"""What a venue's journal says about a backtest: the markets' prices, and every change of the bot's account.
+"""What a venue's journal says about a backtest: the markets, and every change of the bot's account.
 
 Rules of this file.  Every query of changes names its beginning, so a journal that has dropped entries raises GapError.
 The spot balances and the futures wallet count together.  A contract counts like an asset that is paid for in full,
@@ -13,8 +13,9 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Final, Literal, NamedTuple, TypeAlias
 
-from matchengine.embedded.records import Fill, FuturesFill
+from matchengine.embedded.records import POSITION_SIDES, Fill, FuturesFill
 from matchengine.gateways.web.market.markets import futures_name, is_perpetual
+from matchengine.gateways.web.server.numbers import ZERO
 from matchengine.sync import ExchangeReader
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
@@ -22,7 +23,6 @@ from matchengine.venue.client.journal_queries import MAX_PAGE_ROWS
 Cause: TypeAlias = Literal["funding", "liquidation", "other"]
 
 _EPOCH: Final = datetime.fromtimestamp(0, UTC)
-_MINUTE: Final = timedelta(minutes=1)
 _CAUSES_OF_EVENTS: Final[dict[int, Cause]] = {
     pb.FUTURES_EVENT_FUNDING: "funding",
     pb.FUTURES_EVENT_INSURANCE_CLEAR: "liquidation",
@@ -38,10 +38,18 @@ class Market(NamedTuple):
     base: str
     quote: str
     first_price: Decimal
+    #: Less than this much of the base asset, or of the quote asset, cannot be sold.
+    min_quantity: Decimal
+    min_amount: Decimal
+
+    @property
+    def is_contract(self) -> bool:
+        """Whether it is a contract, and not a pair."""
+        return self.base == self.symbol
 
 
 class Close(NamedTuple):
-    """The last price of a market in the minute that ends at ``time``."""
+    """The price of a market at ``time``."""
 
     time: datetime
     market: str
@@ -55,6 +63,9 @@ class Change(NamedTuple):
     asset: str
     amount: Decimal
     cause: Cause = "other"
+    #: Of a payment in the futures wallet, if it has a position as its cause.
+    contract: str = ""
+    position_side: str = ""
 
 
 def read_markets(reader: ExchangeReader, began: datetime) -> list[Market]:
@@ -67,20 +78,16 @@ def read_markets(reader: ExchangeReader, began: datetime) -> list[Market]:
         if not trades:
             continue
         price = Decimal(trades[0].price)
+        lot = Decimal(instrument.lot_size)
         if is_perpetual(instrument):
             name = symbol if futures_name(symbol) in listed else futures_name(symbol)
-            markets.append(Market(symbol, name, symbol, instrument.contract_asset, price))
+            markets.append(Market(symbol, name, symbol, instrument.contract_asset, price, lot, ZERO))
         elif instrument.HasField("assets"):
-            markets.append(Market(symbol, symbol, instrument.assets.base, instrument.assets.quote, price))
+            min_amount = Decimal(reader.instrument_status(symbol).rules.min_amount or 0)
+            markets.append(
+                Market(symbol, symbol, instrument.assets.base, instrument.assets.quote, price, lot, min_amount)
+            )
     return markets
-
-
-def read_closes(reader: ExchangeReader, market: Market, began: datetime, ended: datetime) -> Iterator[Close]:
-    """The close of each minute with trades, oldest first."""
-    since = began.replace(second=0, microsecond=0)
-    for page in reader.pages(reader.candles, market.symbol, "1m", since=since, limit=MAX_PAGE_ROWS):
-        for candle in page.candles:
-            yield Close(min(_time(candle.time) + _MINUTE, ended), market.name, Decimal(candle.close))
 
 
 def read_account(
@@ -111,8 +118,12 @@ def _contract_trades(markets: Sequence[Market], fills: Sequence[Fill]) -> Iterat
 def _wallet_events(reader: ExchangeReader) -> Iterator[Change]:
     for page in reader.pages(reader.past_reports, events=True, since=0, limit=MAX_PAGE_ROWS):
         for report in page.reports:
-            if cause := _CAUSES_OF_EVENTS.get(report.futures.event):
-                yield Change(_time(report.exchange_time), report.futures.asset, Decimal(report.futures.amount), cause)
+            event = report.futures
+            if cause := _CAUSES_OF_EVENTS.get(event.event):
+                side = POSITION_SIDES.get(event.position_side, "")
+                yield Change(
+                    _time(report.exchange_time), event.asset, Decimal(event.amount), cause, report.symbol, side
+                )
 
 
 def _time(time_ns: int) -> datetime:

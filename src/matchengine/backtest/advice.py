@@ -5,21 +5,23 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
+from matchengine.backtest.demands import Demands
 from matchengine.backtest.market import Market
 from matchengine.embedded.request_log import Refusal, SentRequest
-from matchengine.gateways.web.market.candles import INTERVALS
 from matchengine.gateways.web.market.markets import futures_name
 
 _FUTURES_PATH: Final = " /fapi/"
 #: Clients send these at their start, for all products, whatever their bot trades.
 _INTRODUCTIONS: Final = ("/exchangeInfo", "/ping", "/time", "/getall", "/allPairs", "/leverageBracket")
-_HOUR_MS: Final = 3_600_000
-_DAY_MS: Final = 24 * _HOUR_MS
 _MAX_SHOWN: Final = 5
 
 
 def causes(
-    market: Market, requests: Sequence[SentRequest], streams: Collection[str], refusals: Sequence[Refusal]
+    market: Market,
+    requests: Sequence[SentRequest],
+    streams: Collection[str],
+    refusals: Sequence[Refusal],
+    demands: Demands,
 ) -> list[str]:
     """What has kept the bot from trading, each with its remedy.  Empty if nothing shows a cause."""
     is_futures = bool(market.file.contract_asset)
@@ -30,7 +32,7 @@ def causes(
     spot_orders = [each for each in work if each.is_trading and _FUTURES_PATH not in each.operation]
     if spot_orders and market.file.has_only_contracts:
         return ["it sends orders for spot, and this market has only contracts; leave out --futures"]
-    found = [_missed_symbols(market, work, streams), _missing_past(market, work), _most_frequent(refusals)]
+    found = [_missed_symbols(market, work, streams), _missing_past(demands), _most_frequent(refusals)]
     return [each for each in found if each]
 
 
@@ -61,32 +63,11 @@ def _missed_symbols(market: Market, requests: Iterable[SentRequest], streams: It
     return f"it asks for {', '.join(missed[:_MAX_SHOWN])}{more}; name a file of candles for each symbol that it needs"
 
 
-def _missing_past(market: Market, requests: Iterable[SentRequest]) -> str:
-    needed_ms = max((_past_of(each, market.start_ms) for each in requests), default=0)
-    past_ms = market.start_ms - market.first_ms
-    if needed_ms <= past_ms:
+def _missing_past(demands: Demands) -> str:
+    if not demands.needed_past_ms:
         return ""
-    needed = _rounded_up(needed_ms)
+    needed = demands.needed_past()
     return f"it asks for the candles of {needed}, and had fewer at its start; give it --past {needed}"
-
-
-def _past_of(request: SentRequest, start_ms: int) -> int:
-    """How far a request for candles reaches back; 0 for any other request."""
-    terms = request.parameters
-    length_ms = INTERVALS.get(terms.get("interval", ""), 0)
-    if not length_ms:
-        return 0
-    since = terms.get("startTime", "")
-    if since.isdecimal():
-        # Clients ask from 0 to find the first candle.
-        return start_ms - int(since) if int(since) else 0
-    limit = terms.get("limit", "")
-    return (int(limit) - 1) * length_ms if limit.isdecimal() else 0
-
-
-def _rounded_up(duration_ms: int) -> str:
-    unit_ms, unit = (_DAY_MS, "d") if duration_ms > 2 * _DAY_MS else (_HOUR_MS, "h")
-    return f"{-(-duration_ms // unit_ms)}{unit}"
 
 
 def _most_frequent(refusals: Sequence[Refusal]) -> str:

@@ -14,9 +14,11 @@ from matchengine.backtest.starting_account import lines_of_funds, lines_of_setti
 from matchengine.errors import InputError
 from matchengine.flows.candle_file import CandleFile, read_candles
 from matchengine.flows.file_dates import FileDates, date_text
+from matchengine.flows.funding_file import hours_for, read_rates
 from matchengine.gateways.web.market.candles import INTERVALS, interval_start
+from matchengine.gateways.web.market.markets import futures_name
 from matchengine.venue_file.inheritance import BUILT_IN
-from matchengine.venue_file.model import NO_SETTINGS, CandleFlow, FuturesSettings, InstrumentEntry, VenueFile
+from matchengine.venue_file.model import NO_SETTINGS, CandleFlow, FillRule, FuturesSettings, InstrumentEntry, VenueFile
 from matchengine.venue_file.reading import read_venue
 
 _CONTRACT_SUFFIX: Final = "-PERP"
@@ -30,35 +32,50 @@ _PAST_CANDLES: Final = 500
 _CONTRACT_ASSET: Final = "USDT"
 
 
-class Market(NamedTuple):
-    """``source`` and ``changes`` are the arguments of ``Venue``.  ``candle_ms`` is the shortest interval.
+class Timeline(NamedTuple):
+    """The interval of a market's files, and when its history begins."""
 
-    ``first_ms`` is the latest time at which the history of a played market begins.
-    """
+    interval: str
+    first_ms: int
+
+
+class Market(NamedTuple):
+    """``source`` and ``changes`` are the arguments of ``Venue``."""
 
     source: str | Path
     changes: list[str]
     file: VenueFile
     start_ms: int
     end_ms: int
-    candle_ms: int
-    first_ms: int
+    #: Of the markets that follow files, by Binance's symbols.
+    timelines: dict[str, Timeline]
+    #: The times of the rates of each contract that has files of funding, by the exchange's symbols.
+    funding_times_ms: dict[str, list[int]]
+    #: Binance's symbols of the markets whose rules are estimated or borrowed.
+    estimated: frozenset[str] = frozenset()
+
+    @property
+    def candle_ms(self) -> int:
+        """The shortest interval."""
+        return min(INTERVALS[each.interval] for each in self.timelines.values())
+
+    def flows(self) -> dict[str, CandleFlow]:
+        """The flows that follow files, by the exchange's symbols."""
+        return {each.symbol: each.flow for each in self.file.instruments if isinstance(each.flow, CandleFlow)}
 
 
-def market_of_venue_file(path: Path, seed: int | None) -> Market:
-    """The market of a venue file, at the dates of its candles."""
-    file = read_venue(path)
+def market_of_venue_file(path: Path, seed: int | None, fills: FillRule | None = None) -> Market:
+    """The market of a venue file, at the dates of its candles.  The two options replace the keys of its flows."""
+    dates = {}
     changes = []
-    dates = []
-    for each in file.instruments:
+    for each in read_venue(path).instruments:
         if isinstance(each.flow, CandleFlow):
-            dates.append(FileDates(each.symbol, each.flow, _read(each.symbol, each.flow.paths), lambda: None))
-            section = "contracts" if each.contract else "instruments"
+            dates[each.symbol] = FileDates(each.symbol, each.flow, _read(each.symbol, each.flow.paths), lambda: None)
             if seed is not None:
-                changes.append(f"{section}.{json.dumps(each.symbol.removesuffix(_CONTRACT_SUFFIX))}.flow.seed = {seed}")
+                changes.append(f"{_table_of(each)}.flow.seed = {seed}")
     if not dates:
         raise InputError(f'{path}: no market follows candles; give one `flow = {{ candles = "FILE" }}`')
-    return _market(path, changes, file, dates)
+    return _market(path, changes, dates, fills)
 
 
 def market_of_candles(
@@ -72,6 +89,7 @@ def market_of_candles(
     seed: int,
     on_warning: Callable[[str], None],
     settings: FuturesSettings = NO_SETTINGS,
+    fills: FillRule | None = None,
 ) -> Market:
     """Binance's market for the pairs that the files are named after, with the account alice.
 
@@ -112,14 +130,15 @@ def market_of_candles(
     lines += lines_of_funds(funds or usual_funds(series, on_warning), markets, on_warning)
     lines += lines_of_settings(settings, markets)
     text = "\n".join(lines)
-    dates = [
-        FileDates(pair.symbol, CandleFlow(tuple(files["candles"][pair]), past_s, 0), candles, lambda: None)
+    dates = {
+        pair.symbol: FileDates(pair.symbol, CandleFlow(tuple(files["candles"][pair]), past_s, 0), candles, lambda: None)
         for pair, candles in series.items()
-    ]
-    return _market(text, [], read_venue("<venue>", text), dates)
+    }
+    return _market(text, [], dates, fills)._replace(estimated=frozenset(played) - frozenset(known))
 
 
-def _market(source: str | Path, changes: list[str], file: VenueFile, dates: Sequence[FileDates]) -> Market:
+def _market(source: str | Path, changes: list[str], by_symbol: dict[str, FileDates], fills: FillRule | None) -> Market:
+    dates = by_symbol.values()
     start_ms = max(each.live_ms - each.phase_ms for each in dates)
     # After the end of its file, a market would trade at a price that stands.
     shortest = min(dates, key=lambda each: each.end_ms)
@@ -129,9 +148,34 @@ def _market(source: str | Path, changes: list[str], file: VenueFile, dates: Sequ
             f"{shortest.name}: ends at {date_text(end_ms)}, but the past of all markets lasts until "
             f"{date_text(start_ms)}; use files of the same dates, or a shorter past"
         )
-    candle_ms = min(each.length_ms for each in dates)
-    first_ms = max(_history_start_ms(each, start_ms) for each in dates)
-    return Market(source, changes, file, start_ms, end_ms, candle_ms, first_ms)
+    timelines = {
+        futures_name(symbol): Timeline(each.interval, _history_start_ms(each, start_ms))
+        for symbol, each in by_symbol.items()
+    }
+    funding_times_ms = {}
+    for each in _read_venue(source, changes).instruments:
+        if not isinstance(each.flow, CandleFlow):
+            continue
+        keys: dict[str, object] = {
+            "flow.fills": fills or each.flow.fills or "through",
+            "flow.spread": each.flow.spread_ticks or 1,
+        }
+        if each.contract and each.flow.funding:
+            rates = read_rates(each.flow.funding)
+            keys["funding_hours"] = hours_for(rates, each.contract["funding_hours"])
+            funding_times_ms[each.symbol] = [*rates]
+        changes = [*changes, *(f"{_table_of(each)}.{key} = {json.dumps(value)}" for key, value in keys.items())]
+    return Market(source, changes, _read_venue(source, changes), start_ms, end_ms, timelines, funding_times_ms)
+
+
+def _read_venue(source: str | Path, changes: Sequence[str]) -> VenueFile:
+    return read_venue(source, None, changes) if isinstance(source, Path) else read_venue("<venue>", source, changes)
+
+
+def _table_of(instrument: InstrumentEntry) -> str:
+    if instrument.contract:
+        return f"contracts.{json.dumps(instrument.symbol.removesuffix(_CONTRACT_SUFFIX))}"
+    return f"instruments.{json.dumps(instrument.symbol)}"
 
 
 def _history_start_ms(dates: FileDates, start_ms: int) -> int:
@@ -144,7 +188,7 @@ def _read(symbol: str, paths: Sequence[Path]) -> CandleFile:
     """Candles with Binance's finest tick.  The venue gives the warnings when it reads them by the market's rules."""
     unit = _power_of_ten(-_DECIMALS)
     unrounded = InstrumentEntry(symbol, unit, unit, assets={}, rules={}, calendar=None, flow=None)
-    return read_candles(CandleFlow(tuple(paths), 0, 0), unrounded, lambda _: None)
+    return read_candles(CandleFlow(tuple(paths), 0, 0), unrounded, lambda _: None, has_volumes=False)
 
 
 def _usual_past_s(file: CandleFile) -> int:

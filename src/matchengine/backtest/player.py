@@ -7,13 +7,14 @@ import socket
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from typing import Final
 
 from matchengine.backtest.children import Children
 from matchengine.backtest.inside.link import CHILDREN, REQUEST, RESPONSE
 from matchengine.backtest.market import Market
 from matchengine.backtest.stepped_venue import SteppedVenue
+from matchengine.backtest.times import as_datetime
 from matchengine.embedded.advances import PROGRESS_S
 from matchengine.errors import InputError
 from matchengine.flows.file_dates import date_text
@@ -27,11 +28,6 @@ _SEVERAL_PROCESSES: Final = (
     "it trades or waits in several processes, and the market's clock can follow only one. "
     "Start the program that trades directly, and let it work in one process."
 )
-
-
-def as_datetime(time_ms: int) -> datetime:
-    """In UTC."""
-    return datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=time_ms)
 
 
 class Player:

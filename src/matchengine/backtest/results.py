@@ -1,41 +1,39 @@
 """The results of a backtest, which are computed from the venue's journal after the bot has ended.
 
-Rules of this file.  Equity is valued at last prices, at the end of every minute.  Amounts are rounded once, to
-Binance's eight decimals.  Only the curves for the charts leave out minutes.
+Rules of this file.  Equity is valued at the close of every candle, and at the end.  Amounts are rounded once, to
+Binance's eight decimals.  Only the curves for the charts leave out candles.
 """
 
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterable, Iterator, Sequence
-from datetime import datetime
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime, time, timedelta
 from decimal import Decimal, localcontext
 from itertools import groupby
 from typing import Final, NamedTuple
 
 import msgspec
 
-from matchengine.backtest.account_history import Change, Close, read_account, read_closes, read_markets
+from matchengine.backtest.account_history import Change, Close, read_account, read_markets
+from matchengine.backtest.figures import Figures, Part, Point, by_market, by_month, figures_of
 from matchengine.backtest.inside.link import Death
 from matchengine.backtest.messages import Message
-from matchengine.backtest.valuation import Valuation
-from matchengine.embedded.records import Fill, FuturesFill
+from matchengine.backtest.price_history import PriceHistory, traded_candles
+from matchengine.backtest.trades import Ledger, Trade
+from matchengine.backtest.valuation import DECIMALS, Valuation
+from matchengine.embedded.records import ConditionalOrder, Fill, FuturesFill, OpenOrder
 from matchengine.embedded.request_log import Refusal
+from matchengine.flows.candle_flow import PlayedCandles
+from matchengine.gateways.web.market.candles import DAY_MS
 from matchengine.gateways.web.server.numbers import EXACT, ZERO
 from matchengine.testing.venue import Venue
 
 #: The change of a venue file with which the journal lasts for a run of any length.
 KEEP_HISTORY: Final = "venue = { journal_size = 0, journal_days = 0 }"
-#: A curve keeps the lowest and the highest point in each of so many spans of time.
-_CURVE_SPANS: Final = 600
-_DECIMALS: Final = 8
-
-
-class Point(NamedTuple):
-    """A price or an equity at a time."""
-
-    time: datetime
-    value: Decimal
+#: A curve keeps the lowest and the highest point in each of this many spans of time.
+_CURVE_SPANS: Final = 10_000
+_DAY: Final = timedelta(days=1)
 
 
 class Drawdown(NamedTuple):
@@ -51,7 +49,7 @@ class Conduct(NamedTuple):
 
     blocked: list[str]
     deaths: list[Death]
-    #: The first ones of so many.
+    #: The first of ``message_count``.
     messages: list[Message]
     message_count: int
     advice: list[str]
@@ -68,15 +66,27 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     currency: str
     equity: list[Point]
     buy_and_hold: list[Point]
-    prices: dict[str, list[Point]]
+    #: By the names that fills have.
+    prices: dict[str, PriceHistory]
     drawdown: Drawdown
     fees: Decimal
     #: Above 0 if the account has received more than it has paid.
     funding: Decimal
+    fundings: list[Change]
     liquidations: int
     #: What the insurance fund has taken, less the losses that it has covered.
     liquidation_fees: Decimal
     fills: list[Fill]
+    #: The value of each fill.
+    turnover: list[Decimal]
+    closed_trades: list[Trade]
+    open_trades: list[Trade]
+    #: The open trades without dust.
+    positions: list[Trade]
+    open_orders: list[OpenOrder | ConditionalOrder]
+    figures: Figures
+    by_market: list[Part]
+    by_month: list[Part]
     #: The final holdings that have no price in the currency, and so are no part of the equity.
     unvalued: dict[str, Decimal]
     refusals: list[Refusal]
@@ -88,34 +98,66 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     advice: list[str]
 
 
-def collect(venue: Venue, account: str | int, *, began: datetime, ending: str, conduct: Conduct) -> Results:
-    """The results of an account that has traded since ``began``; GapError if the journal has dropped entries."""
+def collect(
+    venue: Venue,
+    account: str | int,
+    *,
+    began: datetime,
+    ending: str,
+    conduct: Conduct,
+    played: Mapping[str, PlayedCandles],
+) -> Results:
+    """The results of an account that has traded since ``began``; GapError if the journal has dropped entries.
+
+    ``played`` has the candles of the markets that follow files, by the exchange's symbols.
+    """
     with localcontext(EXACT):
         reader = venue.reader(account)
         ended = venue.now()
         fills = venue.fills(account)
         markets = read_markets(reader, began)
+        prices = {
+            market.name: PriceHistory(market, played.get(market.symbol) or traded_candles(reader, market, began))
+            for market in markets
+        }
         funds, changes = read_account(reader, markets, fills)
         valuation = Valuation(markets, funds)
+        ledger = Ledger(valuation, began)
         curves = _Curves(valuation, began, ended)
-        closes = [read_closes(reader, market, began, ended) for market in markets]
-        for time in _replay(valuation, [*closes, changes, fills]):
-            curves.add(time)
+        closes = [history.closes(began, ended) for history in prices.values()]
+        for closed in _replay(valuation, ledger, [*closes, changes, fills]):
+            curves.add(closed)
         curves.add(ended)
+        equity = curves.equity.points()
+        midnights = curves.midnights()
+        closed_trades = ledger.closed_trades()
+        open_trades = [*ledger.open_trades()]
+        time_in_market = ledger.time_in_market(ended) / (ended - began) if ended > began else None
+        # With longer candles, most midnights would have the value of the one before.
+        has_days = all(history.length_ms <= DAY_MS for history in prices.values())
         return Results(
             began=began,
             ended=ended,
             ending=ending,
             currency=valuation.currency,
-            equity=curves.equity.points(),
+            equity=equity,
             buy_and_hold=curves.buy_and_hold.points(),
-            prices={name: curve.points() for name, curve in curves.prices.items()},
+            prices=prices,
             drawdown=curves.drawdown,
-            fees=round(valuation.fees, _DECIMALS),
-            funding=round(valuation.gains["funding"], _DECIMALS),
-            liquidations=_count_liquidations(fills),
-            liquidation_fees=round(-valuation.gains["liquidation"], _DECIMALS),
+            fees=round(valuation.fees, DECIMALS),
+            funding=round(valuation.gains["funding"], DECIMALS),
+            fundings=[change for change in changes if change.cause == "funding"],
+            liquidations=count_liquidations(fills),
+            liquidation_fees=round(-valuation.gains["liquidation"], DECIMALS),
             fills=fills,
+            turnover=ledger.turnover,
+            closed_trades=closed_trades,
+            open_trades=open_trades,
+            positions=[trade for trade in open_trades if not valuation.is_dust(trade.asset, trade.quantity)],
+            open_orders=[*venue.open_orders(account), *venue.conditional_orders(account)],
+            figures=figures_of(closed_trades, midnights if has_days else [], time_in_market),
+            by_market=by_market(prices, closed_trades + open_trades),
+            by_month=by_month(equity[0], midnights, equity[-1], closed_trades),
             unvalued={asset: amount for asset, amount in valuation.holdings.items() if not valuation.rate(asset)},
             refusals=venue.refusals(),
             blocked=[*dict.fromkeys(conduct.blocked)],
@@ -126,20 +168,24 @@ def collect(venue: Venue, account: str | int, *, began: datetime, ending: str, c
         )
 
 
-def _replay(valuation: Valuation, sources: Sequence[Iterable[Close | Change | Fill]]) -> Iterator[datetime]:
-    """Apply all events, and yield the time whenever a minute has closed in all markets.
+def _replay(
+    valuation: Valuation, ledger: Ledger, sources: Sequence[Iterable[Close | Change | Fill]]
+) -> Iterator[datetime]:
+    """Apply all events, and yield the time whenever candles have closed.
 
-    The sources of closes come first, because what happens at the very end of a minute belongs to the next one.
+    The sources of closes come first, because what happens at the very end of a candle belongs to the next one.
     """
     events = heapq.merge(*sources, key=lambda event: event.time)
-    for (time, is_close), group in groupby(events, key=lambda event: (event.time, isinstance(event, Close))):
+    for (when, is_close), group in groupby(events, key=lambda event: (event.time, isinstance(event, Close))):
         for event in group:
             valuation.apply(event)
+            if not is_close:
+                ledger.apply(event)
         if is_close:
-            yield time
+            yield when
 
 
-def _count_liquidations(fills: Sequence[Fill]) -> int:
+def count_liquidations(fills: Iterable[Fill]) -> int:
     """The liquidation of one position may have several fills."""
     forced = [fill for fill in fills if isinstance(fill, FuturesFill) and fill.is_liquidation]
     return len({(fill.symbol, fill.position_side, fill.time) for fill in forced})
@@ -150,11 +196,11 @@ class _Curve:
 
     def __init__(self, first: Point) -> None:
         self._first = first
-        self._last = first
+        self.last = first
         self._extremes: dict[int, tuple[Point, Point]] = {}
 
     def add(self, span: int, point: Point) -> None:
-        self._last = point
+        self.last = point
         low, high = self._extremes.setdefault(span, (point, point))
         if point.value < low.value:
             self._extremes[span] = point, high
@@ -163,7 +209,7 @@ class _Curve:
 
     def points(self) -> list[Point]:
         between = {point for extremes in self._extremes.values() for point in extremes}
-        return [self._first, *sorted(between), self._last]
+        return [self._first, *sorted(between), self.last]
 
 
 class _Curves:
@@ -176,22 +222,30 @@ class _Curves:
         start = self._point(began, valuation.holdings)
         self._bought = valuation.equal_parts(start.value)
         self._peak = start
+        self._midnights: list[Point] = []
+        midnight = datetime.combine(began, time(), began.tzinfo)
+        self._next_midnight = midnight if midnight == began else midnight + _DAY
         self.drawdown = Drawdown(ZERO, start, start)
         self.equity = _Curve(start)
         self.buy_and_hold = _Curve(start)
-        self.prices = {name: _Curve(Point(began, price)) for name, price in valuation.prices.items()}
 
-    def add(self, time: datetime) -> None:
-        span = (time - self._began) * _CURVE_SPANS // self._duration if self._duration else 0
-        equity = self._point(time, self._valuation.holdings)
+    def add(self, when: datetime) -> None:
+        while self._next_midnight < when:
+            self._midnights.append(Point(self._next_midnight, self.equity.last.value))
+            self._next_midnight += _DAY
+        span = (when - self._began) * _CURVE_SPANS // self._duration if self._duration else 0
+        equity = self._point(when, self._valuation.holdings)
         self.equity.add(span, equity)
-        self.buy_and_hold.add(span, self._point(time, self._bought))
-        for name, price in self._valuation.prices.items():
-            self.prices[name].add(span, Point(time, price))
+        self.buy_and_hold.add(span, self._point(when, self._bought))
         if equity.value >= self._peak.value:
             self._peak = equity
         elif self._peak.value and (fraction := 1 - equity.value / self._peak.value) > self.drawdown.fraction:
             self.drawdown = Drawdown(fraction, self._peak, equity)
 
-    def _point(self, time: datetime, holdings: dict[str, Decimal]) -> Point:
-        return Point(time, round(self._valuation.value(holdings), _DECIMALS))
+    def midnights(self) -> list[Point]:
+        """The equity at each midnight of the run."""
+        last = self.equity.last
+        return [*self._midnights, last] if last.time == self._next_midnight else self._midnights
+
+    def _point(self, when: datetime, holdings: dict[str, Decimal]) -> Point:
+        return Point(when, round(self._valuation.value(holdings), DECIMALS))

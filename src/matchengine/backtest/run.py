@@ -18,12 +18,17 @@ from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from matchengine.backtest import advice, inside
+from matchengine.backtest.demands import Demands
+from matchengine.backtest.doubts import Circumstances, find_doubts
+from matchengine.backtest.inputs import inputs_of
 from matchengine.backtest.inside.link import LINK_VARIABLE, ClockSettings, Death
 from matchengine.backtest.market import Market
 from matchengine.backtest.messages import Messages
-from matchengine.backtest.player import Player, as_datetime
-from matchengine.backtest.results import KEEP_HISTORY, Conduct, Results, collect
+from matchengine.backtest.player import Player
+from matchengine.backtest.report import Report
+from matchengine.backtest.results import KEEP_HISTORY, Conduct, collect
 from matchengine.backtest.stepped_venue import SteppedVenue
+from matchengine.backtest.times import as_datetime
 from matchengine.bot_start.inside.destinations import is_binance
 from matchengine.bot_start.preparation import prepare_bot
 from matchengine.errors import ClusterError, InputError
@@ -66,7 +71,7 @@ _INTERRUPTED: Final = Ending("the backtest was interrupted", is_interrupted=True
 
 def run_backtest(
     market: Market, settings: BacktestSettings, on_progress: Callable[[str], None]
-) -> tuple[Results, Ending]:
+) -> tuple[Report, Ending]:
     """Run a command that has passed ``require_guard``; InputError says why its bot cannot be followed."""
     began = as_datetime(market.start_ms)
     with ExitStack() as stack:
@@ -78,7 +83,17 @@ def run_backtest(
         stack.enter_context(_on_first_signal(run.interrupt))
         ending = run.play()
         on_progress(f"{ending.text}; the market's time is {venue.now():%Y-%m-%d %H:%M:%S} UTC")
-        return collect(venue, settings.account, began=began, ending=ending.text, conduct=run.conduct(ending)), ending
+        results = collect(
+            venue,
+            settings.account,
+            began=began,
+            ending=ending.text,
+            conduct=run.conduct(ending),
+            played=venue.played_candles(),
+        )
+        doubts = find_doubts(results, run.circumstances(ending))
+        inputs = inputs_of(results, market, settings.command, settings.seed, settings.every_ms)
+        return Report(results, doubts, inputs), ending
 
 
 class _Run:
@@ -100,6 +115,8 @@ class _Run:
         listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         self._player = Player(venue, market, listener, on_progress)
         self._messages = Messages(lambda: as_datetime(self._player.now_ms))
+        self._demands = Demands(market, lambda: self._player.now_ms)
+        venue.tell_requests(self._demands.note_request)
         message_port = stack.enter_context(venue.serving(self._messages))
         self._prepared = prepare_bot(directory, url=venue.url, message_port=message_port, module=Path(inside.__file__))
         self._refusal_file = directory / "refusal.txt"
@@ -135,7 +152,7 @@ class _Run:
             ending = self._wait_for_next_start() or self._run_bot()
         has_reached_binance = bool(self._venue.requests() or self._venue.asked_streams())
         if self._prepared.blocked() and not has_reached_binance and not ending.has_crashed:
-            raise InputError(f"the bot cannot run: it has never reached Binance. {_NO_PROXY}{self._circumstances()}")
+            raise InputError(f"the bot cannot run: it has never reached Binance. {_NO_PROXY}{self._other_causes()}")
         if any(each.thread == _MAIN_THREAD for each in self._deaths()) and not ending.has_crashed:
             return ending._replace(text=f"{ending.text}, but the bot's main thread has crashed", has_crashed=True)
         return ending
@@ -165,7 +182,7 @@ class _Run:
             self._require_binance()
         except InputError as error:
             system.kill_group(bot)
-            raise InputError(f"the bot cannot run: {error}{self._circumstances()}") from None
+            raise InputError(f"the bot cannot run: {error}{self._other_causes()}") from None
         return ending
 
     def _follow(self, bot: subprocess.Popen[bytes]) -> Ending:
@@ -192,7 +209,7 @@ class _Run:
             if is_binance(target.partition(" ")[0].partition(":")[0]):
                 raise InputError(f"it has tried to reach {target}, which cannot be led to the market. {_NO_PROXY}")
 
-    def _circumstances(self) -> str:
+    def _other_causes(self) -> str:
         """Further lines for a bot that cannot run."""
         lines = [f"The guard has refused a connection to {each}." for each in self._prepared.blocked()]
         lines += [f"The thread {each.thread} has died of {each.error} at {each.place}." for each in self._deaths()]
@@ -204,7 +221,7 @@ class _Run:
 
     def _causes(self) -> list[str]:
         venue = self._venue
-        return advice.causes(self._market, venue.requests(), venue.asked_streams(), venue.refusals())
+        return advice.causes(self._market, venue.requests(), venue.asked_streams(), venue.refusals(), self._demands)
 
     def _advise_early(self) -> None:
         """A month may take an hour, and its user should not learn only then that the bot could not trade."""
@@ -214,6 +231,12 @@ class _Run:
         for cause in self._causes():
             self._has_advised = True
             self._on_progress(f"the bot has not traded so far: {cause}")
+
+    def circumstances(self, ending: Ending) -> Circumstances:
+        """What the doubts need beyond the results."""
+        self._demands.note_streams(self._venue.asked_streams())
+        has_ended_early = self._player.now_ms < self._market.end_ms and not ending.is_interrupted
+        return Circumstances(self._market, self._demands, has_ended_early, self._venue.troubles)
 
     def conduct(self, ending: Ending) -> Conduct:
         """What the journal does not tell about the bot."""

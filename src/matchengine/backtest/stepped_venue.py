@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 import socket
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import AsyncExitStack, contextmanager
 from datetime import datetime
 from typing import Final
@@ -12,7 +12,8 @@ from typing import Final
 from aiohttp import web
 
 from matchengine.backtest.messages import MAX_REQUEST_BYTES, Messages
-from matchengine.flows.candle_flow import CANDLES_ENDED
+from matchengine.embedded.request_log import SentRequest
+from matchengine.flows.candle_flow import CANDLES_ENDED, PlayedCandles
 from matchengine.flows.events import VenueEvent
 from matchengine.testing.venue import Venue
 
@@ -24,6 +25,8 @@ class SteppedVenue(Venue):
 
     def open(self) -> None:
         """See :class:`Venue`."""
+        #: What the flows have reported while they played.
+        self.troubles: list[str] = []
         super().open()
         self._venue.gateway.step_streams()
         self._venue.gateway.server.count_new_names()
@@ -35,6 +38,14 @@ class SteppedVenue(Venue):
     def asked_streams(self) -> set[str]:
         """The streams to which the bot has subscribed, whether or not they exist."""
         return self._venue.asked_streams()
+
+    def tell_requests(self, on_request: Callable[[SentRequest], None]) -> None:
+        """Call a function in the venue's thread with each request of the bot."""
+        self._venue.tell_requests(on_request)
+
+    def played_candles(self) -> dict[str, PlayedCandles]:
+        """What each market that follows files has played, by its symbol."""
+        return self._call(self._venue.played_candles())
 
     def has_taken_order(self) -> bool:
         """Whether the venue has accepted an order or a cancel of the bot."""
@@ -73,3 +84,5 @@ class SteppedVenue(Venue):
             super()._tell(started_s, event)
         elif CANDLES_ENDED not in event.text:  # a backtest ends with its candles
             self.on_progress(event.text)
+            if event.event == "flow":
+                self.troubles.append(event.text)

@@ -10,6 +10,8 @@ from typing import Final
 from matchengine.backtest.account_history import Cause, Change, Close, Market
 from matchengine.embedded.records import Fill
 
+#: Of the amounts in a report, as at Binance.
+DECIMALS: Final = 8
 _USUAL_CURRENCY: Final = "USDT"
 
 
@@ -17,9 +19,10 @@ class Valuation:
     """An account that begins with ``funds``.  An asset that no ``markets`` link to the currency counts as 0."""
 
     def __init__(self, markets: Sequence[Market], funds: Mapping[str, Decimal]) -> None:
-        self._markets = {market.name: market for market in markets}
+        self.markets = {market.name: market for market in markets}
         self.currency = _currency_of(markets)
         self._links = _links_to(self.currency, markets)
+        self._contracts = {name for market in markets if market.is_contract for name in (market.symbol, market.name)}
         self.prices = {market.name: market.first_price for market in markets}
         self.holdings = defaultdict(Decimal, funds)
         #: Fees and gains are valued at the time of their payment.
@@ -33,7 +36,7 @@ class Valuation:
         elif isinstance(event, Change):
             self.holdings[event.asset] += event.amount
             self.gains[event.cause] += event.amount * self.rate(event.asset)
-        elif market := self._markets.get(event.symbol):
+        elif market := self.markets.get(event.symbol):
             fee_in_quote = event.fee * event.price if event.fee_asset == market.base else event.fee
             self.fees += fee_in_quote * self.rate(market.quote)
 
@@ -48,13 +51,30 @@ class Valuation:
             return self.rate(market.quote) * self.prices[market.name]
         return self.rate(market.base) / self.prices[market.name]
 
+    def link(self, asset: str) -> Market | None:
+        """The market that gives an asset its value; None for the currency, and for an asset without a value."""
+        return self._links.get(asset)
+
+    def is_contract(self, name: str) -> bool:
+        """Whether a holding is a contract, by either of its names."""
+        return name in self._contracts
+
+    def is_dust(self, asset: str, quantity: Decimal) -> bool:
+        """Whether a holding is too small to be sold."""
+        market = self.link(asset)
+        if market is None or self.is_contract(asset):
+            return not quantity
+        price = self.prices[market.name]
+        base = quantity if asset == market.base else quantity / price
+        return base < market.min_quantity or base * price < market.min_amount
+
     def value(self, holdings: Mapping[str, Decimal]) -> Decimal:
         """The value of any holdings at the present prices."""
         return sum((amount * self.rate(asset) for asset, amount in holdings.items()), Decimal(0))
 
     def equal_parts(self, budget: Decimal) -> dict[str, Decimal]:
         """What ``budget`` buys without fees, if it is split equally between the markets' base assets."""
-        assets = sorted({market.base for market in self._markets.values() if self.rate(market.base)})
+        assets = sorted({market.base for market in self.markets.values() if self.rate(market.base)})
         return {asset: budget / len(assets) / self.rate(asset) for asset in assets} or {self.currency: budget}
 
 

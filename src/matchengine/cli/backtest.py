@@ -23,7 +23,7 @@ from matchengine.flows.file_dates import date_text
 from matchengine.util.extras import needs_extra
 from matchengine.util.printable import json_line
 from matchengine.venue.client.arguments import duration_ns
-from matchengine.venue_file.model import NO_SETTINGS, FuturesSettings
+from matchengine.venue_file.model import NO_SETTINGS, FillRule, FuturesSettings
 
 _FILE_SUFFIXES: Final = (".toml", ".zip", ".csv", ".tsv", ".txt", ".gz", ".json", ".feather", ".parquet", "*")
 _FUNDS: Final = re.compile(r"([A-Z0-9]+)=([0-9]+(?:\.[0-9]+)?)")
@@ -46,6 +46,7 @@ def backtest(
     leverage: Annotated[int | None, whole(1, 1000)] = None,
     margin_type: Literal["cross", "isolated"] | None = None,
     seed: Annotated[int | None, whole(0, 2**31 - 1)] = None,
+    fills: FillRule | None = None,
     account: str = "",
     timeout: Annotated[int, whole(1, 86_400)] = 60,
     every: str = "",
@@ -90,8 +91,10 @@ def backtest(
     margin_type
         The margin type that each contract has at the start.
     seed
-        Random seed for the path inside the candles, and for the bot's module `random`. The default is 1, and a venue
+        Random seed for the path inside the candles, and for the bot's `random` and NumPy. The default is 1, and a venue
         file keeps its own paths.
+    fills
+        When a resting order fills: only when the price trades `through` it, which is the default, or at a `touch`.
     account
         The name of the bot's account in a venue file. The default is the first account that has a key.
     timeout
@@ -99,11 +102,12 @@ def backtest(
     every
         For a script that cron starts: start the command again after each such period, such as `1d` or `15m`.
     output
-        Directory for `report.html` and `fills.csv`, which are replaced.
+        Directory for `report.html`, `fills.csv` and `closed_trades.csv`. Those of the run before get the ending `.old`.
 
     """
     with needs_extra("web"):
-        from matchengine.backtest import report, report_page, run  # noqa: PLC0415 - their packages are optional
+        from matchengine.backtest import report, report_data, report_files, run  # noqa: PLC0415 - optional packages
+    report_files.set_aside(output)
     files, command = _split(words)
     every_ms = _parse_every(every) if every else 0
     require_guard(command)
@@ -114,7 +118,7 @@ def backtest(
     if any(each.suffix == ".toml" for each in files):
         if len(files) > 1 or past or funds or is_futures:
             raise ValueError("a venue file excludes other files, --past, --funds, and the options for futures")
-        market = market_of_venue_file(files[0], seed)
+        market = market_of_venue_file(files[0], seed, fills)
     else:
         market = market_of_candles(
             files,
@@ -125,6 +129,7 @@ def backtest(
             past_s=duration_ns("--past", past) // 10**9 if past else None,
             seed=chosen_seed,
             settings=futures_settings,
+            fills=fills,
             on_warning=complain,
         )
     if until:
@@ -133,14 +138,12 @@ def backtest(
     check_kernel()
     output.mkdir(parents=True, exist_ok=True)
     complain(_plan(market))
-    results, ending = run.run_backtest(market, settings, complain)
-    (output / "report.html").write_text(report_page.as_html(results), encoding="utf-8")
-    (output / "fills.csv").write_text(report.fills_csv(results), encoding="utf-8", newline="")
-    complain(f"wrote {output / 'report.html'} and {output / 'fills.csv'}")
+    told, ending = run.run_backtest(market, settings, complain)
+    complain(f"wrote {', '.join(map(str, report_files.write(output, told)))}")
     if json:
-        for warning in report.warnings(results):
+        for warning in [*(f"{each.text} {each.remedy}" for each in told.doubts), *report.warnings(told.results)]:
             complain(warning)
-    print(json_line(report.as_json(results)) if json else report.as_text(results))
+    print(json_line(report_data.as_json(told)) if json else report.as_text(told))
     if ending.is_interrupted:
         return _INTERRUPTED
     return Exit.FAILED if ending.has_crashed else Exit.OK

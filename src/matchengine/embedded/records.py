@@ -17,7 +17,7 @@ PositionSideName: TypeAlias = Literal["BOTH", "LONG", "SHORT"]
 ConditionalKind: TypeAlias = Literal["STOP", "TAKE_PROFIT", "TRAILING_STOP"]
 
 _SIDES: Final = {BUY: BUY, SELL: SELL}
-_POSITION_SIDES: Final[dict[int, PositionSideName]] = {
+POSITION_SIDES: Final[dict[int, PositionSideName]] = {
     pb.POSITION_SIDE_BOTH: "BOTH",
     pb.POSITION_SIDE_LONG: "LONG",
     pb.POSITION_SIDE_SHORT: "SHORT",
@@ -104,7 +104,7 @@ class FuturesFill(Fill, frozen=True):
     @classmethod
     def _fields_in(cls, report: pb.Report) -> dict[str, Any]:
         return super()._fields_in(report) | {
-            "position_side": _POSITION_SIDES[report.futures.position_side],
+            "position_side": POSITION_SIDES[report.futures.position_side],
             "realized_profit": _decimal(report.futures.amount),
             "is_liquidation": report.futures.liquidation,
         }
@@ -192,7 +192,7 @@ class Position(_Record, frozen=True):
         """The position as a reader returns it."""
         return cls(
             symbol=position.symbol,
-            position_side=_POSITION_SIDES[position.position_side],
+            position_side=POSITION_SIDES[position.position_side],
             quantity=_decimal(position.quantity),
             entry_price=_decimal(position.entry_price),
             mark_price=_decimal(position.mark_price),
@@ -234,7 +234,7 @@ class ConditionalOrder(_Record, frozen=True):
             trigger_price=None if order.activation_price else _price(order.stop_price),
             price=_price(order.price),
             quantity=None if terms.close_position else Decimal(order.leaves_qty),
-            position_side=_POSITION_SIDES[terms.position_side],
+            position_side=POSITION_SIDES[terms.position_side],
             reduce_only=terms.reduce_only,
             close_position=terms.close_position,
             by_mark=terms.by_mark,

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import deque
+from collections.abc import Callable
 from http import HTTPStatus
 from itertools import groupby
 from typing import Final
@@ -92,6 +93,8 @@ class LoggingInterference(Interference):
         self.refusals: dict[tuple[int, str], Refusal] = {}
         self.asked_streams: set[str] = set()
         self.has_traded = False
+        #: Gets each request when it has ended.
+        self.on_request: Callable[[SentRequest], None] = lambda _: None
 
     def subscribed(self, connection: BotConnection, product: Product, name: str) -> None:
         """See :class:`Interference`."""
@@ -107,6 +110,7 @@ class LoggingInterference(Interference):
         finally:
             sent = _sent(request, *watched.response)
             self.requests.append(sent)
+            self.on_request(sent)
             self.has_traded = self.has_traded or (sent.is_trading and sent.status == HTTPStatus.OK)
             self._count_refusals(request, *watched.response)
 

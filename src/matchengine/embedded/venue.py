@@ -152,6 +152,10 @@ class EmbeddedVenue(DeclaredVenue):
         """The last requests to Binance's API.  Any thread may call this, also after the venue has stopped."""
         return [*self._interference.requests.copy()]
 
+    def tell_requests(self, on_request: Callable[[SentRequest], None]) -> None:
+        """Call a function with each request to Binance's API from now on, when it has ended."""
+        self._interference.on_request = on_request
+
     def refusals(self) -> list[Refusal]:
         """The errors of Binance's API since the start, the most frequent first.  Any thread may call this."""
         return sorted(self._interference.refusals.copy().values(), key=lambda each: -each.count)

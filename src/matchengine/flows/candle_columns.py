@@ -6,9 +6,10 @@ Rules of this file.  A column whose name looks like a time, a price or a volume 
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from matchengine.flows.candle_formats import COLUMNS, PRICES
+from matchengine.flows.candle_formats import BINANCE_COLUMNS, COLUMNS, PRICES, SUMS
 from matchengine.readers.table_reader import TableReader, column_key
 
 #: Of these names for a column, the first that the header has counts.
@@ -22,6 +23,13 @@ _BASES: Final = ("base", "baseasset", "from")
 _USUAL_QUOTE: Final = re.compile(r".*usd.?|eur|gbp|jpy|quote|quoteasset|to|currency")
 #: Binance's own files have these beside "open_time" and "volume", where they leave no doubt.
 _BINANCE_EXTRAS: Final = ("close_time", "quote_volume", "taker_buy_volume", "taker_buy_quote_volume")
+#: How programs spell the columns of ``SUMS`` when they save Binance's candles.
+_SUM_NAMES: Final = (
+    re.compile(r"quote(asset)?vol(ume)?"),
+    re.compile(r"(trades?)?count|(n|num|numberof)?trades"),
+    re.compile(r"takerbuy(base)?(asset)?(vol(ume)?)?"),
+    re.compile(r"takerbuyquote(asset)?(vol(ume)?)?"),
+)
 _LOOKS_NEEDED: Final = re.compile(r"open|high|low|close|vol|qty|quantity|amount|size|time|date|unix|^[tohlcv]$")
 
 
@@ -34,13 +42,16 @@ class CandleColumns(NamedTuple):
     is_index: bool
     volume: str | None
     notes: list[str]
+    #: The columns to read after the volume, which end with those of ``SUMS``; empty unless the file has all of them.
+    sums: Sequence[str] = ()
 
 
 def find_columns(table: TableReader, symbol: str) -> CandleColumns:
     """The columns for the instrument ``symbol``; raises InputError if none has the time."""
     if not table.has_column("open"):
         volume = "volume" if len(table.first) >= len(COLUMNS) else None
-        return CandleColumns(["time"], is_index=False, volume=volume, notes=_volume_notes(volume))
+        sums: Sequence[str] = ("close_time", *SUMS) if len(table.first) == len(BINANCE_COLUMNS) else ()
+        return CandleColumns(["time"], is_index=False, volume=volume, notes=_volume_notes(volume), sums=sums)
     times = [*filter(table.has_column, _TIMES)][:1]
     if times == ["date"] and table.has_column("time"):
         times.append("time")
@@ -53,12 +64,19 @@ def find_columns(table: TableReader, symbol: str) -> CandleColumns:
         times = ["time"]
     volume = next(filter(table.has_column, _VOLUMES), None) or _base_volume(table.first, symbol)
     notes = _volume_notes(volume)
-    known = [*times, *PRICES, volume or "volume"]
-    if times == ["open_time"] and volume == "volume":
+    sums = _sum_columns(table.first) if volume else ()
+    known = [*times, *PRICES, volume or "volume", *sums]
+    is_binances = bool(sums) or (times == ["open_time"] and volume == "volume")
+    if is_binances:
         known += _BINANCE_EXTRAS
     if ignored := table.other_columns(known, _LOOKS_NEEDED):
         notes.append(f"ignored the columns {', '.join(ignored)}")
-    return CandleColumns(times, is_index, volume, notes)
+    return CandleColumns(times, is_index, volume, notes, sums)
+
+
+def _sum_columns(header: list[str]) -> Sequence[str]:
+    found = [[name for name in header if pattern.fullmatch(column_key(name))] for pattern in _SUM_NAMES]
+    return [name for (name,) in found] if all(len(names) == 1 for names in found) else ()
 
 
 def _base_volume(header: list[str], symbol: str) -> str | None:

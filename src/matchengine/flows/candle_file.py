@@ -23,6 +23,7 @@ from matchengine.exchange.decimals import MIN_MARK_DECIMALS
 from matchengine.flows.candle_rows import CandleRows, NotedRows
 from matchengine.flows.events import OnEvent, VenueEvent
 from matchengine.gateways.web.market.candles import INTERVALS, MONTH
+from matchengine.gateways.web.market.recorded_sums import CandleSums
 from matchengine.venue_file.model import CandleFlow, InstrumentEntry, name_of_files
 
 _NAMES: Final = {length_ms: name for name, length_ms in INTERVALS.items() if name != MONTH}
@@ -44,11 +45,16 @@ class CandleFile(NamedTuple):
 
     interval: str
     candles: list[FileCandle]
+    #: The packed :class:`CandleSums` of each candle, apart from its volume; empty unless every candle has them.
+    sums: Sequence[bytes] = ()
 
 
-def read_candles(flow: CandleFlow, instrument: InstrumentEntry, on_event: OnEvent) -> CandleFile:
+def read_candles(
+    flow: CandleFlow, instrument: InstrumentEntry, on_event: OnEvent, *, has_volumes: bool = True
+) -> CandleFile:
     """The candles in a flow's files; InputError names the file, the line, the column, the value and the cause."""
-    return _series(flow.name, CandleRows(matching_files(flow.paths), instrument, on_event), on_event)
+    rows = CandleRows(matching_files(flow.paths), instrument, on_event, has_volumes=has_volumes)
+    return _series(flow.name, rows, on_event)
 
 
 def read_marks(flow: CandleFlow, contract: InstrumentEntry, on_event: OnEvent) -> CandleFile:
@@ -75,10 +81,17 @@ def _series(name: str, rows: CandleRows, on_event: OnEvent) -> CandleFile:
     if len(numbers) < 2:
         raise InputError(f"{name}: has {len(numbers)} candles; at least 2 are needed to determine their interval")
     length_ms = _length_ms(rows, numbers)
-    candles, step_notes = _whole_intervals_apart(rows, numbers, length_ms)
-    if notes := rows.notes() + step_notes + _gap_notes(rows, length_ms):
+    candles, sums, step_notes = _whole_intervals_apart(rows, numbers, length_ms)
+    if notes := rows.notes() + step_notes + _gap_notes(rows, length_ms) + _sum_notes(rows, numbers):
         on_event(VenueEvent("warning", f"{name}: {'; '.join(notes)}"))
-    return CandleFile(_NAMES[length_ms], candles)
+    return CandleFile(_NAMES[length_ms], candles, sums if all(sums) else ())
+
+
+def _sum_notes(rows: CandleRows, numbers: Sequence[int]) -> list[str]:
+    lacking = [number for number in numbers if not rows.sums[number]]
+    if len(lacking) in (0, len(numbers)):
+        return []
+    return [f"ignored the taker volume and the number of trades, which {rows.place(lacking[0])} lacks"]
 
 
 def _matching(path: Path) -> list[Path]:
@@ -135,12 +148,13 @@ def _length_ms(rows: CandleRows, numbers: Sequence[int]) -> int:
 
 def _whole_intervals_apart(
     rows: CandleRows, numbers: Sequence[int], length_ms: int
-) -> tuple[list[FileCandle], list[str]]:
-    """The candles, and notes.  Those out of step with most others move, as after an outage or in summer time."""
+) -> tuple[list[FileCandle], list[bytes], list[str]]:
+    """The candles, their sums, and notes.  Those out of step with most others move, as in summer time."""
     times_ms = rows.times_ms
     opens, highs, lows, closes, volumes = rows.columns
     [(phase_ms, _)] = Counter(times_ms[number] % length_ms for number in numbers).most_common(1)
     candles: list[FileCandle] = []
+    sums: list[bytes] = []
     moved = NotedRows()
     merged = NotedRows()
     for number in numbers:
@@ -149,12 +163,15 @@ def _whole_intervals_apart(
             time_ms += -late_ms if 2 * late_ms <= length_ms else length_ms - late_ms
             moved.add(rows.place(number))
         candle = FileCandle(time_ms, opens[number], highs[number], lows[number], closes[number], volumes[number])
+        packed = rows.sums[number]
         if candles and candles[-1].time_ms == time_ms:
             candle = merge_candles(candles.pop(), candle)
+            packed = _merge_sums(sums.pop(), packed)
             merged.add(rows.place(number))
         candles.append(candle)
+        sums.append(packed)
     notes = moved.notes("moved", f"to the nearest start of a {_NAMES[length_ms]} candle")
-    return candles, notes + merged.notes("merged", "into the candle before")
+    return candles, sums, notes + merged.notes("merged", "into the candle before")
 
 
 def _gap_notes(rows: CandleRows, length_ms: int) -> list[str]:
@@ -173,6 +190,10 @@ def _gap_notes(rows: CandleRows, length_ms: int) -> list[str]:
     gap = str(timedelta(milliseconds=gap_ms)).removesuffix(", 0:00:00")
     count = f", the longest of {len(gaps):,} gaps between files" if len(gaps) > 1 else ""
     return [f"found no candles for {gap} between {earlier} and {later}{count}"]
+
+
+def _merge_sums(earlier: bytes, later: bytes) -> bytes:
+    return CandleSums.unpack(earlier).plus(CandleSums.unpack(later)).pack() if earlier and later else b""
 
 
 def merge_candles(earlier: FileCandle, later: FileCandle) -> FileCandle:

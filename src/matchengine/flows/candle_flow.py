@@ -26,12 +26,15 @@ from matchengine.flows.events import OnEvent
 from matchengine.flows.file_dates import FileDates, StoppedAt
 from matchengine.flows.flows import InstrumentFlow
 from matchengine.flows.mark_path import MarkPath
+from matchengine.flows.market_access import MarketView
+from matchengine.flows.mover_batch import MarketModel
 from matchengine.flows.node_access import NodeAccess
 from matchengine.flows.order_rules import MAX_PARTS, OrderRules
 from matchengine.flows.price_mover import PriceMover
 from matchengine.flows.quiet_run import QuietRun
-from matchengine.flows.stages import needs_stages, stage_length
+from matchengine.flows.stages import needs_stages, stage_length, with_limits_passed
 from matchengine.gateways.web.market.candles import INTERVALS
+from matchengine.gateways.web.market.recorded_sums import SUM_DECIMALS, CandleSums, ClosedCandle, RecordedSums
 from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue_file.model import CandleFlow
@@ -61,11 +64,24 @@ class _Progress(NamedTuple):
     lots: int
 
 
+class PlayedCandles(NamedTuple):
+    """What a flow plays.  The venue's time is that of the ``file`` plus ``shift_ms``."""
+
+    file: CandleFile
+    shift_ms: int
+    tick: Decimal
+    lot: Decimal
+    #: In ticks, where the path is now, whatever users have traded.
+    price: int
+
+
 class FollowedCandles(InstrumentFlow, EagerTimer):
     """Trades the candles of ``file``, whose volumes count in ``lot``.  The file ``bookmark`` has its progress."""
 
     _rules: OrderRules
     #: Of the latest candle, from :meth:`_present` on.
+    _at: int
+    _model: MarketModel
     _path: PricePath
     _volume: VolumePath
 
@@ -78,8 +94,12 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         self._lot = Decimal(lot)
         length_ms = self._length_ms = INTERVALS[file.interval]
         self.dates = FileDates(symbol, flow, file, self._stopped_at)
-        self._seed = flow.seed
-        self._paths = CandlePaths(self._candles, self._seed)
+        self._flow = flow
+        self._paths = CandlePaths(self._candles, flow.seed)
+        self._sums = file.sums
+        self._recorded_sums = RecordedSums(bookmark.parent, symbol)
+        #: Those whose sums are not recorded yet.
+        self._closed: list[ClosedCandle] = []
         close_ms = length_ms - min(_CLOSE_MS, length_ms // 4)
         #: The times of the moments within a candle.
         self._offsets_ms = [close_ms * moment // CLOSE for moment in range(_MOMENTS)]
@@ -90,11 +110,19 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         #: Only while turns are written ahead.
         self._run: QuietRun | None = None
 
+    def played(self) -> PlayedCandles:
+        """The candles, and how far they have come.  Only after the first turn."""
+        file = CandleFile(self.dates.interval, self._candles, self._sums)
+        candle, offset_ms = self._present()
+        price = candle.close if offset_ms >= self._length_ms else self._path.price_at(max(self._passed - 1, 0))
+        return PlayedCandles(file, self.dates.shift_ms or 0, Decimal(self._instrument.tick_size), self._lot, price)
+
     # --- times -----------------------------------------------------------------------------
 
     def plan_past(self, end_ns: int) -> int:
         """See :class:`InstrumentFlow`."""
-        self._bookmark.unlink(missing_ok=True)  # of a start that was interrupted
+        for path in self._bookmark, self._recorded_sums.path:  # of a start that was interrupted
+            path.unlink(missing_ok=True)
         return self.dates.plan_past(end_ns)
 
     def _saved(self) -> _Progress | None:
@@ -169,7 +197,7 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         if (lot := Decimal(status.instrument.lot_size)) != self._lot:
             self._candles = [each._replace(volume=round(each.volume * self._lot / lot)) for each in self._candles]
             self._lot = lot
-            self._paths = CandlePaths(self._candles, self._seed)
+            self._paths = CandlePaths(self._candles, self._flow.seed)
 
     async def look(self) -> bool:
         """See :class:`InstrumentFlow`.  A price cannot be made to order in an auction."""
@@ -181,7 +209,9 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
             self._has_book = False
         candle, offset_ms = self._present()
         mark_path = self._present_mark_path(offset_ms)
-        mover = PriceMover(self._access, self.symbol, self._index, mark_path=mark_path, is_live=self.is_live)
+        mover = PriceMover(
+            self._access, self.symbol, self._index, model=self._model, mark_path=mark_path, is_live=self.is_live
+        )
         try:
             if 0 <= offset_ms < self._length_ms:
                 await self._trade_until(mover, self._moment_at(offset_ms), mark_path)
@@ -208,6 +238,9 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         at = max(0, bisect_right(self._candles, file_ms, key=_TIME) - 1)
         candle = self._candles[at]
         if not self._has_book or candle is not self._path.candle:
+            self._at = at
+            pivot = self._paths.pivot(at) if self._flow.spread_ticks == 1 else 0
+            self._model = MarketModel(self._flow.fills == "through", pivot)
             self._path = self._paths.price_path(at)
             # Unless there is a crash, not the smallest order at the low itself, from which the low could be computed.
             self._volume = self._paths.volume_path(at, self._rules.min_lots(min(candle.low, candle.open // 2 + 1)))
@@ -241,8 +274,16 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
             # Users' orders can be the cause, and must not hold the mark back.
             await self._move_index(self._path.price_at(moment), mark_path)
             raise
-        self._passed = moment + 1
+        self._pass(moment)
         self._save()
+
+    def _pass(self, moment: int) -> None:
+        if self._sums and self._passed <= CLOSE == moment:
+            volume = round(self._path.candle.volume * self._lot * 10**SUM_DECIMALS)
+            sums = CandleSums.unpack(self._sums[self._at])._replace(volume=volume)
+            start_ms = self._candle_ms + (self.dates.shift_ms or 0)
+            self._closed.append(ClosedCandle(start_ms, start_ms + self._length_ms, sums))
+        self._passed = moment + 1
 
     async def _trade_stages(self, mover: PriceMover, moment: int) -> tuple[list[int], int]:
         """Trade the path as far as it concerns users' orders.  Returns the outline of the rest, and the last price."""
@@ -252,7 +293,7 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         # Strangers' orders must not delay the mark of a live contract.
         if after == moment or (self.is_live and self._index):
             return whole, last
-        view = await mover.view()
+        view = await self._view_for_stages(mover)
         if not needs_stages(view, last, whole):
             return whole, last
         prices = [self._path.price_at(after), *self._path.prices(after, moment)]
@@ -261,9 +302,13 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
             await self._trade(mover, self._trades(outline(prices[:length]), view.last_price))
             start = prices[length - 1]
             prices = prices[length:]
-            view = await mover.view()
+            view = await self._view_for_stages(mover)
             length = stage_length(view, start, prices)
         return outline(prices), view.last_price
+
+    async def _view_for_stages(self, mover: PriceMover) -> MarketView:
+        view = await mover.view()
+        return with_limits_passed(view) if self._model.fills_through else view
 
     async def _trade(self, mover: PriceMover, trades: Sequence[tuple[int, int]]) -> None:
         if trades:
@@ -274,6 +319,9 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
             self._has_book = True
 
     def _save(self) -> None:
+        if self._closed:
+            self._recorded_sums.add(self._closed)
+            self._closed.clear()
         numbers = (self.dates.first_ms, self.dates.shift_ms, self._candle_ms, self._passed, self._lots)
         write_bookmark(self._bookmark, " ".join(map(str, numbers)) + " moments")
 
@@ -332,9 +380,9 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
             return False
         moment = self._moment_at(offset_ms)
         trades = self._trades(self._outline_until(moment), run.last_price, self._volume.lots_at(moment))
-        if trades and not run.write(trades, mark_path):
+        if trades and not run.write(trades, self._model, mark_path):
             return False
-        self._passed = moment + 1
+        self._pass(moment)
         self._lots += sum(lots for _, lots in trades)
         if index and mark_path:  # the mark has a close of its own
             run.move_index([index.price], self._present_mark_path(offset_ms))

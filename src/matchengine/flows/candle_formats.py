@@ -26,6 +26,9 @@ MAX_BYTES: Final = 200_000_000
 PRICES: Final = ("open", "high", "low", "close")
 #: The order of values that have no names.
 COLUMNS: Final = ("time", *PRICES, "volume")
+#: Binance's candles have these after the close time, and then one that is unused.
+SUMS: Final = ("quote_volume", "count", "taker_buy_volume", "taker_buy_quote_volume")
+BINANCE_COLUMNS: Final = (*COLUMNS, "close_time", *SUMS, "ignore")
 _FEATHER: Final = b"ARROW1"
 _PARQUET: Final = b"PAR1"
 #: A list of lists or of objects, in any encoding.
@@ -80,15 +83,19 @@ def _from_json(path: Path, content: bytes) -> bytes:
         raise InputError(f"{path}: is not JSON: {error}") from None
     _check_length(path, len(rows))
     first = rows[0] if rows else COLUMNS
-    header = [*first] if isinstance(first, dict) else COLUMNS[: len(first)]
+    header = [*first] if isinstance(first, dict) else _names_of_cells(len(first))
     text = io.StringIO()
     writer = csv.writer(text)
     writer.writerow(header)
     for number, row in enumerate(rows, 1):
         if type(row) is not type(first):
             raise InputError(f"{path}: row {number}: {row!r:.40} does not have the form of row 1")
-        writer.writerow(map(row.get, header) if isinstance(row, dict) else row[: len(COLUMNS)])
+        writer.writerow(map(row.get, header) if isinstance(row, dict) else row[: max(len(header), len(COLUMNS))])
     return text.getvalue().encode(errors="replace")
+
+
+def _names_of_cells(count: int) -> Sequence[str]:
+    return ("open_time", *BINANCE_COLUMNS[1:]) if count == len(BINANCE_COLUMNS) else COLUMNS[:count]
 
 
 def _from_arrow(path: Path, content: bytes) -> bytes:

@@ -191,6 +191,12 @@ class CandlePaths:
         """See :class:`VolumePath`."""
         return VolumePath(self._candles[at], self._recent(at), min_lots)
 
+    def pivot(self, at: int) -> int:
+        """The middle of the candle before.  While the price bounces between a bid and an ask, it separates the two."""
+        if not at:
+            return self._candles[0].open
+        return (self._candles[at - 1].low + self._candles[at - 1].high) // 2
+
     def _recent(self, at: int) -> Sequence[FileCandle]:
         return self._candles[max(0, at - _RECENT_CANDLES) : at]
 

@@ -19,8 +19,9 @@ from typing import Final, NamedTuple
 from matchengine.errors import InputError
 from matchengine.exchange.types import MAX_INT64
 from matchengine.flows.candle_columns import CandleColumns, find_columns
-from matchengine.flows.candle_formats import PRICES, open_table
+from matchengine.flows.candle_formats import PRICES, SUMS, open_table
 from matchengine.flows.events import OnEvent, VenueEvent
+from matchengine.gateways.web.market.recorded_sums import SUM_DECIMALS, CandleSums
 from matchengine.readers.table_reader import CellParser, TableReader
 from matchengine.readers.table_times import WrittenTime, parse_time, resolve_times
 from matchengine.venue_file.model import InstrumentEntry
@@ -111,6 +112,8 @@ class CandleRows:
         self.files: list[FileRows] = []
         #: The open, high, low and close of each row in ticks, and its volume in lots.
         self.columns: tuple[list[int], ...] = ([], [], [], [], [])
+        #: The packed sums of each row, apart from its volume; empty for a row that lacks them.
+        self.sums: list[bytes] = []
         for path in paths:
             self._read(open_table(path))
         self.times_ms = self._resolved_times()
@@ -155,12 +158,13 @@ class CandleRows:
     def _read(self, table: TableReader) -> None:
         columns = find_columns(table, self._instrument.symbol)
         if not self._has_volumes:
-            columns = columns._replace(volume=None, notes=[])
+            columns = columns._replace(volume=None, notes=[], sums=())
         for note in columns.notes:
             self._column_notes.setdefault(note, []).append(table.path)
         first = count = len(self._times)
-        for time, values in self._rows(table, columns):
+        for time, values, sums in self._rows(table, columns):
             self._times.append(time)
+            self.sums.append(sums)
             self._positions.append(table.position(table.line))
             for column, value in zip(self.columns, values, strict=True):
                 column.append(value)
@@ -171,8 +175,8 @@ class CandleRows:
                 self._on_event(VenueEvent("starting", f"reading {table.path}: {count:,} candles"))
         self.files.append(FileRows(table.path, table.UNIT, range(first, count)))
 
-    def _rows(self, table: TableReader, columns: CandleColumns) -> Iterator[tuple[WrittenTime, tuple[int, ...]]]:
-        """The time of each row that has prices, with the four prices and the volume."""
+    def _rows(self, table: TableReader, columns: CandleColumns) -> Iterator[tuple[WrittenTime, tuple[int, ...], bytes]]:
+        """The time of each row that has prices, with the four prices and the volume, and its packed sums."""
         time_name, *clock_name = columns.times
         read_time = _index_time if columns.is_index else parse_time
         parsers: dict[str, CellParser] = {time_name: str if clock_name else read_time}
@@ -180,7 +184,7 @@ class CandleRows:
         parsers |= dict.fromkeys(PRICES, lru_cache(partial(self._ticks, table)))
         if columns.volume:
             parsers[columns.volume] = partial(self._lots, table)
-        parsers |= dict.fromkeys(clock_name, str)
+        parsers |= dict.fromkeys([*columns.sums, *clock_name], str)
         for time, first, high, low, last, *more in table.rows(parsers, judge=lambda *_: None):
             written = _joined_time(table, f"{time} {more.pop()}") if clock_name else time
             if not (0 < low <= first <= high and low <= last <= high):
@@ -190,7 +194,8 @@ class CandleRows:
             volume = more[0] if more else 0
             if volume is None:
                 self._without_volume.add(self._among_files(table.place(table.line), table.path))
-            yield written, (first, high, low, last, volume or 0)
+            sums = _packed_sums(table, more[-len(SUMS) :], volume or 0) if columns.sums else b""
+            yield written, (first, high, low, last, volume or 0), sums
 
     def _require_no_prices(self, table: TableReader, prices: tuple[int, int, int, int]) -> None:
         """Raise InputError for prices that make no candle, unless all are missing."""
@@ -230,6 +235,21 @@ class CandleRows:
         if volume < 0:
             raise ValueError("is below 0")
         return self._volumes.units(volume)
+
+
+def _packed_sums(table: TableReader, cells: Sequence[str], volume: int) -> bytes:
+    """Empty unless the cells could be Binance's.  That is no error, because the candle can be played without them."""
+    try:
+        notional, trades, bought, bought_notional = map(table.number, cells)
+    except ValueError:
+        return b""
+    is_count = trades % 1 == 0 and trades >= (1 if volume else 0)
+    if not (is_count and bought >= 0 and 0 <= bought_notional <= notional):
+        return b""
+    unit = 10**SUM_DECIMALS
+    return CandleSums(
+        0, round(notional * unit), int(trades), round(bought * unit), round(bought_notional * unit)
+    ).pack()
 
 
 def _index_time(text: str) -> WrittenTime:

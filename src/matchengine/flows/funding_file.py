@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import math
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from decimal import Decimal
 from functools import partial
@@ -22,6 +23,8 @@ from matchengine.readers.table_times import parse_time, resolve_times
 from matchengine.venue_file.model import name_of_files
 
 HOUR_MS: Final = 3_600_000
+#: Binance pays most contracts this often.
+USUAL_PERIOD_MS: Final = 8 * HOUR_MS
 _MINUTE_MS: Final = 60_000
 #: Binance's downloads, its API, and freqtrade, which stores a rate as the open of a candle.
 _RATES: Final = ("last_funding_rate", "funding_rate", "open")
@@ -35,12 +38,7 @@ def read_funding(paths: tuple[Path, ...], hours: int, span_ms: range, on_event: 
     A rate between two fundings is added to the later one, since Binance changes the interval of some contracts.
     """
     name = name_of_files(paths)
-    found: dict[int, int] = {}
-    for path in matching_files(paths):
-        table = _open(path)
-        for line, time_ms, rate in _rows(table):
-            if found.setdefault(time_ms, rate) != rate:
-                raise table.error(f"{date_text(time_ms)} has another rate in an earlier row or file", line)
+    found = read_rates(paths)
     period_ms = hours * HOUR_MS
     rates = Counter[int]()
     for time_ms, rate in found.items():
@@ -62,6 +60,23 @@ def read_funding(paths: tuple[Path, ...], hours: int, span_ms: range, on_event: 
     if notes:
         on_event(VenueEvent("warning", f"{name}: {'; '.join(notes)}"))
     return dict(rates)
+
+
+def read_rates(paths: Iterable[Path]) -> dict[int, int]:
+    """The rates as the files have them, by their times."""
+    found: dict[int, int] = {}
+    for path in matching_files(paths):
+        table = _open(path)
+        for line, time_ms, rate in _rows(table):
+            if found.setdefault(time_ms, rate) != rate:
+                raise table.error(f"{date_text(time_ms)} has another rate in an earlier row or file", line)
+    return found
+
+
+def hours_for(rates: Mapping[int, int], usual_hours: int) -> int:
+    """The longest period, of at most the usual one, with which each rate is paid at its own hour."""
+    # freqtrade fills the hours between two fundings with zeros.
+    return math.gcd(usual_hours, *(-(-time_ms // HOUR_MS) for time_ms, rate in rates.items() if rate))
 
 
 def _open(path: Path) -> TableReader:

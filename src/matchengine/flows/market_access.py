@@ -40,6 +40,11 @@ class UserOrder(NamedTuple):
     is_trailing: bool
     is_pegged: bool
 
+    @property
+    def is_plain_limit(self) -> bool:
+        """Whether it rests in the book at a fixed price."""
+        return bool(self.price) and not (self.stop_price or self.is_trailing or self.is_pegged)
+
 
 class MarkMove(NamedTuple):
     """A new mark, or 0 to release the pin.  It replaces only the pinned mark ``replaced``, or any if that is 0."""

@@ -6,7 +6,7 @@ import math
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
-from typing import Final
+from typing import Final, NamedTuple
 
 from matchengine.errors import RefusedError
 from matchengine.exchange.codec import CommandRecord
@@ -32,6 +32,18 @@ BOOK_ORDERS: Final = 2 * len(_LEVELS_BP)
 _MAX_BAND_STEPS: Final = 10_000
 
 
+class MarketModel(NamedTuple):
+    """How the venue's own orders treat those of users."""
+
+    #: Whether a resting order fills only when the price trades through it.
+    fills_through: bool = False
+    #: A price above the pivot is the best ask, and any other is the best bid.  With 0, it lies between the two.
+    pivot: int = 0
+
+
+USUAL_MODEL: Final = MarketModel()
+
+
 def first_on_the_way(prices: Iterable[int], start: int, goal: int) -> int:
     """The first of the prices on the way, without its two ends; 0 if there is none."""
     ahead = (price for price in prices if min(start, goal) < price < max(start, goal))
@@ -51,6 +63,10 @@ def _cancellation(instrument: int, account: int) -> CommandRecord:
 def level_lots(rules: OrderRules, price: int) -> int:
     """The quantity of each price level in the standard book around ``price``."""
     return math.ceil(_LEVEL_NOTIONAL / (price * rules.unit))
+
+
+def _is_unreached(side: int, limit: int, price: int) -> bool:
+    return limit < price if side == BUY else limit > price
 
 
 def _stops_in(view: MarketView) -> list[UserOrder]:
@@ -80,7 +96,8 @@ class MoverBatch:
     The maker's orders rest, and the taker's are immediate.
     """
 
-    def __init__(self, view: MarketView) -> None:
+    def __init__(self, view: MarketView, model: MarketModel = USUAL_MODEL) -> None:
+        self._model = model
         self.status = view.status
         self.rules = view.rules
         self.phase = view.status.rules.phase
@@ -111,6 +128,12 @@ class MoverBatch:
         middle = sum(best) // len(best) if best else 0
         #: Where the commands so far leave the price; 0 in a market without a trade and without a book.
         self.price = view.index_price or view.last_price or middle
+        #: The price of the last trade that the commands so far make between the two accounts; 0 without one.
+        self.traded_price = 0
+        self._last_price = view.last_price
+        self._stop_prices = {each.stop_price for each in view.orders}
+        #: The side and the price of each limit order of a user that the commands so far leave in the book.
+        self._limits = {(each.side, each.price) for each in view.orders if each.is_plain_limit}
 
     def orders_at(self, side: pb.Side, price: int) -> int:
         """How many users' orders have this side and price."""
@@ -154,21 +177,46 @@ class MoverBatch:
                 f"away from {text(self.price)}"
             )
 
-    def trade_at(self, price: int, lots: int = 0) -> None:
-        """Fill the orders that are in the way, and make a trade at ``price``."""
+    def arrive(self, price: int, lots: int) -> None:
+        """Trade at the end of a move, or a tick short of it if an order rests there that a touch must not fill."""
+        # A stop at the same price has to trigger, because sparing it would favour its owner.
+        must_spare = self._model.fills_through and price not in self._stop_prices
+        back = self._direction_from_limit(price) if must_spare else 0
+        if not back:
+            self.trade_at(price, lots)
+            return
+        short = self.rules.next_price(price, back)
+        is_on_the_way = back * ((self.traded_price or self._last_price) - short) >= 0
+        if is_on_the_way and self._direction_from_limit(short) != -back:
+            self.trade_at(short, lots, index_price=price)
+        else:
+            self.move_index(price, must_wait=self.must_index_wait(price))
+        self.price = price
+
+    def _direction_from_limit(self, price: int) -> int:
+        """Where the other side of the book is, seen from a user's limit order at ``price``; 0 without such an order."""
+        if (BUY, price) in self._limits:
+            return UP
+        return DOWN if (SELL, price) in self._limits else 0
+
+    def trade_at(self, price: int, lots: int = 0, *, index_price: int = 0) -> None:
+        """Fill the orders that are in the way, and make a trade at ``price``, where the index usually goes too."""
+        index_price = index_price or price
         direction = UP if price > self.price else DOWN
         driver = DRIVER[direction]
         other = DRIVER[-direction]
         lots = max(lots, self.rules.min_lots(price))
         self.rules.check_size("quantity", lots, price)
-        must_wait = self.must_index_wait(price)
+        must_wait = self.must_index_wait(index_price)
         self.surround(price, direction, is_shown=must_wait)
         # Before the maker's order, so that a user's order at this price is filled in one piece.
         self.take(driver, price, self._crossed(driver, price))
         self.offer(other, price, self._crossed(other, price) + self._stop_lots + lots)
-        self.move_index(price, must_wait=must_wait)
+        self.move_index(index_price, must_wait=must_wait)
         self.take(driver, price, lots)
         self._cancel_maker()
+        self.traded_price = price
+        self._limits = {(side, limit) for side, limit in self._limits if _is_unreached(side, limit, price)}
 
     def must_index_wait(self, price: int) -> bool:
         """Whether the mark, on its way to ``price``, triggers a stop that needs a book or passes an unfilled order."""
@@ -176,7 +224,9 @@ class MoverBatch:
             return False
         low, high = sorted((self.price, price))
         triggers_stop = any(low <= trigger <= high for trigger in self._mark_triggers)
-        return triggers_stop or any(low < order.price < high and not order.stop_price for order in self._orders)
+        passes_order = any(low < order.price < high and not order.stop_price for order in self._orders)
+        passes_touched_order = self._direction_from_limit(self.price) * (price - self.price) < 0
+        return triggers_stop or passes_order or passes_touched_order
 
     def move_index(self, price: int, *, must_wait: bool) -> None:
         """Let a contract's index take ``price``: after the commands so far, or else without dividing them."""
@@ -205,19 +255,26 @@ class MoverBatch:
         self.price = price
 
     def quote(self) -> None:
-        """Replace the maker's orders by the standard book, which depends only on the price."""
+        """Replace the maker's orders by the standard book, which depends only on the price and the model."""
         rules = self.rules
         middle = self.price
         self._cancel_maker()
         lots = level_lots(rules, middle)
         for direction in (DOWN, UP):
-            price = middle
+            min_distance = 0 if direction == self._side_at_price() else 1
             for distance_bp in _LEVELS_BP:
-                min_distance = abs(price - middle) + 1
                 distance = max(min_distance, middle * distance_bp // 10_000)
                 price = rules.rounded(middle + direction * distance, direction)
+                min_distance = abs(price - middle) + 1
                 if rules.allows(price):
                     self.offer(DRIVER[-direction], price, min(lots, self._max_lots(price)))
+
+    def _side_at_price(self) -> int:
+        """UP if the asks begin at the price itself, DOWN if the bids do, and 0 if neither does."""
+        if not self._model.pivot:
+            return 0
+        # The book must not cross a user's order there.
+        return -self._direction_from_limit(self.price) or (UP if self.price > self._model.pivot else DOWN)
 
     def offer(self, side: pb.Side, price: int, lots: int) -> None:
         """Add orders of the maker."""
@@ -316,18 +373,18 @@ class SpikeBatch(MoverBatch):
 class LiveContractBatch(MoverBatch):
     """Commands for a contract in real time.  They do not depend on conditional orders, which cost users no margin."""
 
-    def __init__(self, view: MarketView, exit_rate: int) -> None:
+    def __init__(self, view: MarketView, model: MarketModel, exit_rate: int) -> None:
         resting = [order for order in view.orders if not (order.stop_price or order.is_trailing)]
-        super().__init__(view._replace(orders=resting))
+        super().__init__(view._replace(orders=resting), model)
         self.pauses = set()
         self._exit_rate = exit_rate
         self._has_backstop = False
 
-    def trade_at(self, price: int, lots: int = 0) -> None:
+    def trade_at(self, price: int, lots: int = 0, *, index_price: int = 0) -> None:
         """See :class:`MoverBatch`."""
         self._stop_lots = min(level_lots(self.rules, price), self._max_lots(price))
-        self._move_backstop(price)
-        super().trade_at(price, lots)
+        self._move_backstop(index_price or price)
+        super().trade_at(price, lots, index_price=index_price)
 
     def must_index_wait(self, price: int) -> bool:  # noqa: ARG002 - of the base class
         """Always, since a mark that is ahead of the backstop would tell users when to trade with it."""

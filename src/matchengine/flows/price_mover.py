@@ -27,7 +27,17 @@ from matchengine.exchange.types import ExecType
 from matchengine.flows.contract_index import ContractIndex
 from matchengine.flows.mark_path import MarkPath
 from matchengine.flows.market_access import MarketAccess, MarketView, batches_of
-from matchengine.flows.mover_batch import DOWN, DRIVER, UP, LiveContractBatch, MoverBatch, SpikeBatch, first_on_the_way
+from matchengine.flows.mover_batch import (
+    DOWN,
+    DRIVER,
+    UP,
+    USUAL_MODEL,
+    LiveContractBatch,
+    MarketModel,
+    MoverBatch,
+    SpikeBatch,
+    first_on_the_way,
+)
 from matchengine.flows.order_rules import OrderRules
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client import fundings
@@ -55,9 +65,11 @@ class PriceMover:
         symbol: str,
         index: ContractIndex | None = None,
         *,
+        model: MarketModel = USUAL_MODEL,
         mark_path: MarkPath | None = None,
         is_live: bool = False,
     ) -> None:
+        self._model = model
         self._mark_path = mark_path
         self._is_live = is_live
         self._index = index
@@ -119,13 +131,13 @@ class PriceMover:
                 if must_pause and not is_jump:
                     batch = await self._walk(batch, price)
                 batch.approach(price, is_gap=is_jump)
-                batch.trade_at(price, lots)
+                batch.arrive(price, lots)
             batch.quote()
             last_price = await self._send(batch)
             if not leg:
                 return
             goal, _ = leg[-1]
-            if last_price == goal:
+            if last_price == batch.traded_price:
                 done += len(leg)
                 attempts = 0
             else:
@@ -237,8 +249,8 @@ class PriceMover:
     async def _new_batch(self) -> MoverBatch:
         view = await self.view()
         if self._index and self._is_live:
-            return LiveContractBatch(view, await self._access.exit_rate(view.rules.instrument))
-        return MoverBatch(view)
+            return LiveContractBatch(view, self._model, await self._access.exit_rate(view.rules.instrument))
+        return MoverBatch(view, self._model)
 
     async def _send(self, batch: MoverBatch) -> int:
         """Returns the price of the batch's last trade, or 0."""

@@ -22,7 +22,7 @@ from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.flows.contract_index import ContractIndex
 from matchengine.flows.mark_path import MarkPath
 from matchengine.flows.market_access import MarketView, batches_of
-from matchengine.flows.mover_batch import BOOK_ORDERS, MoverBatch, cancellations, level_lots
+from matchengine.flows.mover_batch import BOOK_ORDERS, USUAL_MODEL, MarketModel, MoverBatch, cancellations, level_lots
 from matchengine.flows.node_access import NodeAccess, answer_in, pack_marks, rejections
 from matchengine.flows.price_mover import provide
 from matchengine.replication.contracts.backend import Outcome
@@ -48,6 +48,8 @@ class QuietRun:
         self._outcomes: list[asyncio.Future[Outcome]] = []
         self._traded_lots = 0
         self._highest = 0
+        #: That of the last trade, around which the book is laid.
+        self._model = USUAL_MODEL
         self._maker_funds = self._funds_of(self._maker)
         self._taker_funds = self._funds_of(self._taker)
         #: The account, the lots and the notional for which the funds were too small.
@@ -64,7 +66,7 @@ class QuietRun:
         notional = free.get(listed.assets.quote, 0) / (lot * Decimal(listed.tick_size))
         return int(lots) // 2, int(notional) // 2
 
-    def write(self, trades: Sequence[tuple[int, int]], mark_path: MarkPath | None) -> bool:
+    def write(self, trades: Sequence[tuple[int, int]], model: MarketModel, mark_path: MarkPath | None) -> bool:
         """Propose the prices and lots of a turn; False if the run declines them."""
         low, _ = min(trades)
         high, _ = max(trades)
@@ -80,6 +82,7 @@ class QuietRun:
         self._outcomes += map(self._access.propose, batches_of(commands))
         self._traded_lots = traded_lots
         self._highest = highest
+        self._model = model
         return True
 
     def move_index(self, path: Sequence[int], mark_path: MarkPath | None) -> None:
@@ -141,10 +144,12 @@ class QuietRun:
 
     def end(self) -> None:
         """Propose the book, if the run has removed it."""
-        if self._outcomes:
-            batch = MoverBatch(self._view._replace(last_price=self.last_price, index_price=0, bids=(), asks=()))
+        if self._traded_lots:
+            view = self._view._replace(last_price=self.last_price, index_price=0, bids=(), asks=())
+            batch = MoverBatch(view, self._model)
             batch.quote()
             self._outcomes += map(self._access.propose, batches_of(batch.commands))
+        if self._outcomes:
             self._access.hold_reads()
 
     async def wait(self) -> set[str]:

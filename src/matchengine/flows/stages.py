@@ -9,7 +9,17 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 
-from matchengine.flows.market_access import MarketView
+from matchengine.flows.market_access import MarketView, UserOrder
+from matchengine.venue.client.exchange import BUY
+
+
+def with_limits_passed(view: MarketView) -> MarketView:
+    """The view with each limit order at the price that trades through it."""
+
+    def passed(order: UserOrder) -> UserOrder:
+        return order._replace(price=order.price - 1 if order.side == BUY else order.price + 1)
+
+    return view._replace(orders=[passed(order) if order.is_plain_limit else order for order in view.orders])
 
 
 def needs_stages(view: MarketView, start: int, outline: Sequence[int]) -> bool:

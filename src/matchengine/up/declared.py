@@ -11,7 +11,7 @@ from urllib.parse import quote
 from matchengine.cluster.processes import ChildProcess
 from matchengine.errors import RefusedError
 from matchengine.flows.candle_file import read_candles
-from matchengine.flows.candle_flow import FollowedCandles
+from matchengine.flows.candle_flow import FollowedCandles, PlayedCandles
 from matchengine.flows.contract_flow import FollowedContract
 from matchengine.flows.contract_index import ContractIndex, Pin
 from matchengine.flows.events import OnEvent, VenueEvent
@@ -83,6 +83,10 @@ class DeclaredVenue:
             # A batch with a rejected order has replaced the book too.
             if isinstance(flow, SimulatedTraders):
                 flow.renew_orders()
+
+    async def played_candles(self) -> dict[str, PlayedCandles]:
+        """What each market that follows files has played, by its symbol."""
+        return {symbol: flow.played() for symbol, flow in self._flows.items() if isinstance(flow, FollowedCandles)}
 
     async def wait(self) -> None:
         """Wait until the venue fails, and raise the cause."""

@@ -311,6 +311,13 @@ CANDLE_FLOW: Final = KeyTable(
             "the file's interval",
         ),
         "seed": Key(_WHOLE, "The random seed of the path inside the candles.", "`1`"),
+        "fills": Key(
+            _TEXT,
+            'A resting order [fills](docs/specifications/candle-files.md#fills-and-the-spread) at a `"touch"` of the '
+            'price, or only when the price trades `"through"` it.',
+            '`"touch"`; in a backtest `"through"`',
+        ),
+        "spread": Key(_WHOLE, "The ticks between the best bid and the best ask: 1 or 2.", "`2`; in a backtest `1`"),
         "marks": Key(
             "path or list of paths",
             "A contract's [candles of the mark](docs/specifications/candle-files.md#marks-and-funding).",

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from datetime import UTC, date, datetime
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 
@@ -132,6 +132,10 @@ class RecordedFlow(msgspec.Struct, frozen=True):
     speed: float
 
 
+#: When a resting order fills: as soon as the price is at it, or only when the price trades through it.
+FillRule = Literal["touch", "through"]
+
+
 class CandleFlow(msgspec.Struct, frozen=True):
     """Files of candles, whose first ``past_s`` are the market's past.  The name of a path may be a pattern.
 
@@ -146,6 +150,9 @@ class CandleFlow(msgspec.Struct, frozen=True):
     #: Only in a contract: files of the mark's candles, and of funding rates.
     marks: tuple[Path, ...] = ()
     funding: tuple[Path, ...] = ()
+    #: These two are None if the file does not say, because a backtest has other defaults.
+    fills: FillRule | None = None
+    spread_ticks: int | None = None
 
     @property
     def name(self) -> str:

@@ -52,6 +52,7 @@ from matchengine.venue_file.model import (
     AccountEntry,
     BracketEntry,
     CandleFlow,
+    FillRule,
     FuturesSettings,
     InstrumentEntry,
     RecordedFlow,
@@ -270,7 +271,15 @@ class _Reader:
             table.allow(*keys.CANDLE_FLOW.keys)
             seed = table.whole("seed", 0, MAX_INT64, 1)
             files = {key: table.files(key) for key in _CONTRACT_FILES if key in table}
-            return CandleFlow(table.files("candles"), _seconds(table, "past"), _seconds(table, "align"), seed, **files)
+            return CandleFlow(
+                table.files("candles"),
+                _seconds(table, "past"),
+                _seconds(table, "align"),
+                seed,
+                fills=table.choice("fills", get_args(FillRule), "touch") if "fills" in table else None,
+                spread_ticks=table.whole("spread", 1, 2, 2, " of ticks") if "spread" in table else None,
+                **files,
+            )
         if "file" in table:
             table.allow(*keys.RECORDED_FLOW.keys)
             form = table.choice("format", get_args(RecordingFormat), "csv")

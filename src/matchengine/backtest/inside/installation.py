@@ -15,10 +15,12 @@ import warnings
 from _thread import start_new_thread
 from collections.abc import Callable
 from datetime import timedelta
+from importlib import import_module
 from typing import Any, Final
 
 from .clock import MarketClock
 from .descriptor_waits import DescriptorWaits
+from .file_times import install_file_times
 from .link import LINK_VARIABLE, ClockSettings, Link
 from .polling import Polling
 from .private_names import wrap_process_starts
@@ -59,12 +61,26 @@ def install() -> None:
     DescriptorWaits(clock, traffic, turns).install()
     _replace_clocks(clock, link, on_read)
     _follow_processes(link, turns)
-    random.seed(settings.seed)
+    install_file_times(clock)
+    _seed_chance(settings.seed)
     if _has_no_input():
         sys.stdin = io.TextIOWrapper(RefusedInput(link), encoding="utf-8")
     _prepare_ending(clock, link, turns)
     # Without `threading`, so that the bot does not find it among its own threads.
     start_new_thread(Watchdog(clock, link, traffic, turns, settings.timeout_s).run, ())
+
+
+def _seed_chance(seed: int) -> None:
+    def new_generator(default_rng: Original, seed: object = None) -> Any:
+        return default_rng(random.getrandbits(128) if seed is None else seed)
+
+    def seed_numpy(module: Any) -> None:
+        module.seed(random.Random(seed).getrandbits(32))
+        wrap(module, "default_rng", new_generator)
+
+    random.seed(seed)
+    # That is what `bot_start.inside` is called in the bot's process.
+    import_module("matchengine_inside.hooks").after_import("numpy.random", seed_numpy)
 
 
 def _has_no_input() -> bool:

@@ -14,6 +14,7 @@ from matchengine.gateways.web.market.charts import Charts
 from matchengine.gateways.web.market.market_feeds import CONFIRMED_S, BookFeed, TradeFeed
 from matchengine.gateways.web.market.market_history import LastTrade, MarketHistory
 from matchengine.gateways.web.market.markets import futures_name, is_spot
+from matchengine.gateways.web.market.recorded_sums import RecordedSums
 from matchengine.gateways.web.market.stand_ins import quoted_in_spot, stand_ins_among
 from matchengine.gateways.web.server.api_errors import ApiError, not_listed
 from matchengine.gateways.web.server.server import Server
@@ -61,10 +62,19 @@ class MarketData:
         self._max_polled = 0 if server.settings.local_status else _MAX_POLLED
         self._recent: list[pb.InstrumentStatusResponse] = []
         self._recent_s = -_RECENT_S
+        self._sums: dict[str, RecordedSums] = {}
+
+    def recorded_sums(self, symbol: str) -> RecordedSums | None:
+        """What the flow of a market has recorded of its files; None at a gateway that no venue has started."""
+        directory = self.server.settings.mark_directory
+        if directory and symbol not in self._sums:
+            self._sums[symbol] = RecordedSums(directory, symbol)
+        return self._sums.get(symbol)
 
     def _trade_feed(self, symbol: str) -> TradeFeed:
         feed = BinanceTradeFeed if self.server.as_binance else TradeFeed
-        return feed(self.server.reader, self.history, self.server.clock, symbol, self.name_of(symbol))
+        sums = self.recorded_sums(symbol)
+        return feed(self.server.reader, self.history, self.server.clock, symbol, self.name_of(symbol), sums)
 
     def _book_feed(self, symbol: str) -> BookFeed:
         feed = BinanceBookFeed if self.server.as_binance else BookFeed
@@ -86,6 +96,7 @@ class MarketData:
         self._stand_ins = {}
         self._quoted = []
         self._looked_s = -_LOOK_AGAIN_S
+        self._sums = {}
         self.history.forget()
         self.charts = Charts(self.history, self.server.clock)
 

@@ -26,6 +26,7 @@ from matchengine.gateways.web.market import market_answers as answers
 from matchengine.gateways.web.market.candles import interval_start, start_of_latest
 from matchengine.gateways.web.market.market_history import LastTrade, MarketHistory
 from matchengine.gateways.web.market.market_tickers import TICKERS, average_event
+from matchengine.gateways.web.market.recorded_sums import RecordedSums
 from matchengine.gateways.web.server.clocks import GatewayClock
 from matchengine.gateways.web.server.shared_feed import NOT_BEGUN, SharedFeed, StreamEvents, Subscriber
 from matchengine.v1 import exchange_pb2 as pb
@@ -71,9 +72,16 @@ class TradeFeed(SharedFeed):
     ticks_per_candle = 1
 
     def __init__(
-        self, reader: ExchangeReader, history: MarketHistory, clock: GatewayClock, symbol: str, name: str = ""
+        self,
+        reader: ExchangeReader,
+        history: MarketHistory,
+        clock: GatewayClock,
+        symbol: str,
+        name: str = "",
+        sums: RecordedSums | None = None,
     ) -> None:
         super().__init__(NOT_BEGUN)
+        self._sums = sums
         self.symbol = symbol
         self._name = name or symbol
         self._reader = reader
@@ -207,7 +215,10 @@ class TradeFeed(SharedFeed):
         except GapError as error:
             self.interrupt(str(error), stream)
             return []
-        return [answers.candle_event(self._name, candle, interval, now) for candle in candles]
+        events = [answers.candle_event(self._name, candle, interval, now) for candle in candles]
+        if self._sums:
+            self._sums.put_into_events(events)
+        return events
 
 
 class BookFeed(SharedFeed):

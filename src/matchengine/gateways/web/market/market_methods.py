@@ -155,7 +155,9 @@ async def candles(product: Product, call: Call, name: str = "symbol", max_rows: 
         product.market_data.charts.rows, ChartKey(symbol, interval, limit), until_ms=until, sequence=sequence
     )
     # With startTime=0, python-binance and freqtrade ask where the candles of a market begin.
-    return await (read(since) if start_ns else where_kept(read, interval, since, until))
+    rows = await (read(since) if start_ns else where_kept(read, interval, since, until))
+    sums = product.market_data.recorded_sums(symbol)
+    return sums.in_rows(rows, now_ms) if sums else rows
 
 
 async def average_price(product: Product, call: Call) -> dict[str, Any]:

@@ -55,7 +55,7 @@ class Settings(NamedTuple):
     strict: StrictRules | None = None
     clock: GatewayClock = MACHINE_CLOCK
     local_status: Callable[[str], Awaitable[pb.InstrumentStatusResponse]] | None = None
-    #: Where the flows of a venue record the marks that they take from files.
+    #: Where the flows of a venue record the marks and the sums of candles that they take from files.
     mark_directory: Path | None = None
 
     @property

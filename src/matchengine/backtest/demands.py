@@ -1,0 +1,141 @@
+"""What a bot has asked of the market's data, noted request by request, because the venue's log keeps only the last."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable
+from enum import Enum, auto
+from http import HTTPStatus
+from typing import Final
+
+from matchengine.backtest.market import Market, Timeline
+from matchengine.embedded.request_log import SentRequest
+from matchengine.gateways.web.market.candles import DAY_MS, INTERVALS, interval_start
+from matchengine.gateways.web.server.paging import DEFAULT_ROWS
+
+_HOUR_MS: Final = 3_600_000
+#: In this first part of a candle, its price is still the open.
+_MOVES_IN_CANDLE: Final = 60
+
+
+class Subject(Enum):
+    """What a request reads, or relies on."""
+
+    CANDLES = auto()
+    PRICES = auto()
+    TRADES = auto()
+    MARKS = auto()
+    FUNDING = auto()
+
+
+#: By a part of the operation or of the stream's name, in lower case.  The first that fits counts.
+_SUBJECTS: Final = {
+    "markprice": Subject.MARKS,
+    "fundingrate": Subject.FUNDING,
+    "kline": Subject.CANDLES,
+    **dict.fromkeys(("/trades", "aggtrade", "historicaltrades", "trades.", "@trade"), Subject.TRADES),
+    **dict.fromkeys(("ticker", "depth", "avgprice", "premiumindex"), Subject.PRICES),
+}
+
+
+def is_inside_candle(time_ms: int, timeline: Timeline) -> bool:
+    """Whether the price at a time is one of the made-up path, and no longer the candle's open."""
+    return time_ms - interval_start(timeline.interval, time_ms) >= INTERVALS[timeline.interval] // _MOVES_IN_CANDLE
+
+
+class Demands:
+    """Markets have Binance's symbols here, so a pair and its contract count as one."""
+
+    def __init__(self, market: Market, now_ms: Callable[[], int]) -> None:
+        self._market = market
+        self._now_ms = now_ms
+        #: The requests and streams, by market and subject.
+        self.counts = Counter[tuple[str, Subject]]()
+        #: Those for shorter candles than the files have, by market and interval.
+        self.finer_candles = Counter[tuple[str, str]]()
+        #: The requests that have reached back beyond the history, by market.
+        self.beyond_history = Counter[str]()
+        #: The past with which they would have been served in full; 0 if they do not tell.
+        self.needed_past_ms = 0
+        #: The markets whose streams the bot follows.
+        self.followed: set[str] = set()
+        #: For each market, the starts of the candles inside which it was read.  Empty if only one market is played.
+        self.read_inside = defaultdict[str, set[int]](set)
+        #: The markets for which the bot has looked up where the history begins.
+        self._probed: set[str] = set()
+
+    def note_request(self, request: SentRequest) -> None:
+        """Count a request that has ended."""
+        if request.status != HTTPStatus.OK:
+            return
+        terms = request.parameters
+        named = terms.get("symbol") or terms.get("pair", "")
+        if terms.get("workingType") == "MARK_PRICE":
+            self.counts[named, Subject.MARKS] += 1
+        if (subject := _subject_of(request.operation)) is None:
+            return
+        now_ms = self._now_ms()
+        for symbol, timeline in self._timelines(named):
+            self.counts[symbol, subject] += 1
+            if len(self._market.timelines) > 1 and is_inside_candle(now_ms, timeline):
+                self.read_inside[symbol].add(interval_start(timeline.interval, now_ms))
+            if terms.get("interval") in INTERVALS:
+                self._note_interval(symbol, terms["interval"])
+                self._note_reach(symbol, terms, now_ms)
+
+    def note_streams(self, names: Iterable[str]) -> None:
+        """Count the streams of the whole run."""
+        for name in names:
+            if (subject := _subject_of(name)) is None:
+                continue
+            named = "" if name.startswith("!") else name.partition("@")[0].partition("_")[0].upper()
+            interval = name.partition("line_")[2].partition("@")[0]
+            for symbol, _ in self._timelines(named):
+                self.followed.add(symbol)
+                self.counts[symbol, subject] += 1
+                if interval in INTERVALS:
+                    self._note_interval(symbol, interval)
+
+    def _timelines(self, named: str) -> list[tuple[str, Timeline]]:
+        """Of the market that a request names, or of all if it names none."""
+        return [(symbol, timeline) for symbol, timeline in self._market.timelines.items() if named in ("", symbol)]
+
+    def _note_interval(self, symbol: str, interval: str) -> None:
+        # A month has no fixed length, and is made of days.
+        length_ms = INTERVALS[interval] or DAY_MS
+        if length_ms % INTERVALS[self._market.timelines[symbol].interval]:
+            self.finer_candles[symbol, interval] += 1
+
+    def _note_reach(self, symbol: str, terms: dict[str, str], now_ms: int) -> None:
+        interval = terms["interval"]
+        first_ms = interval_start(interval, self._market.timelines[symbol].first_ms)
+        since_ms = _earliest_ms(terms, now_ms)
+        if terms.get("startTime") == "0":
+            self._probed.add(symbol)
+        elif since_ms < first_ms:
+            self.beyond_history[symbol] += 1
+            self.needed_past_ms = max(self.needed_past_ms, self._market.start_ms - since_ms)
+        elif terms.get("startTime") == str(first_ms) and symbol in self._probed:
+            # python-binance first asks where the history begins, and then shortens its bot's request.
+            self.beyond_history[symbol] += 1
+
+    def needed_past(self) -> str:
+        """That past as a value of ``--past``."""
+        unit_ms, unit = (DAY_MS, "d") if self.needed_past_ms > 2 * DAY_MS else (_HOUR_MS, "h")
+        return f"{-(-self.needed_past_ms // unit_ms)}{unit}"
+
+
+def _subject_of(name: str) -> Subject | None:
+    name = name.lower()
+    return next((subject for part, subject in _SUBJECTS.items() if part in name), None)
+
+
+def _earliest_ms(terms: dict[str, str], now_ms: int) -> int:
+    """A time in the first candle that a request asks for."""
+
+    def number(name: str, default: int) -> int:
+        return int(terms[name]) if terms.get(name, "").isdecimal() else default
+
+    length_ms = INTERVALS[terms["interval"]] or 30 * DAY_MS
+    until_ms = min(number("endTime", now_ms), now_ms)
+    return number("startTime", max(0, until_ms - (number("limit", DEFAULT_ROWS) - 1) * length_ms))

@@ -1,0 +1,379 @@
+"""What the result of one backtest rests on, beyond its files.
+
+Rules of this file.  A doubt appears only where this run has met it: a warning on every report would be none.  Each has
+a count, and a remedy.
+"""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from decimal import Decimal
+from itertools import pairwise
+from statistics import fmean
+from typing import Final, NamedTuple
+
+import msgspec
+
+from matchengine.backtest.demands import Demands, Subject, is_inside_candle
+from matchengine.backtest.market import Market
+from matchengine.backtest.price_history import PriceHistory
+from matchengine.backtest.results import Results, count_liquidations
+from matchengine.backtest.times import as_datetime, as_ms, minute
+from matchengine.embedded.records import Fill, FuturesFill
+from matchengine.flows.candle_file import FileCandle
+from matchengine.flows.funding_file import USUAL_PERIOD_MS
+from matchengine.gateways.web.market.candles import interval_start
+from matchengine.gateways.web.market.markets import futures_name
+from matchengine.gateways.web.server.numbers import ZERO, short, total
+from matchengine.v1 import exchange_pb2 as pb
+from matchengine.venue_file.model import CandleFlow
+
+#: The bot's fills in a candle are large if they exceed this share of the candle's volume.
+_LARGE_SHARE: Final = Decimal("0.25")
+#: Closes bounce if consecutive moves are correlated below this, and by this many standard errors.
+_BOUNCE_CORRELATION: Final = -0.1
+_BOUNCE_ERRORS: Final = 3
+_MAX_NAMED: Final = 5
+_OWN_RULES: Final = "Use a venue file with Binance's exchange_info"
+
+
+class Doubt(msgspec.Struct, frozen=True):
+    """``text`` has the ``count``.  A doubt about fills also has their ``share`` of the turnover."""
+
+    kind: str
+    count: int
+    text: str
+    remedy: str
+    share: Decimal | None = None
+
+
+class Circumstances(NamedTuple):
+    """What the results do not tell about a run."""
+
+    market: Market
+    demands: Demands
+    has_ended_early: bool
+    #: What the flows have reported while they played.
+    troubles: Sequence[str]
+
+
+class _FileFill(NamedTuple):
+    """A fill in a market that follows files.  ``candle`` is None in a gap."""
+
+    fill: Fill
+    value: Decimal
+    history: PriceHistory
+    candle: FileCandle | None
+
+    @property
+    def symbol(self) -> str:
+        """Binance's name of the market."""
+        return futures_name(self.history.market.symbol)
+
+
+def find_doubts(results: Results, circumstances: Circumstances) -> list[Doubt]:
+    """All that apply: those about the run, the fills, the bot's requests, and our assumptions."""
+    run = _Run(results, circumstances)
+    return [*run.about_ending(), *run.about_fills(), *run.about_requests(), *run.about_assumptions()]
+
+
+class _Run:
+    def __init__(self, results: Results, circumstances: Circumstances) -> None:
+        self._results = results
+        self._circumstances = circumstances
+        self._market = circumstances.market
+        self._demands = circumstances.demands
+        self._flows = self._market.flows()
+        self._histories = [each for each in results.prices.values() if each.market.symbol in self._flows]
+        by_name = {each.market.name: each for each in self._histories}
+        self._fills = [
+            _FileFill(fill, value, history, history.candle_at(fill.time))
+            for fill, value in zip(results.fills, results.turnover, strict=True)
+            if (history := by_name.get(fill.symbol))
+        ]
+        self._without_volume = {
+            each.market.name
+            for each in self._histories
+            if not any(candle.volume for candle in each.played.file.candles)
+        }
+
+    def _flow_of(self, history: PriceHistory) -> CandleFlow:
+        return self._flows[history.market.symbol]
+
+    def _of_fills(self, kind: str, fills: Sequence[_FileFill], what: str, remedy: str) -> Iterator[Doubt]:
+        if not fills:
+            return
+        turnover = total(ZERO, *self._results.turnover)
+        share = total(ZERO, *(each.value for each in fills)) / turnover if turnover else ZERO
+        names = _listed(each.fill.symbol for each in fills)
+        text = f"{_counted(len(fills), 'fill')} in {names} ({_percent(share)} of the turnover) {what}."
+        yield Doubt(kind, len(fills), text, remedy, share)
+
+    # --- the run ---------------------------------------------------------------------------
+
+    def about_ending(self) -> Iterator[Doubt]:
+        results = self._results
+        if self._circumstances.has_ended_early:
+            left = [f"{each.side} {short(each.quantity)} {each.asset}" for each in results.positions]
+            count = len(left) + len(results.open_orders)
+            if results.open_orders:
+                left.append(_counted(len(results.open_orders), "open order"))
+            played = (results.ended - results.began) / (as_datetime(self._market.end_ms) - results.began)
+            text = (
+                f"The bot ended at {minute(results.ended)}, after {_percent(played)} of the run, and the market "
+                f"ended with it. It left {_listed(left) or 'nothing open'}."
+            )
+            yield Doubt("early_end", count, text, "Keep the bot running, or start it repeatedly with --every.")
+        if results.blocked:
+            text = f"The bot could not reach {_counted(len(results.blocked), 'address')}: {_listed(results.blocked)}."
+            remedy = "If it decides by data from there, give it that data in a local file."
+            yield Doubt("blocked", len(results.blocked), text, remedy)
+        for trouble in self._circumstances.troubles:
+            text = f"The market did not follow its files: {trouble}."
+            yield Doubt("market", 1, text, "Check the market's rules in a venue file.")
+
+    # --- fills -----------------------------------------------------------------------------
+
+    def about_fills(self) -> Iterator[Doubt]:
+        fills = self._fills
+        yield from self._of_fills(
+            "volume",
+            self._large_fills(),
+            f"took more than {_LARGE_SHARE:.0%} of a candle's real volume",
+            "Trade smaller amounts (--funds), or a market with more volume.",
+        )
+        yield from self._of_fills(
+            "touch",
+            [each for each in fills if _is_at_touch(each)],
+            "came at a price that the candle only touched, where a real order waits in a queue",
+            "Compare with --fills through.",
+        )
+        yield from self._of_fills(
+            "gap",
+            [each for each in fills if each.candle is None and each.fill.time < as_datetime(self._market.end_ms)],
+            "came in a gap of the files, at the price before the gap",
+            "Download the missing candles, or end the run before the gap (--until).",
+        )
+        for history in self._histories:
+            takers = [each for each in fills if each.history is history and not each.fill.is_maker]
+            if takers and (spread := _hidden_spread(history)):
+                yield from self._of_fills(
+                    "spread",
+                    takers,
+                    f"crossed our narrow spread, but the closes bounce as if the real one were about {spread:.2%}",
+                    "Subtract half of that from each fill, or trade a more liquid market.",
+                )
+        inside = [each for each in fills if self._is_inside(each)]
+        yield from self._of_fills(
+            "several_markets",
+            self._beside_other_markets(inside),
+            "came inside a candle in which the bot also traded or read another market. The paths of two markets "
+            "inside a candle are unrelated, so a spread or an arbitrage between them is made up",
+            "Use shorter candles, or act only when a candle opens. Another --seed does not help.",
+        )
+        yield from self._of_fills(
+            "inside_candle",
+            _on_both_sides(inside),
+            "came inside a candle in which the bot both bought and sold, on a path that is made up",
+            "Use shorter candles, and compare several values of --seed.",
+        )
+
+    def _large_fills(self) -> list[_FileFill]:
+        comparable = [each for each in self._fills if each.fill.symbol not in self._without_volume]
+        traded = defaultdict[tuple[str, FileCandle | None], Decimal](Decimal)
+        for each in comparable:
+            traded[each.fill.symbol, each.candle] += each.fill.quantity
+
+        def is_large(each: _FileFill) -> bool:
+            if each.candle is None:
+                return False
+            return traded[each.fill.symbol, each.candle] > _LARGE_SHARE * each.candle.volume * each.history.played.lot
+
+        return [*filter(is_large, comparable)]
+
+    def _is_inside(self, each: _FileFill) -> bool:
+        timeline = self._market.timelines[each.symbol]
+        return each.candle is not None and is_inside_candle(as_ms(each.fill.time), timeline)
+
+    def _beside_other_markets(self, inside: Sequence[_FileFill]) -> list[_FileFill]:
+        timelines = self._market.timelines
+        traded = defaultdict[str, set[int]](set)
+        for each in inside:
+            traded[each.history.market.symbol].add(
+                interval_start(timelines[each.symbol].interval, as_ms(each.fill.time))
+            )
+
+        def has_met(each: _FileFill, other: str) -> bool:
+            symbol = futures_name(other)
+            start_ms = interval_start(timelines[symbol].interval, as_ms(each.fill.time))
+            has_read = symbol in self._demands.followed or start_ms in self._demands.read_inside[symbol]
+            # A resting order does not depend on what the bot reads meanwhile.
+            return start_ms in traded[other] or (has_read and not each.fill.is_maker)
+
+        return [
+            each
+            for each in inside
+            if any(has_met(each, other) for other in self._flows if other != each.history.market.symbol)
+        ]
+
+    # --- requests --------------------------------------------------------------------------
+
+    def about_requests(self) -> Iterator[Doubt]:
+        demands = self._demands
+        past = f"--past {demands.needed_past()}" if demands.needed_past_ms else "a longer --past"
+        yield from _of_requests(
+            "history",
+            demands.beyond_history,
+            "reached back before the first candle, and got fewer candles than a real bot would",
+            f"Add earlier files, and give {past}.",
+        )
+        for (symbol, interval), count in demands.finer_candles.items():
+            own = self._market.timelines[symbol].interval
+            yield from _of_requests(
+                "interval",
+                {symbol: count},
+                f"asked for {interval} candles, which are made up, because the files have {own} candles",
+                f"Use files of {interval} candles, or of shorter ones.",
+            )
+        yield from _of_requests(
+            "columns",
+            self._requests(Subject.CANDLES, lambda history: history.market.name in self._without_volume),
+            "got candles with a made-up volume, because the files have none",
+            "Use files with a column volume.",
+        )
+        yield from _of_requests(
+            "trades",
+            self._requests(Subject.TRADES, lambda _: True),
+            "asked for single trades, whose sizes and sides are made up",
+            "Trust only their prices, or let the bot read closed candles.",
+        )
+
+    def _requests(self, subject: Subject, applies: Callable[[PriceHistory], bool]) -> dict[str, int]:
+        symbols = (futures_name(each.market.symbol) for each in self._histories if applies(each))
+        return {symbol: count for symbol in symbols if (count := self._demands.counts[symbol, subject])}
+
+    # --- assumptions -----------------------------------------------------------------------
+
+    def about_assumptions(self) -> Iterator[Doubt]:
+        yield from self._about_funding()
+        yield from self._about_marks()
+        estimated = [each for each in self._fills if each.symbol in self._market.estimated]
+        yield from self._of_fills(
+            "ticks",
+            estimated,
+            "had a tick and a lot that are estimated from the prices, and the fees of another market",
+            f"{_OWN_RULES}.",
+        )
+        yield from self._of_fills(
+            "brackets",
+            [each for each in estimated if isinstance(each.fill, FuturesFill)],
+            "had the leverage brackets of ETHUSDT. Most contracts need more margin, and are liquidated earlier",
+            f"{_OWN_RULES} and leverage_bracket.",
+        )
+
+    def _contracts_without(self, files: Callable[[CandleFlow], object]) -> list[PriceHistory]:
+        return [each for each in self._histories if each.market.is_contract and not files(self._flow_of(each))]
+
+    def _about_funding(self) -> Iterator[Doubt]:
+        remedy = "Give Binance's fundingRate files of these dates with --funding."
+        constant = self._contracts_without(lambda flow: flow.funding)
+        names = {each.market.symbol: each.market.name for each in constant}
+        if paid := [each for each in self._results.fundings if each.contract in names]:
+            amount = total(*(each.amount for each in paid))
+            text = (
+                f"{_counted(len(paid), 'funding')} in {_listed(names[each.contract] for each in paid)} "
+                f"({amount:+,.2f} {paid[0].asset}) had a constant rate, which is an assumption."
+            )
+            yield Doubt("funding", len(paid), text, remedy)
+        requests = self._requests(Subject.FUNDING, lambda history: any(history is each for each in constant))
+        yield from _of_requests("funding", requests, "got funding rates that are a constant assumption", remedy)
+        for history in self._histories:
+            if unrated := self._fundings_without_rate(history):
+                text = (
+                    f"{_counted(len(unrated), 'funding')} in {history.market.name} cost nothing, because the files "
+                    f"have no rate, first at {minute(as_datetime(unrated[0]))}."
+                )
+                yield Doubt("funding", len(unrated), text, remedy)
+
+    def _fundings_without_rate(self, history: PriceHistory) -> list[int]:
+        """The usual times of a funding at which the bot has had a position, with no rate since the time before."""
+        rated_ms = self._market.funding_times_ms.get(history.market.symbol)
+        if rated_ms is None:
+            return []
+        rated = {time_ms + -time_ms % USUAL_PERIOD_MS for time_ms in rated_ms}
+        fills = [each.fill for each in self._fills if each.history is history]
+        fills_ms = [as_ms(fill.time) for fill in fills]
+        is_held = [False, *_has_position_after(fills)]
+        began_ms = as_ms(self._results.began)
+        due_ms = range(began_ms + -began_ms % USUAL_PERIOD_MS, as_ms(self._results.ended), USUAL_PERIOD_MS)
+        return [time_ms for time_ms in due_ms if time_ms not in rated and is_held[bisect_left(fills_ms, time_ms)]]
+
+    def _about_marks(self) -> Iterator[Doubt]:
+        remedy = "Give Binance's markPriceKlines files with --marks."
+        unmarked = {each.market.name for each in self._contracts_without(lambda flow: flow.marks)}
+        if count := count_liquidations(fill for fill in self._results.fills if fill.symbol in unmarked):
+            text = f"{_counted(count, 'liquidation')} followed the last price, which we assumed as the mark."
+            yield Doubt("marks", count, text, remedy)
+        requests = self._requests(Subject.MARKS, lambda history: history.market.name in unmarked)
+        yield from _of_requests("marks", requests, "relied on the mark, for which we assumed the last price", remedy)
+
+
+def _of_requests(kind: str, counts: Mapping[str, int], what: str, remedy: str) -> Iterator[Doubt]:
+    if count := sum(counts.values()):
+        yield Doubt(kind, count, f"{_counted(count, 'request')} for {_listed(counts)} {what}.", remedy)
+
+
+def _is_at_touch(each: _FileFill) -> bool:
+    is_liquidation = isinstance(each.fill, FuturesFill) and each.fill.is_liquidation
+    if each.candle is None or is_liquidation or not each.fill.is_maker:
+        return False
+    extreme = each.candle.low if each.fill.side == pb.SIDE_BUY else each.candle.high
+    return each.fill.price == extreme * each.history.played.tick
+
+
+def _on_both_sides(fills: Sequence[_FileFill]) -> list[_FileFill]:
+    sides = defaultdict[tuple[str, FileCandle | None], set[int]](set)
+    for each in fills:
+        sides[each.fill.symbol, each.candle].add(each.fill.side)
+    return [each for each in fills if len(sides[each.fill.symbol, each.candle]) > 1]
+
+
+def _hidden_spread(history: PriceHistory) -> float:
+    """Roll's estimate of the spread from the closes, as a share of the price; 0 unless it clearly exceeds ours."""
+    candles = history.played.file.candles
+    closes = [each.close for each in candles if each.volume] or [each.close for each in candles]
+    moves = [math.log(later / earlier) for earlier, later in pairwise(closes)]
+    if len(moves) < 2:
+        return 0
+    covariance = fmean(earlier * later for earlier, later in pairwise(moves))
+    limit = min(_BOUNCE_CORRELATION, -_BOUNCE_ERRORS / math.sqrt(len(moves)))
+    if covariance >= limit * fmean(move * move for move in moves):
+        return 0
+    spread = 2 * math.sqrt(-covariance)
+    return spread if spread * fmean(closes) > 2 else 0
+
+
+def _has_position_after(fills: Iterable[Fill]) -> Iterator[bool]:
+    positions = defaultdict[str, Decimal](Decimal)
+    for fill in fills:
+        assert isinstance(fill, FuturesFill)
+        positions[fill.position_side] += fill.quantity if fill.side == pb.SIDE_BUY else -fill.quantity
+        yield any(positions.values())
+
+
+def _counted(count: int, noun: str) -> str:
+    plural = f"{noun}es" if noun.endswith("s") else f"{noun}s"
+    return f"{count:,} {noun if count == 1 else plural}"
+
+
+def _percent(share: Decimal | float) -> str:
+    return "less than 1%" if 100 * share < 1 else f"{share:.0%}"
+
+
+def _listed(names: Iterable[str]) -> str:
+    unique = [*dict.fromkeys(names)]
+    more = f" and {len(unique) - _MAX_NAMED} more" if len(unique) > _MAX_NAMED else ""
+    return ", ".join(unique[:_MAX_NAMED]) + more

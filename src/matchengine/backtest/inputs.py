@@ -1,0 +1,83 @@
+"""What a backtest was given, so that its report can be told from another, and the run repeated."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+import matchengine
+from matchengine.backtest.inside.masking import masked
+from matchengine.backtest.market import Market
+from matchengine.backtest.price_history import PriceHistory
+from matchengine.backtest.results import Results
+from matchengine.backtest.times import as_datetime
+from matchengine.flows.candle_file import matching_files
+from matchengine.gateways.web.market.markets import futures_name
+from matchengine.venue_file.model import CandleFlow, FillRule
+
+
+class MarketInputs(msgspec.Struct, frozen=True):
+    """A market that follows files.  ``missing_candles`` counts the gaps during the run."""
+
+    symbol: str
+    product: Literal["spot", "futures"]
+    interval: str
+    files: list[str]
+    marks: list[str]
+    funding: list[str]
+    history_from: str
+    missing_candles: int
+    has_taker_volume: bool
+    fills: FillRule
+    seed: int
+
+
+class Inputs(msgspec.Struct, frozen=True):
+    """``command`` starts the bot; what looks like a key in it is masked.  ``every_s`` is 0 if it starts only once."""
+
+    version: str
+    command: str
+    seed: int
+    every_s: float
+    venue_file: str | None
+    markets: list[MarketInputs]
+
+
+def inputs_of(results: Results, market: Market, command: Sequence[str], seed: int, every_ms: int) -> Inputs:
+    """The inputs of a run that has ended."""
+    flows = market.flows()
+    played = (history for history in results.prices.values() if history.market.symbol in flows)
+    return Inputs(
+        version=matchengine.__version__,
+        command=masked(shlex.join(command)),
+        seed=seed,
+        every_s=every_ms / 1000,
+        venue_file=str(market.source) if isinstance(market.source, Path) else None,
+        markets=[_of_market(results, market, history, flows[history.market.symbol]) for history in played],
+    )
+
+
+def _of_market(results: Results, market: Market, history: PriceHistory, flow: CandleFlow) -> MarketInputs:
+    symbol = futures_name(history.market.symbol)
+    expected = int((results.ended - results.began).total_seconds() * 1000) // history.length_ms
+    return MarketInputs(
+        symbol=symbol,
+        product="futures" if history.market.is_contract else "spot",
+        interval=history.played.file.interval,
+        files=_names(flow.paths),
+        marks=_names(flow.marks),
+        funding=_names(flow.funding),
+        history_from=as_datetime(market.timelines[symbol].first_ms).isoformat(),
+        missing_candles=max(0, expected - len(history.ending_between(results.began, results.ended))),
+        has_taker_volume=bool(history.played.file.sums),
+        fills=flow.fills or "touch",
+        seed=flow.seed,
+    )
+
+
+def _names(patterns: Sequence[Path]) -> list[str]:
+    return [*map(str, matching_files(patterns))]

@@ -1,0 +1,156 @@
+"""Each doubt appears where it applies, and not in the run that differs only in that."""
+
+import random
+from decimal import Decimal
+from pathlib import Path
+
+import pytest
+from tests.backtest.played_by_hand import FIRST_MS, backtest, walk, write_candles
+
+from matchengine.backtest.report import as_text
+from matchengine.backtest.report_data import as_json
+from matchengine.backtest.report_page import as_html
+from matchengine.venue_file.model import FuturesSettings
+
+pytestmark = pytest.mark.ci
+
+STILL = (60_000, 60_010, 59_990, 60_000, 10)
+HOUR_MS = 3_600_000
+with_and_without = pytest.mark.parametrize("applies", [True, False])
+
+
+@pytest.fixture(autouse=True)
+def in_own_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def counts(report):
+    return {doubt.kind: doubt.count for doubt in report.doubts}
+
+
+def test_a_large_fill_stands_under_the_result_in_every_form():
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 3 + [(*STILL[:4], 0.3)] * 2)) as run:
+        run.order("BUY", "0.03")
+        run.wait(minutes=1)
+        run.order("BUY", "0.09")
+        report = run.report()
+    (doubt,) = as_json(report)["doubts"]
+    assert (doubt["kind"], doubt["count"], float(doubt["share_of_turnover"])) == ("volume", 1, pytest.approx(0.75))
+    for text in as_text(report), as_html(report):
+        assert text.index("Result") < text.index("1 fill in BTCUSDT (75% of the turnover)") < text.index("Largest draw")
+
+
+@pytest.mark.parametrize(("fills", "price", "doubts"), [("touch", 59_990, {"touch": 1}), ("touch", 59_995, {})])
+def test_a_fill_at_a_touch(fills, price, doubts):
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 5), fills=fills) as run:
+        run.order("BUY", "0.01", price)
+        run.wait(minutes=1)
+        report = run.report()
+    assert (len(report.results.fills), counts(report)) == (1, doubts)
+
+
+@with_and_without
+def test_a_fill_in_a_gap(applies):
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 3 + [None] + [STILL] * 3)) as run:
+        run.wait(minutes=1 if applies else 2)
+        run.order("BUY", "0.01")
+        run.wait(minutes=1)
+        report = run.report()
+    assert counts(report) == ({"gap": 1} if applies else {})
+    assert report.inputs.markets[0].missing_candles == 1
+
+
+@with_and_without
+def test_a_spread_that_shows_only_in_the_closes(applies):
+    chance = random.Random(1)
+    closes = [close + applies * chance.choice((-300, 300)) for *_, close, _ in walk(400)]
+    with backtest(write_candles("BTCUSDT.csv", [(close, close, close, close, 10) for close in closes])) as run:
+        run.order("BUY", "0.01")
+        report = run.report()
+    assert counts(report) == ({"spread": 1} if applies else {})
+    assert not applies or "about 1.0" in report.doubts[0].text or "about 0.9" in report.doubts[0].text
+
+
+@pytest.mark.parametrize(
+    ("seconds", "other", "doubts"),
+    [(20, "traded", {"several_markets": 2}), (20, "read", {"several_markets": 1}), (20, "", {}), (0, "traded", {})],
+)
+def test_several_markets_inside_one_candle(seconds, other, doubts):
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 5), write_candles("ETHUSDT.csv", [STILL] * 5)) as run:
+        run.wait(seconds=seconds)
+        if other == "traded":
+            run.order("BUY", "0.01", symbol="ETHUSDT")
+        elif other == "read":
+            run.read("ticker/bookTicker")
+        run.order("BUY", "0.01")
+        assert counts(run.report()) == doubts
+
+
+@with_and_without
+def test_a_round_trip_inside_one_candle(applies):
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 5)) as run:
+        run.wait(seconds=10)
+        run.order("BUY", "0.02")
+        run.wait(seconds=30 if applies else 60)
+        run.order("SELL", "0.01")
+        assert counts(run.report()) == ({"inside_candle": 2} if applies else {})
+
+
+def test_requests_beyond_the_files():
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 30, minutes=60), past_s=24 * 3600) as run:
+        run.read("klines", symbol="BTCUSDT", interval="1h", limit=25)
+        run.read("klines", symbol="BTCUSDT", interval="4h", startTime=0, limit=1)
+        run.read("ticker/price")
+        assert counts(run.report()) == {}
+        run.read("klines", symbol="BTCUSDT", interval="1h", limit=26)
+        run.read("klines", symbol="BTCUSDT", interval="1d", limit=11)
+        run.read("klines", symbol="BTCUSDT", interval="4h", startTime=FIRST_MS)
+        run.read("klines", symbol="BTCUSDT", interval="15m", limit=4)
+        run.read("aggTrades", symbol="BTCUSDT")
+        report = run.report()
+    assert counts(report) == {"history": 3, "interval": 1, "trades": 1}
+    assert "--past 10d" in report.doubts[0].remedy
+
+
+def test_candles_from_files_without_a_volume():
+    with backtest(write_candles("BTCUSDT.csv", [STILL[:4]] * 5)) as run:
+        run.read("klines", symbol="BTCUSDT", interval="1m", limit=2)
+        assert counts(run.report()) == {"columns": 1}
+
+
+@pytest.mark.parametrize(
+    ("hours", "doubts", "paid"),
+    [(None, {"funding": 2}, "-1.2"), ((4, 8, 12, 16), {}, "-24"), ((8,), {"funding": 1}, "-6")],
+)
+def test_funding_is_paid_at_the_hours_of_its_file_or_called_an_assumption(hours, doubts, paid):
+    rates = Path("BTCUSDT-rates.csv")
+    rates.write_text("time,funding_rate\n" + "".join(f"{FIRST_MS + hour * HOUR_MS},0.001\n" for hour in hours or ()))
+    candles = write_candles("BTCUSDT.csv", [STILL] * 20, minutes=60)
+    with backtest(candles, past_s=3600, is_futures=True, funding=[rates] if hours else ()) as run:
+        assert counts(run.report()) == {}
+        run.order("BUY", "0.1")
+        run.wait(hours=16)
+        report = run.report()
+    assert (counts(report), report.results.funding) == (doubts, Decimal(paid))
+    assert len(report.results.fundings) == len(hours or "ab")
+
+
+def test_estimated_rules_and_a_liquidation_without_marks():
+    rows = [(100.01, 100.01, 100, 100, 10**6)] * 3 + [(100, 100, 80, 80, 10**6)] * 2
+    settings = FuturesSettings(leverage=50, margin_type="isolated")
+    with backtest(write_candles("SOLUSDT.csv", rows), is_futures=True, settings=settings) as run:
+        assert counts(run.report()) == {}
+        run.order("BUY", "10", symbol="SOLUSDT")
+        run.wait(minutes=2)
+        assert counts(run.report()) == {"marks": 1, "ticks": 2, "brackets": 2}
+
+
+def test_an_early_end_names_what_is_left_open():
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 12)) as run:
+        run.order("BUY", "0.1")
+        run.order("SELL", "0.05", 70_000)
+        run.wait(minutes=1)
+        ending, blocked = run.report(has_ended_early=True, blocked=["example.com:443"]).doubts
+    assert "after 10% of the run" in ending.text
+    assert "It left long 0.0999 BTC, 1 open order." in ending.text
+    assert "example.com:443" in blocked.text
