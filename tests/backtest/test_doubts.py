@@ -86,14 +86,31 @@ def test_several_markets_inside_one_candle(seconds, other, doubts):
         assert counts(run.report()) == doubts
 
 
-@with_and_without
-def test_a_round_trip_inside_one_candle(applies):
-    with backtest(write_candles("BTCUSDT.csv", [STILL] * 5)) as run:
-        run.wait(seconds=10)
-        run.order("BUY", "0.02")
-        run.wait(seconds=30 if applies else 60)
-        run.order("SELL", "0.01")
-        assert counts(run.report()) == ({"inside_candle": 2} if applies else {})
+@pytest.mark.parametrize(
+    ("seconds", "side", "candles", "doubts"),
+    [(59.95, "BUY", 10, {"inside_candle": 10}), (59.9, "BUY", 10, {}), (61, "SELL", 10, {}), (61, "BUY", 9, {})],
+)
+def test_gains_from_inside_a_candle_until_its_close(seconds, side, candles, doubts):
+    rising = [(price, price + 600, price, price + 600, 500) for price in range(60_000, 68_000, 600)]
+    with backtest(
+        write_candles("BTCUSDT.csv", rising, minutes=60),
+        past_s=3600,
+        funds={"USDT": "9000", "BTC": "0.1" if side == "SELL" else "0.001"},
+    ) as run:
+        run.wait(seconds=seconds)
+        for _ in range(candles):
+            run.order(side, "0.01")
+            run.wait(hours=1)
+        assert counts(run.report()) == doubts
+
+
+def test_a_single_round_trip_inside_a_candle():
+    with backtest(write_candles("BTCUSDT.csv", [STILL] * 2 + [(60_000, 61_000, 60_000, 61_000, 10)] * 2)) as run:
+        run.wait(seconds=1)
+        run.order("BUY", "0.1")
+        run.wait(seconds=55)
+        run.order("SELL", "0.09")
+        assert counts(run.report()) == {"inside_candle": 2}
 
 
 def test_requests_beyond_the_files():

@@ -10,12 +10,11 @@ from typing import Final
 
 from matchengine.backtest.market import Market, Timeline
 from matchengine.embedded.request_log import SentRequest
+from matchengine.flows.candle_flow import offset_of
 from matchengine.gateways.web.market.candles import DAY_MS, INTERVALS, interval_start
 from matchengine.gateways.web.server.paging import DEFAULT_ROWS
 
 _HOUR_MS: Final = 3_600_000
-#: In this first part of a candle, its price is still the open.
-_MOVES_IN_CANDLE: Final = 60
 
 
 class Subject(Enum):
@@ -40,7 +39,7 @@ _SUBJECTS: Final = {
 
 def is_inside_candle(time_ms: int, timeline: Timeline) -> bool:
     """Whether the price at a time is one of the made-up path, and no longer the candle's open."""
-    return time_ms - interval_start(timeline.interval, time_ms) >= INTERVALS[timeline.interval] // _MOVES_IN_CANDLE
+    return time_ms - interval_start(timeline.interval, time_ms) >= offset_of(1, INTERVALS[timeline.interval])
 
 
 class Demands:

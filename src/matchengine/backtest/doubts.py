@@ -10,6 +10,7 @@ import math
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import timedelta
 from decimal import Decimal
 from itertools import pairwise
 from statistics import fmean
@@ -36,6 +37,11 @@ _LARGE_SHARE: Final = Decimal("0.25")
 #: Closes bounce if consecutive moves are correlated below this, and by this many standard errors.
 _BOUNCE_CORRELATION: Final = -0.1
 _BOUNCE_ERRORS: Final = 3
+#: The estimate has the candles of the run, and this many on either side, so that a short run has enough.
+_BOUNCE_MARGIN: Final = 500
+#: Gains inside candles are told from this many fills on, if they exceed this share of the result.
+_MIN_FILLS_INSIDE: Final = 10
+_MATERIAL_SHARE: Final = Decimal("0.1")
 _MAX_NAMED: Final = 5
 _OWN_RULES: Final = "Use a venue file with Binance's exchange_info"
 
@@ -103,11 +109,14 @@ class _Run:
     def _flow_of(self, history: PriceHistory) -> CandleFlow:
         return self._flows[history.market.symbol]
 
+    def _share_of(self, fills: Sequence[_FileFill]) -> Decimal:
+        turnover = total(ZERO, *self._results.turnover)
+        return total(ZERO, *(each.value for each in fills)) / turnover if turnover else ZERO
+
     def _of_fills(self, kind: str, fills: Sequence[_FileFill], what: str, remedy: str) -> Iterator[Doubt]:
         if not fills:
             return
-        turnover = total(ZERO, *self._results.turnover)
-        share = total(ZERO, *(each.value for each in fills)) / turnover if turnover else ZERO
+        share = self._share_of(fills)
         names = _listed(each.fill.symbol for each in fills)
         text = f"{_counted(len(fills), 'fill')} in {names} ({_percent(share)} of the turnover) {what}."
         yield Doubt(kind, len(fills), text, remedy, share)
@@ -159,7 +168,9 @@ class _Run:
         )
         for history in self._histories:
             takers = [each for each in fills if each.history is history and not each.fill.is_maker]
-            if takers and (spread := _hidden_spread(history)):
+            margin = _BOUNCE_MARGIN * timedelta(milliseconds=history.length_ms)
+            candles = history.ending_between(self._results.began - margin, self._results.ended + margin)
+            if takers and (spread := _hidden_spread(candles)):
                 yield from self._of_fills(
                     "spread",
                     takers,
@@ -171,15 +182,27 @@ class _Run:
             "several_markets",
             self._beside_other_markets(inside),
             "came inside a candle in which the bot also traded or read another market. The paths of two markets "
-            "inside a candle are unrelated, so a spread or an arbitrage between them is made up",
+            "inside a candle are unrelated, so any spread or arbitrage between them is made up",
             "Use shorter candles, or act only when a candle opens. Another --seed does not help.",
         )
-        yield from self._of_fills(
-            "inside_candle",
-            _on_both_sides(inside),
-            "came inside a candle in which the bot both bought and sold, on a path that is made up",
-            "Use shorter candles, and compare several values of --seed.",
-        )
+        yield from self._about_paths(inside)
+
+    def _about_paths(self, inside: Sequence[_FileFill]) -> Iterator[Doubt]:
+        """From its close on, a position has the prices of the files.  Until then, it has those of our path."""
+        results = self._results
+        gain = total(ZERO, *map(_gain_until_close, inside))
+        fees = results.fees * self._share_of(inside)
+        profit = results.equity[-1].value - results.equity[0].value
+        is_habit = len(inside) >= _MIN_FILLS_INSIDE or _has_round_trip(inside)
+        is_material = gain > max(fees / 2, _MATERIAL_SHARE * abs(profit))
+        if is_habit and is_material:
+            yield from self._of_fills(
+                "inside_candle",
+                inside,
+                f"came inside a candle, and gained {gain / results.equity[0].value:.2%} of the funds until its close, "
+                "on a path that is made up and has no jumps",
+                "Use shorter candles. Another --seed may not help.",
+            )
 
     def _large_fills(self) -> list[_FileFill]:
         comparable = [each for each in self._fills if each.fill.symbol not in self._without_volume]
@@ -334,16 +357,20 @@ def _is_at_touch(each: _FileFill) -> bool:
     return each.fill.price == extreme * each.history.played.tick
 
 
-def _on_both_sides(fills: Sequence[_FileFill]) -> list[_FileFill]:
-    sides = defaultdict[tuple[str, FileCandle | None], set[int]](set)
-    for each in fills:
-        sides[each.fill.symbol, each.candle].add(each.fill.side)
-    return [each for each in fills if len(sides[each.fill.symbol, each.candle]) > 1]
+def _gain_until_close(each: _FileFill) -> Decimal:
+    assert each.candle is not None
+    rise = each.value * (each.candle.close * each.history.played.tick / each.fill.price - 1)
+    return rise if each.fill.side == pb.SIDE_BUY else -rise
 
 
-def _hidden_spread(history: PriceHistory) -> float:
+def _has_round_trip(fills: Sequence[_FileFill]) -> bool:
+    """Whether the bot has both bought and sold in one candle."""
+    sides = {(each.fill.symbol, each.candle, each.fill.side) for each in fills}
+    return len(sides) > len({(symbol, candle) for symbol, candle, _ in sides})
+
+
+def _hidden_spread(candles: Sequence[FileCandle]) -> float:
     """Roll's estimate of the spread from the closes, as a share of the price; 0 unless it clearly exceeds ours."""
-    candles = history.played.file.candles
     closes = [each.close for each in candles if each.volume] or [each.close for each in candles]
     moves = [math.log(later / earlier) for earlier, later in pairwise(closes)]
     if len(moves) < 2:

@@ -55,6 +55,12 @@ _MOMENTS_BY_PRICES: Final = {2: 1, 3: 1, 4: _MOMENTS}
 _TIME: Final = attrgetter("time_ms")
 
 
+def offset_of(moment: int, length_ms: int) -> int:
+    """The milliseconds from the beginning of a candle to one of its moments."""
+    close_ms = length_ms - min(_CLOSE_MS, length_ms // 4)
+    return close_ms * moment // CLOSE
+
+
 class _Progress(NamedTuple):
     """The numbers in a bookmark."""
 
@@ -100,9 +106,7 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         self._recorded_sums = RecordedSums(bookmark.parent, symbol)
         #: Those whose sums are not recorded yet.
         self._closed: list[ClosedCandle] = []
-        close_ms = length_ms - min(_CLOSE_MS, length_ms // 4)
-        #: The times of the moments within a candle.
-        self._offsets_ms = [close_ms * moment // CLOSE for moment in range(_MOMENTS)]
+        self._offsets_ms = [offset_of(moment, length_ms) for moment in range(_MOMENTS)]
         #: The file's time of the latest candle, how many of its moments are passed, and the lots traded in it.
         self._candle_ms, self._passed, self._lots = self.dates.live_ms, 0, 0
         self._has_book = self._has_ended = False
