@@ -144,7 +144,8 @@ def test_streams_follow_the_markets_seconds_and_neither_real_time_nor_requests()
     seconds = [f"{START_S + second}.0" for second in range(1, 30)]
     assert [second for second, _ in tickers][: len(seconds)] == seconds
     for second in seconds:
-        assert dict(tickers)[second] == dict(trades)[second] == dict(books)[second]
+        assert dict(tickers)[second] == dict(trades)[second]
+        assert dict(trades)[second] in dict(books)[second].split("/")
 
 
 def test_a_futures_bot_pays_funding_and_is_liquidated():

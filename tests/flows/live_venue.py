@@ -8,4 +8,4 @@ from matchengine.testing import Venue
 class LiveVenue(Venue):
     def __init__(self, *arguments, **options):
         super().__init__(*arguments, **options)
-        self._file = replace(self._file, up=replace(self._file.up, has_live_flows=True))
+        self._file = replace(self._file, has_live_flows=True)

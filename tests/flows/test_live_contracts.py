@@ -53,7 +53,7 @@ def test_unbacked_stops_change_neither_the_marks_nor_the_book(live_flow, monkeyp
     seen = []
     move = ContractIndex.move
 
-    async def watched_move(index, access, instrument, path, mark_path):
+    async def watched_move(index, access, instrument, path, mark_path=None):
         view = await access.view(BTC)
         seen[-1].append((path, view.bids, view.asks))
         await move(index, access, instrument, path, mark_path)

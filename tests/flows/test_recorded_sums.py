@@ -46,8 +46,9 @@ def test_closed_candles_have_them_and_an_open_one_has_not(tmp_path, api):
         assert unfinished[2] < 1000
 
 
-def test_a_stream_has_them_at_the_close(tmp_path):
-    with open_venue(tmp_path) as venue, connect(f"{venue.ws_url}/ws/btcusdt@kline_1m") as socket:
+@pytest.mark.parametrize(("api", "path"), [("api/v3", "ws"), ("fapi/v1", "market/ws")])
+def test_a_stream_has_them_at_the_close(tmp_path, api, path):
+    with open_venue(tmp_path, api) as venue, connect(f"{venue.ws_url}/{path}/btcusdt@kline_1m") as socket:
         venue.wait_until(venue.streams)
         venue.advance(minutes=1)
         while not (candle := json.loads(socket.recv())["k"])["x"]:

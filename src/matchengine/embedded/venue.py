@@ -250,7 +250,7 @@ class EmbeddedVenue(DeclaredVenue):
         await self._open_market([self.address])
         stack.push_async_callback(self._access.close)
         for flow in self._flows.values():
-            flow.follow(self._access, clock, is_live=self.file.up.has_live_flows)
+            flow.follow(self._access, clock, is_live=self.file.has_live_flows)
             clock.add(flow)
         await self._serve_web(stack, self._web_settings(), certificate)
         if self.fix:

@@ -77,8 +77,6 @@ class UpSettings(msgspec.Struct, frozen=True):
     feed_memory: int | None = None
     #: It includes the key ``strict`` of each instrument.
     strict: StrictRules | None = None
-    #: Lets a test venue's flows act as they do in real time, for our own tests of that.  No key of a file sets it.
-    has_live_flows: bool = False
 
     @property
     def as_binance(self) -> bool:
@@ -258,6 +256,8 @@ class VenueFile(msgspec.Struct, frozen=True):
     unchosen_ports: frozenset[str] = frozenset()
     #: The declared decimals of the assets with ``widen``.  A cluster may have any number from these up.
     min_decimals: dict[str, int] = {}
+    #: Lets a test venue's flows act as they do in real time, for our own tests of that.  No key of a file sets it.
+    has_live_flows: bool = False
 
     @property
     def contract_asset(self) -> str:

@@ -30,7 +30,7 @@ async def follow_trades(exchange):
 async def follow_book(exchange):
     while True:
         book = await exchange.watch_order_book("BTC/USDT")
-        print("book", time.time(), round((book["bids"][0][0] + book["asks"][0][0]) / 2, 2))
+        print("book", time.time(), f"{book['bids'][0][0]}/{book['asks'][0][0]}")
 
 
 async def main():

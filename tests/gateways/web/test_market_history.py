@@ -38,6 +38,9 @@ class Market(KeptTrades):
     async def quoted(self, symbol, or_delisted=False):
         return symbol
 
+    def recorded_sums(self, _symbol):
+        return None
+
     def name_of(self, symbol):
         return symbol
 

@@ -114,7 +114,8 @@ class ContractData(MarketData):
     quoted_among = staticmethod(quoted_in_futures)
 
     def _trade_feed(self, symbol: str) -> TradeFeed:
-        return _TradeFeed(self.server.reader, self.history, self.server.clock, symbol, self.name_of(symbol))
+        sums = self.recorded_sums(symbol)
+        return _TradeFeed(self.server.reader, self.history, self.server.clock, symbol, self.name_of(symbol), sums)
 
     def _book_feed(self, symbol: str) -> BookFeed:
         return _BookFeed(self.server.reader, symbol)
