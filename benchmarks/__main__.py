@@ -2,7 +2,7 @@
 
 Without names of parts, the group "main" is measured and written.  Named parts and groups are only printed, unless
 --write is given.  Writing needs an idle machine and at least five rounds, except for the parts "counts" and "costs",
-each of which is named alone.  The part "backtest" always has one round.  Example: python -m benchmarks batches fix
+each of which is named alone.  Example: python -m benchmarks batches fix
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from benchmarks.cluster import Plan
 from benchmarks.flow import ROOT, full_flow, generated_flow
 from benchmarks.pages import BESIDE, comparison, missing_figures, rewrite, table
 from benchmarks.releases import earlier_release, this_version
-from benchmarks.rounds import LONG_PARTS, MAX_BUSY_CORES, Record, busy_cores, measure
+from benchmarks.rounds import MAX_BUSY_CORES, Record, busy_cores, measure
 from matchengine.cli.loop import run
 from matchengine.replication.host.run_node import calm_the_collector
 
@@ -56,7 +56,7 @@ GROUPS = {
         "book": recovery.large_book,
         "history": history.candles,
         "polling": history.polling,
-        "backtest": backtest.month,
+        "backtest": backtest.wakes,
         "futures": futures.beside_spot,
         "positions": futures.positions,
         "hammer": word_tracker.hammer,
@@ -134,8 +134,7 @@ def _machine() -> str:
 def _conditions(record: Record, part: str) -> str:
     day = datetime.fromtimestamp(record.path.stat().st_mtime, UTC)
     setup = record.setup
-    times = "once" if part in LONG_PARTS else f"in {record.count(part)} rounds"
-    how = "Counted" if part in COUNTED else f"Measured {times}"
+    how = "Counted" if part in COUNTED else f"Measured in {record.count(part)} rounds"
     return f"{how} on {day:%Y-%m-%d}, with {setup['machine']}. Flow: {setup['flow']}."
 
 
@@ -157,7 +156,7 @@ def _blocks(record: Record, parts: list[str]) -> dict[str, str]:
     """The blocks of the pages that these parts renew, by name."""
     blocks = {}
     # The conditions at the top of the performance page are those of the main group.  Other blocks state their own.
-    repeated = GROUPS["main"].keys() - LONG_PARTS
+    repeated = GROUPS["main"].keys()
     has_main_group = repeated <= set(parts)
     if has_main_group:
         blocks["conditions"] = _conditions(record, min(repeated, key=record.count))
@@ -204,7 +203,7 @@ def main(arguments: list[str]) -> None:
         plan = counts.counted_plan(options.beside)
     elif options.quick:
         sizes = {"seconds": 0.2, "kills": 1, "resting_orders": 10_000, "kept_reports": 200_000, "store_keys": 100}
-        plan = Plan(generated_flow(10_000), options.beside, positions=100, backtest_minutes=30, **sizes)
+        plan = Plan(generated_flow(10_000), options.beside, positions=100, **sizes)
     else:
         plan = Plan(full_flow(ROOT / os.environ.get("MATCHENGINE_DATA", "../shared/data")), options.beside)
     setup = {"machine": _machine(), "flow": plan.flow.name, "--beside": plan.beside and plan.beside.name}
@@ -218,7 +217,7 @@ def main(arguments: list[str]) -> None:
     print(f"saving the samples in {path}", file=sys.stderr)
     calm_the_collector()  # a full collection would count as latency
     failures = run(measure(plan, {part: PARTS[part] for part in options.parts}, options.rounds, record))
-    finished = [part for part in options.parts if record.is_finished(part, options.rounds)]
+    finished = [part for part in options.parts if record.count(part) >= options.rounds]
     for part in finished:
         _print(record, part)
     if options.write:

@@ -1,12 +1,69 @@
-"""A bot for Binance, with ccxt's defaults, that reads 100 candles and its account once a minute."""
+"""Bots for Binance with ccxt's defaults: ``backtest_bot.py KIND WAKES`` writes what a wake has cost to spent.json."""
 
+import asyncio
+import json
+import os
+import sys
 import time
+from pathlib import Path
 
 import ccxt
+import ccxt.pro
+import psutil
+
+# Most bots block, and only the one that follows a stream needs the event loop.
+# ruff: noqa: ASYNC251
+
+_KEYS = {"apiKey": "made-up", "secret": "made-up"}
+_WARM_UP_WAKES = 20
+
+
+async def minute(exchange: ccxt.binance) -> None:
+    exchange.fetch_ohlcv("BTC/USDT", "1m", limit=100)
+    exchange.fetch_balance()
+    time.sleep(60)
+
+
+async def seconds(exchange: ccxt.binance) -> None:
+    exchange.fetch_ticker("BTC/USDT")
+    time.sleep(5)
+
+
+async def futures(exchange: ccxt.binanceusdm) -> None:
+    exchange.fetch_ticker("BTC/USDT:USDT")
+    exchange.fetch_positions()
+    time.sleep(10)
+
+
+async def stream(exchange: ccxt.pro.binance) -> None:
+    await exchange.watch_ticker("BTC/USDT")
+
+
+_KINDS = {
+    "minute": (minute, ccxt.binance),
+    "seconds": (seconds, ccxt.binance),
+    "futures": (futures, ccxt.binanceusdm),
+    "stream": (stream, ccxt.pro.binance),
+}
+
+
+def _spent() -> dict[str, float]:
+    venue = psutil.Process(os.getppid()).cpu_times()
+    return {"venue_s": venue.user + venue.system, "bot_s": time.process_time(), "market_s": time.time()}
+
+
+async def main(kind: str, wakes: int) -> None:
+    wake, new_exchange = _KINDS[kind]
+    exchange = new_exchange(_KEYS)
+    for _ in range(_WARM_UP_WAKES):
+        await wake(exchange)
+    before = _spent()
+    for _ in range(wakes):
+        await wake(exchange)
+    spent = {name: now - before[name] for name, now in _spent().items()}
+    Path("spent.json").write_text(json.dumps(spent))  # noqa: ASYNC240 - nothing else runs
+    os._exit(0)  # without closing the stream
+
 
 if __name__ == "__main__":
-    exchange = ccxt.binance({"apiKey": "made-up", "secret": "made-up"})
-    while True:
-        exchange.fetch_ohlcv("BTC/USDT", "1m", limit=100)
-        exchange.fetch_balance()
-        time.sleep(60 - time.time() % 60)
+    asyncio.run(main(sys.argv[1], int(sys.argv[2])))

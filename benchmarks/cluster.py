@@ -52,7 +52,6 @@ class Plan:
     kept_reports: int = 20_000_000
     store_keys: int = 100_000
     positions: int = 10_000
-    backtest_minutes: int = 30 * 24 * 60
     #: The current round, from 1.
     round: int = 1
 

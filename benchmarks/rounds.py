@@ -19,8 +19,6 @@ from benchmarks.pages import Result, Samples
 
 #: Only a part that hangs takes so long for one round.
 _TIMEOUT_S = 1800
-#: One round of these parts takes minutes, which evens out the machine's drift.
-LONG_PARTS = ("backtest",)
 #: A part is given up when it has failed so often.
 _MAX_FAILURES = 2
 #: How many cores an idle machine may use, in the quietest of a few probes.
@@ -55,9 +53,6 @@ class Record:
     def count(self, part: str) -> int:
         return len(self.rounds.get(part, ()))
 
-    def is_finished(self, part: str, rounds: int) -> bool:
-        return self.count(part) >= (1 if part in LONG_PARTS else rounds)
-
     def samples(self, part: str) -> Samples:
         samples: Samples = {}
         for rows in self.rounds[part]:
@@ -72,7 +67,7 @@ async def measure(plan: Plan, parts: dict[str, Callable[[Plan], Rows]], rounds: 
     The parts take turns, because the speed of a machine drifts.
     """
     began, failures = time.monotonic(), Counter()
-    while due := [part for part in parts if not record.is_finished(part, rounds) and failures[part] < _MAX_FAILURES]:
+    while due := [part for part in parts if record.count(part) < rounds and failures[part] < _MAX_FAILURES]:
         for part in due:
             number, outcome = record.count(part) + 1, ""
             try:

@@ -18,7 +18,20 @@ from matchengine.exchange.matching_engine import MatchingEngine
 from matchengine.exchange.types import Reason
 
 #: The parts that also run an earlier release.
-COMPARED = ["bots", "fix", "single", "batches", "engine", "history", "polling", "hammer", "keys", "snapshots", "counts"]
+COMPARED = [
+    "bots",
+    "fix",
+    "single",
+    "batches",
+    "engine",
+    "history",
+    "polling",
+    "hammer",
+    "keys",
+    "snapshots",
+    "counts",
+    "backtest",
+]
 
 
 @pytest.mark.ci
@@ -257,10 +270,7 @@ def test_every_block_is_written_and_a_run_without_a_release_keeps_the_comparison
     bench.main(["--rounds", "7"])
     bench.main(["extra", "--write", "--rounds", "7"])
     after = changed()
-    assert all(
-        "| 7,400 (" in after[part] for part in bench.PARTS if part not in ("latency", "backtest", *bench.COUNTED)
-    )
-    assert "| 7,100 |" in after["backtest"] and "Measured once" in after["backtest"]
+    assert all("| 7,400 (" in after[part] for part in bench.PARTS if part not in ("latency", *bench.COUNTED))
     assert {name: after[name] for name in comparisons} == comparisons
 
 

@@ -3,9 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from matchengine import RaftNode, RefusedError
+from matchengine import RefusedError
 from matchengine.embedded.venue import open_test_venue
 from matchengine.flows import past
+from matchengine.flows.node_access import OnlyVoter
 from matchengine.replication.client.admin import at_leader
 from matchengine.replication.contracts.levels import Levels
 from matchengine.venue_file.reading import read_venue
@@ -32,8 +33,8 @@ async def test_an_older_level_is_named_in_one_line_with_the_command_that_raises_
     with monkeypatch.context() as patch:
         patch.setattr(
             past,
-            "RaftNode",
-            lambda config, *rest, **options: RaftNode(replace(config, feature_level=older), *rest, **options),
+            "OnlyVoter",
+            lambda config, *rest, **options: OnlyVoter(replace(config, feature_level=older), *rest, **options),
         )
         await start(path)
     (warning,), address, level = await start(path)
@@ -46,8 +47,8 @@ async def test_a_contract_at_an_older_level_stops_the_start_with_the_remedy(path
     older = Levels(6, 9)
     monkeypatch.setattr(
         past,
-        "RaftNode",
-        lambda config, *rest, **options: RaftNode(replace(config, feature_level=older), *rest, **options),
+        "OnlyVoter",
+        lambda config, *rest, **options: OnlyVoter(replace(config, feature_level=older), *rest, **options),
     )
     path.write_text(path.read_text() + '[assets.USDT]\ndecimals = 8\n[contracts.AUSDT]\ntick = "1"\nlot = "1"\n')
     with pytest.raises(RefusedError, match=r"contracts need machine level 10, and the cluster is at 9; .* upgrade`"):

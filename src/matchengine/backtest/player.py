@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import select
+import asyncio
 import socket
+import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -14,7 +15,6 @@ from matchengine.backtest.children import Children
 from matchengine.backtest.inside.link import CHILDREN, REQUEST, RESPONSE
 from matchengine.backtest.market import Market
 from matchengine.backtest.stepped_venue import SteppedVenue
-from matchengine.backtest.times import as_datetime
 from matchengine.embedded.advances import PROGRESS_S
 from matchengine.errors import InputError
 from matchengine.flows.file_dates import date_text
@@ -31,76 +31,125 @@ _SEVERAL_PROCESSES: Final = (
 
 
 class Player:
-    """Serves the links of the bot's processes, of which one may move the market."""
+    """Serves the links of the bot's processes, of which one may move the market.
+
+    The links are served in the venue's thread, so that a step passes no other thread.  The methods that are no
+    coroutines are for the main thread.
+    """
 
     def __init__(
         self, venue: SteppedVenue, market: Market, listener: socket.socket, on_progress: Callable[[str], None]
     ) -> None:
         self._venue = venue
         self._market = market
-        self._listener = listener
+        self._candle_ms = market.candle_ms
         self._on_progress = on_progress
-        self._links: list[socket.socket] = []
+        self._links: set[asyncio.Task[object]] = set()
         self._children = Children()
         #: The process that moves the market; 0 before its first advance.
         self._trading_process = 0
+        #: Held during each step.
+        self._stepping = asyncio.Lock()
+        self._is_paused = False
+        #: Set when a link has ended, or has reached the end of the backtest.
+        self._news = threading.Event()
+        self._failure: Exception | None = None
         self.now_ms = market.start_ms
         self._began_s = time.monotonic()
         self._shown_s = self._began_s
+        self._server = venue.run(asyncio.start_server(self._serve, sock=listener))
 
-    def close(self) -> None:
-        """Tell the bot that the backtest has ended."""
-        self._listener.close()
-        self.forget_bot()
+    def wait(self, timeout_s: float) -> None:
+        """Let the bot play until there is news, or for this long.  InputError if a second process moves the market."""
+        self._news.wait(timeout_s)
+        self._news.clear()
+        if self._failure is not None:
+            raise self._failure
+
+    def pause(self) -> None:
+        """Return when the market stands.  The bot gets no more responses, so it stands too."""
+        self._venue.run(self._pause())
 
     def forget_bot(self) -> None:
         """The bot's processes have ended, and others may take their place."""
+        self._venue.run(self._end_links())
         self._trading_process = 0
-        while self._links:
-            self._links.pop().close()
+        self._is_paused = False
 
-    def serve(self, timeout_s: float) -> None:
-        """Answer one request, if one comes in time.  InputError if a second process moves the market."""
-        readable, _, _ = select.select([self._listener, *self._links], [], [], timeout_s)
-        if self._listener in readable:
-            self._links.append(self._listener.accept()[0])
-            return
-        for link in readable:
-            self._answer(link)
+    def close(self) -> None:
+        """Tell the bot that the backtest has ended."""
+        self._venue.run(self._close())
 
-    def _answer(self, link: socket.socket) -> None:
-        request = b""
-        with suppress(ConnectionError):
-            request = link.recv(REQUEST.size, socket.MSG_WAITALL)
-        if len(request) < REQUEST.size:
+    def advance_towards(self, goal_ms: int) -> None:
+        """Move the market to this time, or a part of the way, while no bot runs."""
+        self._venue.run(self._step(goal_ms))
+
+    # --- in the venue's thread -------------------------------------------------------------
+
+    async def _pause(self) -> None:
+        self._is_paused = True
+        async with self._stepping:
+            pass
+
+    async def _end_links(self) -> None:
+        await self._pause()
+        for link in self._links:
+            link.cancel()
+        await asyncio.gather(*self._links)
+
+    async def _close(self) -> None:
+        self._server.close()
+        await self._end_links()
+
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        link = asyncio.current_task()
+        assert link is not None
+        self._links.add(link)
+        try:
+            with suppress(ConnectionError, asyncio.IncompleteReadError, asyncio.CancelledError):
+                while True:
+                    await self._answer(await reader.readexactly(REQUEST.size), writer)
+        except Exception as error:  # noqa: BLE001 - it is raised in the main thread
+            self._failure = error
+        finally:
             self._links.remove(link)
-            link.close()
-            return
+            writer.close()
+            self._news.set()
+
+    async def _answer(self, request: bytes, writer: asyncio.StreamWriter) -> None:
         kind, process, goal_ms = REQUEST.unpack(request)
-        response = self._children.look_at(process) if kind == CHILDREN else self._advance_for(process, goal_ms)
+        response: tuple[int, int]
+        if kind == CHILDREN:
+            response = await asyncio.to_thread(self._children.look_at, process)
+        else:
+            async with self._stepping:
+                if self._is_paused:
+                    return
+                response = await self._advance_for(process, goal_ms)
         # At the end the bot gets no response, so it stands still until the results are collected.
         if self.now_ms < self._market.end_ms:
-            with suppress(ConnectionError):
-                link.sendall(RESPONSE.pack(*response))
+            writer.write(RESPONSE.pack(*response))
+        else:
+            self._news.set()
 
-    def _advance_for(self, process: int, goal_ms: int) -> tuple[int, int]:
+    async def _advance_for(self, process: int, goal_ms: int) -> tuple[int, int]:
         if self._trading_process not in (0, process):
             raise InputError(_SEVERAL_PROCESSES)
         self._trading_process = process
-        streams = self.advance_towards(goal_ms)
+        streams = await self._step(goal_ms)
         return self.now_ms, min(map(self._next_event_ms, streams), default=0)
 
-    def advance_towards(self, goal_ms: int) -> set[str]:
-        """Move the market to this time, or a part of the way; returns the streams that the bot follows."""
+    async def _step(self, goal_ms: int) -> set[str]:
+        """Returns the streams that the bot follows."""
         self.now_ms = min(goal_ms, self.now_ms + _MAX_ADVANCE_MS)
-        streams = self._venue.step(as_datetime(self.now_ms))
+        streams = await self._venue.step(self.now_ms)
         # The bot still waits for the response, so this line cannot land in the middle of one of the bot's.
         self._show_progress()
         return streams
 
     def _next_event_ms(self, stream: str) -> int:
         """Candles and an account's events come once a minute, and other streams tell each move of the price."""
-        candle_ms = self._market.candle_ms
+        candle_ms = self._candle_ms
         if stream.endswith("_1s"):
             pace_ms = _SECOND_MS
         elif "kline_" in stream.lower() or stream.endswith("@userData"):

@@ -117,6 +117,7 @@ class _Run:
         self._messages = Messages(lambda: as_datetime(self._player.now_ms))
         self._demands = Demands(market, lambda: self._player.now_ms)
         venue.tell_requests(self._demands.note_request)
+        self._unused = venue.rest_unused_markets()
         message_port = stack.enter_context(venue.serving(self._messages))
         self._prepared = prepare_bot(directory, url=venue.url, message_port=message_port, module=Path(inside.__file__))
         self._refusal_file = directory / "refusal.txt"
@@ -150,6 +151,7 @@ class _Run:
             self._running.close()
             self._player.forget_bot()
             ending = self._wait_for_next_start() or self._run_bot()
+        self._venue.run(self._unused.wake_all())
         has_reached_binance = bool(self._venue.requests() or self._venue.asked_streams())
         if self._prepared.blocked() and not has_reached_binance and not ending.has_crashed:
             raise InputError(f"the bot cannot run: it has never reached Binance. {_NO_PROXY}{self._other_causes()}")
@@ -179,6 +181,7 @@ class _Run:
         bot = self._running.enter_context(_running(self._settings.command, self._prepared.environment | variables))
         try:
             ending = self._follow(bot)
+            self._player.pause()
             self._require_binance()
         except InputError as error:
             system.kill_group(bot)
@@ -199,7 +202,7 @@ class _Run:
             if time.monotonic() >= self._advice_due_s:
                 self._require_binance()
                 self._advise_early()
-            self._player.serve(_POLL_S)
+            self._player.wait(_POLL_S)
         return _REACHED_END
 
     # --- what has gone wrong ---------------------------------------------------------------

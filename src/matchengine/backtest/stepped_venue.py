@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import logging
 import socket
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Coroutine, Iterator
 from contextlib import AsyncExitStack, contextmanager
-from datetime import datetime
-from typing import Final
+from typing import Any, Final, TypeVar
 
 from aiohttp import web
 
 from matchengine.backtest.messages import MAX_REQUEST_BYTES, Messages
+from matchengine.backtest.unused_markets import UnusedMarkets
 from matchengine.embedded.request_log import SentRequest
 from matchengine.flows.candle_flow import CANDLES_ENDED, PlayedCandles
 from matchengine.flows.events import VenueEvent
+from matchengine.gateways.web.server.numbers import NS_IN_MS
 from matchengine.testing.venue import Venue
+
+T = TypeVar("T")
 
 _SILENT: Final = logging.Logger(__name__, logging.CRITICAL)  # noqa: LOG001 - it must reach no handler
 
@@ -45,7 +48,10 @@ class SteppedVenue(Venue):
 
     def played_candles(self) -> dict[str, PlayedCandles]:
         """What each market that follows files has played, by its symbol."""
-        return self._call(self._venue.played_candles())
+        return self._call(self._played_candles())
+
+    async def _played_candles(self) -> dict[str, PlayedCandles]:
+        return {flow.symbol: flow.played() for flow in self._venue.candle_flows()}
 
     def has_taken_order(self) -> bool:
         """Whether the venue has accepted an order or a cancel of the bot."""
@@ -71,13 +77,22 @@ class SteppedVenue(Venue):
         await web.SockSite(runner, listener).start()
         return int(listener.getsockname()[1])
 
-    def step(self, to: datetime) -> set[str]:
-        """Advance to a time and return the :meth:`streams`, with one call into the venue's thread."""
-        return self._call(self._step(to))
+    def run(self, work: Coroutine[Any, Any, T]) -> T:
+        """The result of a coroutine that runs in the venue's thread."""
+        return self._call(work)
 
-    async def _step(self, to: datetime) -> set[str]:
-        await self._venue.controls.advance(to=to)
-        return await self._venue.streams()
+    async def step(self, time_ms: int) -> set[str]:
+        """Advance to a time, and return the :meth:`streams`.  Only in the venue's thread."""
+        venue = self._venue
+        await venue.advances.run_whole(time_ms * NS_IN_MS)
+        return await venue.streams()
+
+    def rest_unused_markets(self) -> UnusedMarkets:
+        """Let each market rest until the bot first asks for it."""
+        venue = self._venue
+        unused = UnusedMarkets(venue.candle_flows(), venue.clock)
+        venue.before_serving(unused.before_request, unused.before_streams)
+        return unused
 
     def _tell(self, started_s: float, event: VenueEvent) -> None:
         if event.event == "starting":

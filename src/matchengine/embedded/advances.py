@@ -47,6 +47,11 @@ class Advances:
                 given_up.set()
                 await advancing
 
+    async def run_whole(self, time_ns: int) -> None:
+        """The same for a caller that is never cancelled, and shows its own progress."""
+        async with self._lock:
+            await self._advance(time_ns, lambda: False)
+
     async def _advance(self, time_ns: int, is_given_up: Callable[[], bool]) -> None:
         try:
             await self._before()

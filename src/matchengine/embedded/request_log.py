@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Sequence
 from http import HTTPStatus
 from itertools import groupby
 from typing import Final
@@ -83,6 +83,10 @@ class _WatchedCall:
         await self._call.refuse(error, retry_after_s)
 
 
+async def _nothing(_subject: object) -> None:
+    """Nobody has to prepare anything."""
+
+
 class LoggingInterference(Interference):
     """Keeps the last ``requests`` in the order in which they have ended, including those that met a fault."""
 
@@ -95,6 +99,13 @@ class LoggingInterference(Interference):
         self.has_traded = False
         #: Gets each request when it has ended.
         self.on_request: Callable[[SentRequest], None] = lambda _: None
+        #: These are awaited before the gateway gets a request, or learns of a subscription.
+        self.on_arrival: Callable[[BotRequest], Awaitable[None]] = _nothing
+        self.on_streams: Callable[[Sequence[str]], Awaitable[None]] = _nothing
+
+    async def before_streams(self, names: Sequence[str]) -> None:
+        """See :class:`Interference`."""
+        await self.on_streams(names)
 
     def subscribed(self, connection: BotConnection, product: Product, name: str) -> None:
         """See :class:`Interference`."""
@@ -104,6 +115,7 @@ class LoggingInterference(Interference):
 
     async def serve(self, request: BotRequest, call: BotCall, connection: BotConnection) -> None:
         """See :class:`Interference`."""
+        await self.on_arrival(request)
         watched = _WatchedCall(call)
         try:
             await super().serve(request, watched, connection)

@@ -10,7 +10,7 @@ import math
 import socket
 import ssl
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, asynccontextmanager
 from pathlib import Path
 from typing import Final
@@ -30,7 +30,7 @@ from matchengine.embedded.views import Views
 from matchengine.errors import ClusterError
 from matchengine.flows.clock import ExchangeTimer, StoredTime, VenueClock, stored_time_ns
 from matchengine.flows.events import OnEvent
-from matchengine.flows.node_access import NodeAccess, ReadFloor
+from matchengine.flows.node_access import NodeAccess, ReadFloor, is_idle
 from matchengine.flows.past import exchange_node
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import DEFAULT_COMP_ID
@@ -142,6 +142,8 @@ class EmbeddedVenue(DeclaredVenue):
             self.settle,
             self.advance_to,
         )
+        self._instruments: list[pb.Instrument] = []
+        self._listed_entries: int | None = None
         self.views = Views(self.address, file)
         self._stored_time = StoredTime(self.directory, self.clock)
         self.advances = Advances(self.clock, self._catch_up, self._end_advance)
@@ -155,6 +157,15 @@ class EmbeddedVenue(DeclaredVenue):
     def tell_requests(self, on_request: Callable[[SentRequest], None]) -> None:
         """Call a function with each request to Binance's API from now on, when it has ended."""
         self._interference.on_request = on_request
+
+    def before_serving(
+        self,
+        on_arrival: Callable[[BotRequest], Awaitable[None]],
+        on_streams: Callable[[Sequence[str]], Awaitable[None]],
+    ) -> None:
+        """Await these before the gateway gets a request to Binance's API, or learns of a subscription."""
+        self._interference.on_arrival = on_arrival
+        self._interference.on_streams = on_streams
 
     def refusals(self) -> list[Refusal]:
         """The errors of Binance's API since the start, the most frequent first.  Any thread may call this."""
@@ -203,12 +214,19 @@ class EmbeddedVenue(DeclaredVenue):
         """Return when all that the exchange has done is in every response, and is sent on every stream."""
         self.check_tasks()
         await self.node.read_index()
-        engine = engine_of(self.node)
-        instruments = [wire_instrument(engine, each) for each in engine.instruments]
-        await self.gateway.settle(instruments, engine.account_sequence)
+        await self.gateway.settle(self._listed(), engine_of(self.node).account_sequence)
         if self.fix_gateway:
             await self.fix_gateway.settle()
         await self._flush_proxy()
+
+    def _listed(self) -> list[pb.Instrument]:
+        """All instruments; the same list for as long as nothing but prices has changed."""
+        entries = self._access.other_entries() if is_idle(self.node) else None
+        if entries is None or entries != self._listed_entries:
+            engine = engine_of(self.node)
+            self._instruments = [wire_instrument(engine, each) for each in engine.instruments]
+            self._listed_entries = entries
+        return self._instruments
 
     async def _fill_target(self, request: BotRequest, api_key: str, *, is_partial: bool) -> bool:
         """A race acts as a control does: while the clock stands, and until its effects are visible."""

@@ -13,5 +13,8 @@ def read_bookmark(path: Path) -> str:
 
 def write_bookmark(path: Path, text: str) -> None:
     """Write in place and always at one length: a kill leaves a whole text, and no turn waits for the disk."""
-    with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as file:
-        file.write(f"{text:<100}\n")
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT, 0o600)
+    try:
+        os.write(descriptor, f"{text:<100}\n".encode())
+    finally:
+        os.close(descriptor)

@@ -111,6 +111,7 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         self._candle_ms, self._passed, self._lots = self.dates.live_ms, 0, 0
         self._has_book = self._has_ended = False
         self._has_resumed = False
+        self._is_resting = False
         #: Only while turns are written ahead.
         self._run: QuietRun | None = None
 
@@ -120,6 +121,16 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         candle, offset_ms = self._present()
         price = candle.close if offset_ms >= self._length_ms else self._path.price_at(max(self._passed - 1, 0))
         return PlayedCandles(file, self.dates.shift_ms or 0, Decimal(self._instrument.tick_size), self._lot, price)
+
+    def rest(self) -> None:
+        """While nobody looks at the market, take only the turns of a past, and lay no book."""
+        self._is_resting = True
+
+    def wake(self) -> None:
+        """End a rest.  The next turn is due at once."""
+        if self._is_resting:
+            self._is_resting = False
+            self._turned_ns = 0
 
     # --- times -----------------------------------------------------------------------------
 
@@ -168,6 +179,8 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
             next_ms = self.dates.end_ms
         else:  # the end has come in the past, or while the market took no orders
             return super()._next_turn_ns()
+        if self._is_resting:
+            return (next_ms + shift_ms) * NS_IN_MS
         return min((next_ms + shift_ms) * NS_IN_MS, clock.goal_ns if self._is_advancing else super()._next_turn_ns())
 
     @property
@@ -181,10 +194,10 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
         if after_ms >= last_look_ms:
             return None
         # A running clock has regular turns besides these, and nobody trades in a past.
-        needs_all = self._is_advancing and not self._is_in_past
+        needs_all = self._is_advancing and not (self._is_in_past or self._is_resting)
         offsets_ms: list[int] = [*(self._offsets_ms if needs_all else (0, self._offsets_ms[CLOSE])), last_look_ms]
         next_ms = offsets_ms[bisect_right(offsets_ms, after_ms)]
-        if not self._is_advancing:
+        if not (self._is_advancing or self._is_resting):
             return next_ms
         # Nobody can act during an advance, so the moments of one candle and one minute share a turn.
         minute_end_ms = (next_ms // _MINUTE_MS + 1) * _MINUTE_MS
@@ -384,7 +397,8 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
             return False
         moment = self._moment_at(offset_ms)
         trades = self._trades(self._outline_until(moment), run.last_price, self._volume.lots_at(moment))
-        if trades and not run.write(trades, self._model, mark_path):
+        is_last_turn = self._clock.now_ns() >= self._clock.goal_ns and not self._is_resting
+        if trades and not run.write(trades, self._model, mark_path, with_book=is_last_turn):
             return False
         self._pass(moment)
         self._lots += sum(lots for _, lots in trades)
@@ -407,7 +421,7 @@ class FollowedCandles(InstrumentFlow, EagerTimer):
     def end_writing(self) -> None:
         """See :class:`clock.EagerTimer`."""
         if self._run is not None:
-            self._run.end()
+            self._run.end(with_book=not self._is_resting)
             # Before the wait: after a kill, the flow must not trade candles again that the log already has.
             self._save()
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 from functools import cached_property
-from itertools import accumulate
+from itertools import accumulate, compress
 from typing import Final
 
 from matchengine.flows.candle_file import FileCandle
@@ -60,12 +60,12 @@ class PricePath:
 
     def prices(self, after: int, until: int) -> list[int]:
         """All prices at which the path turns between two moments, and the price at the second."""
-        return self._prices_along(self._legs(after, until))
+        return self._stretch([start + point for start, leg in self._legs(after, until) for point in leg.points])
 
     def outline(self, after: int, until: int) -> list[int]:
         """The outline of :meth:`prices`.  A whole candle's outline is known without them."""
         if (after, until) != (0, CLOSE):
-            return outline(self._prices_along(self._outer_legs(after, until)))
+            return outline(self._stretch(self._outer_points(after, until)))
         extremes = self._extremes if self._walk.is_low_first else self._extremes[::-1]
         return outline([*extremes, self.candle.close])
 
@@ -73,26 +73,36 @@ class PricePath:
     def _starts(self) -> list[float]:
         return list(accumulate((leg.end for leg in self._walk.legs), initial=0.0))
 
+    @cached_property
+    def _scales(self) -> tuple[float, float, float]:
+        """The ticks for a unit of the walk: below its beginning, up to its end, and beyond that."""
+        walk = self._walk
+        open_wick, close_wick = _wicks(self.candle, self._direction, self._padding)
+        return (
+            self._direction * open_wick / -walk.low,
+            (self.candle.close - self.candle.open) / walk.end,
+            self._direction * close_wick / (walk.high - walk.end),
+        )
+
     def _legs(self, after: int, until: int) -> list[tuple[float, Leg]]:
         return list(zip(self._starts[after:until], self._walk.legs[after:until], strict=True))
 
-    def _outer_legs(self, after: int, until: int) -> list[tuple[float, Leg]]:
-        """The legs that may have the lowest or the highest price, and the last leg."""
-        *legs, last = self._legs(after, until)
+    def _outer_points(self, after: int, until: int) -> list[float]:
+        """The points that may have the lowest or the highest price, and the last point."""
+        legs = self._legs(after, until)
         lows = self._unfolded([start + leg.low for start, leg in legs])
         highs = self._unfolded([start + leg.high for start, leg in legs])
         spans = [sorted(ends) for ends in zip(lows, highs, strict=True)]
         # Only a leg that is not folded is known to reach both ends of its span.
-        reached = [
-            end for low, high in spans if self.candle.low < low <= high < self.candle.high for end in (low, high)
-        ]
+        are_inside = [self.candle.low < low <= high < self.candle.high for low, high in spans]
+        reached = [end for span in compress(spans, are_inside) for end in span]
         lowest = min(reached, default=self.candle.low)
         highest = max(reached, default=self.candle.high)
-        outer = [leg for leg, (low, high) in zip(legs, spans, strict=True) if low <= lowest or high >= highest]
-        return [*outer, last]
-
-    def _prices_along(self, legs: Sequence[tuple[float, Leg]]) -> list[int]:
-        return self._stretch([start + point for start, leg in legs for point in leg.points])
+        points: list[float] = []
+        for (start, leg), (low, high), is_inside in zip(legs, spans, are_inside, strict=True):
+            if low <= lowest or high >= highest:
+                points += [start + point for point in (leg.records if is_inside else leg.points)]
+        return [*points, self._starts[until]]
 
     def _stretch(self, points: Sequence[float]) -> list[int]:
         high = self.candle.high
@@ -109,23 +119,21 @@ class PricePath:
         """Inside the candle's range, these prices keep the order of the points, or reverse it."""
         first = self.candle.open
         close = self.candle.close
-        walk = self._walk
-        end = walk.end
-        open_wick, close_wick = _wicks(self.candle, self._direction, self._padding)
-        open_scale = self._direction * open_wick / -walk.low
-        body_scale = (close - first) / end
-        close_scale = self._direction * close_wick / (walk.high - end)
-        extremes = dict(zip((walk.low, walk.high), self._extremes, strict=True))
+        end = self._walk.end
+        open_scale, body_scale, close_scale = self._scales
         prices = []
         for point in points:
             if point < 0:
-                price = first + round(point * open_scale)
+                prices.append(first + round(point * open_scale))
             elif point < end:
-                price = first + round(point * body_scale)
+                prices.append(first + round(point * body_scale))
             else:
-                price = close + round((point - end) * close_scale)
-            prices.append(extremes.get(point, price))
-        return prices
+                prices.append(close + round((point - end) * close_scale))
+        # A padded wick would be folded back, and miss the candle's extreme.
+        extremes = {self._walk.low: self._extremes[0], self._walk.high: self._extremes[1]}
+        if extremes.keys().isdisjoint(points):
+            return prices
+        return [extremes.get(point, price) for point, price in zip(points, prices, strict=True)]
 
 
 class VolumePath:

@@ -339,6 +339,13 @@ class MoverBatch:
         self.commands.append(_cancellation(self._instrument, self._maker))
 
 
+def standard_book(view: MarketView, price: int, model: MarketModel) -> list[CommandRecord]:
+    """The commands that lay the book around a price in a market that has none."""
+    batch = MoverBatch(view._replace(last_price=price, index_price=0), model)
+    batch.quote()
+    return [command for command in batch.commands if command.type == CommandType.NEW]
+
+
 class SpikeBatch(MoverBatch):
     """Commands that take the last price somewhere and back.  The index of a contract stays where it is."""
 

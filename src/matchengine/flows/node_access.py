@@ -54,6 +54,26 @@ class ReadFloor:
         return self.index
 
 
+class OnlyVoter(RaftNode):
+    """A node without other members, which needs no round of Raft to know that a read is current."""
+
+    async def read_index(self) -> int:
+        """See :meth:`Group.read_index`."""
+        return self.applied if self.is_leader and is_idle(self) else await self.group.read_index()
+
+
+def is_idle(node: RaftNode) -> bool:
+    """Whether a node has applied all that anybody has proposed."""
+    is_applied = node.applied == _last_index(node)
+    return is_applied and node.machine_is_readable and not node.group.commands.has_waiting
+
+
+def _last_index(node: RaftNode) -> int:
+    backend = node.group.backend
+    assert isinstance(backend, NativeBackend)
+    return backend.replica.core.log.last_index
+
+
 class NodeAccess:
     """A :class:`market_access.MarketAccess` to ``node``, for callers that the venue's clock lets act one at a time.
 
@@ -74,6 +94,10 @@ class NodeAccess:
         self._last_proposal: asyncio.Future[Outcome] | None = None
         #: Those that were found to have open orders at some time.
         self._accounts: set[int] = set()
+        #: How many entries concern no user, because quiet runs have proposed them.
+        self._quiet_entries = 0
+        #: The last private view of each instrument, with the number of all other entries at its time.
+        self._private_views: dict[int, tuple[int, MarketView]] = {}
 
     # --- the contract ----------------------------------------------------------------------
 
@@ -187,16 +211,25 @@ class NodeAccess:
     def private_view(self, instrument: int) -> MarketView | None:
         """A view of the instrument with this number, which only the caller can change until it awaits something.
 
+        It has no book, and its status may be older than the latest quiet runs.
+
         None if an entry of somebody else is on its way, a session has to be opened, the instrument is delisted,
         somebody watches it, or the flow of another contract can move a liquidation price in it.
         """
         is_writing = self._last_proposal is not None and not self._last_proposal.done()
-        if not (is_writing or self._is_idle()) or self._sessions.standing(self._session_id) is not SESSION_OK:
+        if not (is_writing or is_idle(self._node)) or self._sessions.standing(self._session_id) is not SESSION_OK:
             return None
         listed = self._engine.instrument(instrument)
         if listed is None or self._engine.is_delisted(instrument) or self._is_watched(listed.symbol):
             return None
-        return None if self._shares_margin(instrument) else self._view(listed.symbol)
+        other_entries = self.other_entries()
+        seen_entries, view = self._private_views.get(instrument, (0, None))
+        if view is None or seen_entries != other_entries:
+            if self._shares_margin(instrument):
+                return None
+            view = self._view(listed.symbol)._replace(bids=(), asks=())
+            self._private_views[instrument] = other_entries, view
+        return view._replace(last_price=self._engine.last_price(instrument))
 
     def _shares_margin(self, instrument: int) -> bool:
         """Whether a user's position in this instrument has one cross margin with a position in another contract."""
@@ -208,15 +241,9 @@ class NodeAccess:
         contracts = ({position.contract.number for position in group.positions} for group in groups)
         return any(instrument in numbers and len(numbers) > 1 for numbers in contracts)
 
-    def _is_idle(self) -> bool:
-        node = self._node
-        is_applied = node.applied == self._last_index()
-        return is_applied and node.machine_is_readable and not node.group.commands.has_waiting
-
-    def _last_index(self) -> int:
-        backend = self._node.group.backend
-        assert isinstance(backend, NativeBackend)
-        return backend.replica.status().last_index
+    def other_entries(self) -> int:
+        """The number of entries that no quiet run has proposed.  Only those can change more than a price."""
+        return _last_index(self._node) - self._quiet_entries
 
     def pinned_mark_now(self, contract: Instrument) -> int:
         """As :meth:`pinned_mark`, right after a view."""
@@ -236,9 +263,14 @@ class NodeAccess:
         self._last_proposal = self._node.propose_envelope(command.envelope())
         return self._last_proposal
 
+    def propose_quietly(self, batch: bytes) -> asyncio.Future[Outcome]:
+        """The same for a batch that changes nothing but the venue's own orders, the last price and the mark."""
+        self._quiet_entries += 1
+        return self.propose(batch)
+
     def hold_reads(self) -> None:
         """Make every read of the node wait until the entries proposed so far are applied."""
-        self._read_floor.index = self._last_index()
+        self._read_floor.index = _last_index(self._node)
 
     # --- the engine ------------------------------------------------------------------------
 

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from matchengine.flows.clock import ExchangeTimer, VenueClock
 from matchengine.flows.events import OnEvent, VenueEvent
 from matchengine.flows.flows import InstrumentFlow
-from matchengine.flows.node_access import NodeAccess, ReadFloor
+from matchengine.flows.node_access import NodeAccess, OnlyVoter, ReadFloor
 from matchengine.replication.config import NodeConfig
 from matchengine.replication.host.raft_node import RaftNode
 from matchengine.replication.server import serve
@@ -49,7 +49,7 @@ def exchange_node(
     retention = Retention.of(up.journal_size or 0, up.journal_days or 0) if up else Retention()
     memory_bytes = up.feed_memory * 2**20 if up and up.feed_memory else MEMORY_BYTES
     machine = SessionMachine(RecordedExchange(secrets.randbits(63), memory_bytes, retention=retention))
-    return RaftNode(config, machine, [serve(exchange_services, add_local_reads)], clock=clock, read_floor=read_floor)
+    return OnlyVoter(config, machine, [serve(exchange_services, add_local_reads)], clock=clock, read_floor=read_floor)
 
 
 async def found_in_the_past(

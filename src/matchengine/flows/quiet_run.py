@@ -22,7 +22,14 @@ from matchengine.exchange.types import CommandType, OrdType, Side, TimeInForce
 from matchengine.flows.contract_index import ContractIndex
 from matchengine.flows.mark_path import MarkPath
 from matchengine.flows.market_access import MarketView, batches_of
-from matchengine.flows.mover_batch import BOOK_ORDERS, USUAL_MODEL, MarketModel, MoverBatch, cancellations, level_lots
+from matchengine.flows.mover_batch import (
+    BOOK_ORDERS,
+    USUAL_MODEL,
+    MarketModel,
+    cancellations,
+    level_lots,
+    standard_book,
+)
 from matchengine.flows.node_access import NodeAccess, answer_in, pack_marks, rejections
 from matchengine.flows.price_mover import provide
 from matchengine.replication.contracts.backend import Outcome
@@ -46,6 +53,7 @@ class QuietRun:
         #: Where the entries so far leave the price.
         self.last_price = view.last_price
         self._outcomes: list[asyncio.Future[Outcome]] = []
+        self._lacks_book = False
         self._traded_lots = 0
         self._highest = 0
         #: That of the last trade, around which the book is laid.
@@ -66,8 +74,10 @@ class QuietRun:
         notional = free.get(listed.assets.quote, 0) / (lot * Decimal(listed.tick_size))
         return int(lots) // 2, int(notional) // 2
 
-    def write(self, trades: Sequence[tuple[int, int]], model: MarketModel, mark_path: MarkPath | None) -> bool:
-        """Propose the prices and lots of a turn; False if the run declines them."""
+    def write(
+        self, trades: Sequence[tuple[int, int]], model: MarketModel, mark_path: MarkPath | None, *, with_book: bool
+    ) -> bool:
+        """Propose the prices and lots of a turn, and after the last turn the book too; False if the run declines."""
         low, _ = min(trades)
         high, _ = max(trades)
         is_clear = low in self._clear_prices and high in self._clear_prices
@@ -75,21 +85,24 @@ class QuietRun:
         highest = max(self._highest, high)
         if not (is_clear and self._are_plain(trades) and self._can_pay(traded_lots, low, highest)):
             return False
-        commands = [] if self._traded_lots else cancellations(self._instrument)
+        commands = [] if self._lacks_book else cancellations(self._instrument)
         self.move_index([price for price, _ in trades], mark_path)
         for price, lots in trades:
             self._cross(commands, price, lots)
-        self._outcomes += map(self._access.propose, batches_of(commands))
         self._traded_lots = traded_lots
         self._highest = highest
         self._model = model
+        self._lacks_book = not with_book
+        if with_book:
+            commands += self._book()
+        self._outcomes += map(self._access.propose_quietly, batches_of(commands))
         return True
 
     def move_index(self, path: Sequence[int], mark_path: MarkPath | None) -> None:
         """Propose the marks of a contract for these prices."""
         instrument = self._view.rules.instrument
         if self._index and (moves := self._index.moves_for(instrument, path, mark_path)):
-            self._outcomes.append(self._access.propose(pack_marks(instrument, moves)))
+            self._outcomes.append(self._access.propose_quietly(pack_marks(instrument, moves)))
 
     def are_clear(self, marks: Sequence[int]) -> bool:
         """Whether a contract's mark can move between these values and concern no user."""
@@ -142,18 +155,19 @@ class QuietRun:
             )
             commands.append(order)
 
-    def end(self) -> None:
-        """Propose the book, if the run has removed it."""
-        if self._traded_lots:
-            view = self._view._replace(last_price=self.last_price, index_price=0, bids=(), asks=())
-            batch = MoverBatch(view, self._model)
-            batch.quote()
-            self._outcomes += map(self._access.propose, batches_of(batch.commands))
+    def _book(self) -> list[CommandRecord]:
+        return standard_book(self._view, self.last_price, self._model)
+
+    def end(self, *, with_book: bool) -> None:
+        """Propose the book, if the run has removed it and somebody may look at it."""
+        if self._lacks_book and with_book:
+            self._outcomes += map(self._access.propose_quietly, batches_of(self._book()))
         if self._outcomes:
             self._access.hold_reads()
 
     async def wait(self) -> set[str]:
         """Wait until all entries are executed; returns the reasons of the orders that were rejected."""
         outcomes = await asyncio.gather(*self._outcomes)
-        await provide(self._access, self._view.status.instrument, self._shortages)
+        if self._shortages:
+            await provide(self._access, self._view.status.instrument, self._shortages)
         return {reason for outcome in outcomes for reason in rejections(answer_in(outcome))}

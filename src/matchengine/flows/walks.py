@@ -9,9 +9,9 @@ from __future__ import annotations
 import math
 import random
 from collections.abc import Iterator, Sequence
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from itertools import accumulate
-from operator import add
+from operator import add, attrgetter
 from typing import Final, NamedTuple
 
 #: A walk has so many legs.  Walks share their legs, which keeps the store small and quick to make.
@@ -25,15 +25,29 @@ _FIRST_RANGE: Final = 0.005
 MEAN_RANGE: Final = math.sqrt(8 / math.pi * LEGS * _SWINGS / 2)
 #: The number of classes into which the length of a wick falls.
 _WICK_CLASSES: Final = 28
+_EXTENT: Final = attrgetter("low", "high", "end")
 
 
-class Leg(NamedTuple):
+class Leg:
     """A part of a walk, measured from its own beginning.  ``points`` are where it turns, and its end."""
 
-    points: Sequence[float]
-    low: float
-    high: float
-    end: float
+    def __init__(self, points: Sequence[float]) -> None:
+        self.points = points
+        self.low = min(points)
+        self.high = max(points)
+        self.end = points[-1]
+
+    @cached_property
+    def records(self) -> list[float]:
+        """The points that are a new low or a new high, and the end.  They have the outline of all points."""
+        low = high = self.points[0]
+        records = [low]
+        for point in self.points:
+            if not low <= point <= high:
+                records.append(point)
+                low = min(low, point)
+                high = max(high, point)
+        return [*records, self.end]
 
 
 class Walk(NamedTuple):
@@ -86,7 +100,7 @@ def _mirrored_legs(chance: random.Random) -> list[Leg]:
     points = list(_swing(chance, 0))
     for _ in range(_SWINGS - 1):
         points += _swing(chance, points[-1])
-    return [Leg(each, min(each), max(each), each[-1]) for each in (points, [-point for point in points])]
+    return [Leg(points), Leg([-point for point in points])]
 
 
 def _swing(chance: random.Random, start: float) -> Iterator[float]:
@@ -106,7 +120,7 @@ def _swing(chance: random.Random, start: float) -> Iterator[float]:
 
 
 def _walk_along(legs: Sequence[Leg]) -> Walk:
-    _, leg_lows, leg_highs, leg_ends = zip(*legs, strict=True)
+    leg_lows, leg_highs, leg_ends = zip(*map(_EXTENT, legs), strict=True)
     starts = list(accumulate(leg_ends, initial=0.0))
     lows = list(map(add, starts, leg_lows))
     highs = list(map(add, starts, leg_highs))

@@ -11,7 +11,7 @@ from urllib.parse import quote
 from matchengine.cluster.processes import ChildProcess
 from matchengine.errors import RefusedError
 from matchengine.flows.candle_file import read_candles
-from matchengine.flows.candle_flow import FollowedCandles, PlayedCandles
+from matchengine.flows.candle_flow import FollowedCandles
 from matchengine.flows.contract_flow import FollowedContract
 from matchengine.flows.contract_index import ContractIndex, Pin
 from matchengine.flows.events import OnEvent, VenueEvent
@@ -60,7 +60,7 @@ class DeclaredVenue:
         self.first_symbol = ""
         self._on_event = on_event
         self._flows = {flow.symbol: flow for flow in self._new_flows()}
-        share_calendars((flow.dates for flow in self._flows.values() if isinstance(flow, FollowedCandles)), on_event)
+        share_calendars((flow.dates for flow in self.candle_flows()), on_event)
         self._indexes: dict[str, ContractIndex] = {}
         #: Each runs until it is cancelled, or the venue fails.
         self._tasks: list[asyncio.Task[None]] = []
@@ -84,9 +84,9 @@ class DeclaredVenue:
             if isinstance(flow, SimulatedTraders):
                 flow.renew_orders()
 
-    async def played_candles(self) -> dict[str, PlayedCandles]:
-        """What each market that follows files has played, by its symbol."""
-        return {symbol: flow.played() for symbol, flow in self._flows.items() if isinstance(flow, FollowedCandles)}
+    def candle_flows(self) -> list[FollowedCandles]:
+        """The flows that follow files of candles."""
+        return [flow for flow in self._flows.values() if isinstance(flow, FollowedCandles)]
 
     async def wait(self) -> None:
         """Wait until the venue fails, and raise the cause."""

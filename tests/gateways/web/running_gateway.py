@@ -13,11 +13,11 @@ from pathlib import Path
 from msgspec.structs import replace
 from websockets.asyncio.client import connect
 
-from matchengine import RaftNode
 from matchengine.cluster.local import LocalCluster
 from matchengine.cluster.processes import free_addresses
 from matchengine.errors import MatchEngineError
 from matchengine.flows import past
+from matchengine.flows.node_access import OnlyVoter
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.keys import KeyFile, issue_key
 from matchengine.gateways.web.server.outcome import failure_of
@@ -124,8 +124,8 @@ def found_at(monkeypatch, levels):
     """Let venues begin at these feature levels."""
     monkeypatch.setattr(
         past,
-        "RaftNode",
-        lambda config, *rest, **options: RaftNode(replace(config, feature_level=levels), *rest, **options),
+        "OnlyVoter",
+        lambda config, *rest, **options: OnlyVoter(replace(config, feature_level=levels), *rest, **options),
     )
 
 

@@ -11,9 +11,11 @@ from kept_trades import START_MS, KeptTrades
 from matchengine.errors import NoLeaderError
 from matchengine.gateways.web.futures.market_feeds import _BookFeed as ContractBookFeed
 from matchengine.gateways.web.market import market_feeds
+from matchengine.gateways.web.market.charts import Charts
 from matchengine.gateways.web.market.market_answers import pairs
 from matchengine.gateways.web.market.market_feeds import BookFeed, TradeFeed
 from matchengine.gateways.web.market.market_history import MarketHistory
+from matchengine.gateways.web.market.ticker_feed import TickerFeed
 from matchengine.gateways.web.server.clocks import MovableClock
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.live_books import LiveBook
@@ -21,6 +23,11 @@ from matchengine.venue.client.live_books import LiveBook
 
 def feed_of(reader):
     return TradeFeed(reader, MarketHistory(reader), MovableClock(lambda: START_MS * 10**6), "ACME")
+
+
+def ticker_feed_of(reader, now_ms):
+    history, clock = MarketHistory(reader), MovableClock(lambda: now_ms() * 10**6)
+    return TickerFeed(reader, history, Charts(history, clock), clock, "ACME", "ACME")
 
 
 @pytest.fixture
@@ -53,10 +60,12 @@ async def test_a_feed_begins_now_and_trades_that_come_again_are_told_once(nodes)
 
 async def test_candles_and_tickers_count_each_trade_once(nodes):
     feed, now_ms = feed_of(nodes), START_MS
-    candles, days = followed(feed, "kline_1h"), followed(feed, "ticker")
+    tickers = ticker_feed_of(nodes, lambda: now_ms)
+    candles, days = followed(feed, "kline_1h"), followed(tickers, "ticker")
     for number, step_ms in enumerate((0, 300, 1000, 9000, 61_000, 0, 1000), 1):
         nodes.trade(now_ms := now_ms + step_ms, quantity=str(number))
-        await feed._tell_sums(now_ms)
+        await feed._tell_candles(now_ms)
+        await tickers.flush()
         volume = f"{sum(int(trade.quantity) for trade in nodes.trades):.8f}"
         assert (candles[-1]["k"]["v"], days[-1]["v"], days[-1]["n"]) == (volume, volume, number)
 
@@ -65,9 +74,9 @@ async def test_a_complete_candle_has_the_trades_that_the_feed_has_not_sent_yet(n
     feed = feed_of(nodes)
     events = followed(feed, "kline_1m")
     feed._add([nodes.trade(START_MS)])
-    await feed._tell_sums(START_MS)
+    await feed._tell_candles(START_MS)
     nodes.trade(START_MS + 59_999, "130")
-    await feed._tell_sums(START_MS + 60_001)
+    await feed._tell_candles(START_MS + 60_001)
     assert [(event["k"]["c"], event["k"]["x"]) for event in events] == [
         ("100.00000000", False),
         ("130.00000000", True),
@@ -76,21 +85,23 @@ async def test_a_complete_candle_has_the_trades_that_the_feed_has_not_sent_yet(n
 
 
 async def test_a_stream_of_candles_is_interrupted_when_the_present_one_is_no_longer_kept_whole(nodes):
-    feed, told = feed_of(nodes), {"kline_1h": [], "kline_1m": [], "ticker": []}
+    feed, told = feed_of(nodes), {"kline_1h": [], "kline_1m": []}
     for stream, gaps in told.items():
         feed.subscribe(stream, lambda events, gaps=gaps: gaps.append(bool(events.gap)))
     nodes.trade(START_MS), nodes.trade(START_MS + 120_000)
     nodes.complete_since = (START_MS + 1) * 1_000_000
-    await feed._tell_sums(START_MS + 120_000)
-    assert told == {"kline_1h": [True], "kline_1m": [False], "ticker": [False]}
+    await feed._tell_candles(START_MS + 120_000)
+    assert told == {"kline_1h": [True], "kline_1m": [False]}
 
 
 async def test_tickers_have_the_best_prices_and_lose_the_trades_of_yesterday(nodes):
-    feed = feed_of(nodes)
+    now_ms = START_MS
+    feed = ticker_feed_of(nodes, lambda: now_ms)
     whole, short = followed(feed, "ticker"), followed(feed, "miniTicker")
     nodes.trade(START_MS, "90"), nodes.trade(START_MS + 60_000, "100", "2")
-    for now_ms in (START_MS + 86_400_000, START_MS + 86_400_001):
-        await feed._tell_sums(now_ms)
+    for step_ms in (86_400_000, 1):
+        now_ms += step_ms
+        await feed.flush()
     assert [(event["b"], event["o"], event["Q"], event["v"]) for event in whole] == [
         ("99.00000000", "90.00000000", "2.00000000", "7.00000000"),
         ("99.00000000", "100.00000000", "2.00000000", "2.00000000"),
@@ -104,7 +115,7 @@ async def test_each_candle_is_told_as_complete_and_a_quiet_market_needs_no_furth
     nodes.trade(START_MS)
     # Ticks come a little later than every second.
     for number in range(1, 1000):
-        await feed._tell_sums(START_MS + number * 1002)
+        await feed._tell_candles(START_MS + number * 1002)
     complete = [event["k"]["t"] for event in events if event["k"]["x"]]
     assert (complete, nodes.sums) == ([START_MS + second * 1000 for second in range(1000)], 1)
 
@@ -218,9 +229,9 @@ async def test_the_last_trades_are_told_at_once_and_then_once_for_all_that_came_
 async def test_trades_that_come_together_count_for_their_own_seconds(nodes):
     feed = feed_of(nodes)
     events = followed(feed, "kline_1s")
-    await feed._tell_sums(START_MS)
+    await feed._tell_candles(START_MS)
     feed._add([nodes.trade(START_MS + ms) for ms in (0, 999, 1000, 3000, 3001, 3999)])
-    await feed._tell_sums(START_MS + 3999)
+    await feed._tell_candles(START_MS + 3999)
     assert [event["k"]["n"] for event in events] == [2, 1, 0, 3]
 
 

@@ -11,7 +11,7 @@ from running_gateway import acme_trader, trade
 from websockets.asyncio.client import connect
 
 from matchengine.gateways.web.market import all_markets_feed
-from matchengine.gateways.web.market.market_feeds import TradeFeed
+from matchengine.gateways.web.market.ticker_feed import TickerFeed
 
 MINUTE, HOUR = 60_000, 3_600_000
 
@@ -77,11 +77,12 @@ async def test_windows_have_the_weights_of_binance_and_at_most_100_markets(monke
 
 
 async def test_streams_of_windows_and_of_the_average_price_agree_with_requests(markets):
-    feed = TradeFeed(markets, markets.gateway.market_data.history, markets.gateway.server.clock, "M0")
+    market_data = markets.gateway.market_data
+    feed = TickerFeed(markets, market_data.history, market_data.charts, markets.gateway.server.clock, "M0", "M0")
     windows, averages = [followed(feed, f"ticker_{size}") for size in ("1h", "4h", "1d")], followed(feed, "avgPrice")
     traded_ms = markets.now_ms - 1
     markets.of["M0"].trade(traded_ms, "50", "15")
-    await feed._tell_sums(markets.now_ms)
+    await feed.flush()
     assert [(event["e"], event["n"]) for (event,) in windows] == [("1hTicker", 3), ("4hTicker", 3), ("1dTicker", 4)]
     assert {*windows[0][0]} == {*"eEspPohlcwvqOCFLn"}
     average = {"e": "avgPrice", "E": markets.now_ms, "s": "M0", "i": "5m", "w": "47.50000000", "T": traded_ms}

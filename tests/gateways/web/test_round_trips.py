@@ -10,7 +10,6 @@ from bot_day import ACME, AMEND, BID, NAMED, OCO, REPLACE, REPLACEMENT, STOP, A,
 from running_gateway import acme_trader, another_gateway, until_followed
 
 from matchengine.gateways.web.server.strict import StrictRules
-from matchengine.replication.client import shared_reads
 from matchengine.replication.client.command_queue import CommandQueue
 from matchengine.replication.client.read_queue import ReadQueue
 from matchengine.testing import Venue
@@ -69,7 +68,7 @@ def trips(monkeypatch):
         return take_sequence(queue)
 
     # The gateway reads as it does at a node in another process.
-    monkeypatch.setattr(shared_reads, "local_reads", lambda _address: None)
+    monkeypatch.setattr("matchengine.venue.client.exchange_reads.local_channel", lambda *_: None)
     monkeypatch.setattr(ReadQueue, "next_message", counted_message)
     monkeypatch.setattr(CommandQueue, "take_sequence", counted_sequence)
     return found

@@ -52,11 +52,11 @@ async def test_a_stream_of_trades_is_closed_at_a_gap(monkeypatch, caplog):
     feed.advance(0)
     async with (
         server.serving(gateway.server.settings, server.listen(address)),
-        connect(f"ws://{address}/ws/acme@trade/acme@ticker") as client,
+        connect(f"ws://{address}/ws/acme@trade/acme@aggTrade") as client,
         asyncio.timeout(60),
     ):
         await feed.follow()
-        assert json.loads(await client.recv())["t"] == 1
+        assert [json.loads(await client.recv())["e"] for _ in range(2)] == ["trade", "aggTrade"]
         with pytest.raises(ConnectionClosedError, match=f"1013 .* feed of trades of ACME: {NOT_KEPT}"):
             await client.recv()
     assert feed.streams == []

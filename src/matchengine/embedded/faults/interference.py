@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import math
 import time
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Final, NamedTuple, Protocol
 
@@ -180,6 +180,9 @@ class Interference:
         connection.is_socket = is_socket
         self.connections.add(connection)
         self._changed.set()
+
+    async def before_streams(self, names: Sequence[str]) -> None:
+        """A bot asks for these streams, and the gateway has yet to learn of it."""
 
     def subscribed(self, connection: BotConnection, product: Product, name: str) -> None:
         """Note a stream that the bot has opened."""

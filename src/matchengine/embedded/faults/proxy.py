@@ -239,6 +239,9 @@ class _Relay:
         self.session_key = ""
 
     async def run(self, session: aiohttp.ClientSession) -> web.StreamResponse:
+        query = self._request.query
+        address = query.get("streams") or query.get("listenKey") or self._request.path.partition("/ws/")[2]
+        await self._interference.before_streams(names_in(address))
         try:
             # By Binance's hosts, the gateway tells the streams of spot from those of futures.
             host = {"Host": self._request.host}
@@ -251,8 +254,6 @@ class _Relay:
             refusal.force_close()
             return refusal
         async with self._upstream:
-            query = self._request.query
-            address = query.get("streams") or query.get("listenKey") or self._request.path.partition("/ws/")[2]
             self._subscribed(names_in(address))
             await self._socket.prepare(self._request)
             async with asyncio.TaskGroup() as tasks:
@@ -297,6 +298,7 @@ class _Relay:
             return
         match _decoded(text):
             case {"method": "SUBSCRIBE", "params": list(names)}:
+                await self._interference.before_streams([*map(str, names)])
                 self._subscribed(map(str, names))
             case {"method": "UNSUBSCRIBE", "params": list(names)}:
                 for name in self._streams_in(map(str, names)):

@@ -12,6 +12,7 @@ from matchengine.gateways.web.desk.desk import Desk
 from matchengine.gateways.web.futures.futures import Futures
 from matchengine.gateways.web.market.market_data import MarketData
 from matchengine.gateways.web.market.market_feeds import KLINE, BookFeed, TradeFeed
+from matchengine.gateways.web.market.ticker_feed import TickerFeed
 from matchengine.gateways.web.server.server import Server, Settings
 from matchengine.gateways.web.server.shared_feed import ANOTHER_CLUSTER, SharedFeed
 from matchengine.gateways.web.spot.spot import Spot
@@ -73,6 +74,9 @@ class WebGateway:
     def _trades(self) -> list[TradeFeed]:
         return [feed for market_data in self.markets for feed in market_data.trades]
 
+    def _tickers(self) -> list[TickerFeed]:
+        return [feed for market_data in self.markets for feed in market_data.tickers]
+
     def _books_of(self, symbol: str) -> list[BookFeed]:
         """Both products follow the book of a contract that stands in for its pair."""
         return [feed for market_data in self.markets if (feed := market_data.books.find(symbol))]
@@ -95,7 +99,8 @@ class WebGateway:
         """The market streams that have subscribers, by Binance's names without their paces."""
         names = set(self.futures.mark_streams())
         for market_data in self.markets:
-            for symbol, stream in market_data.books.streams() + market_data.trades.streams():
+            of_markets = market_data.books.streams() + market_data.trades.streams() + market_data.tickers.streams()
+            for symbol, stream in of_markets:
                 names.add(f"{market_data.name_of(symbol).lower()}@{stream.partition('@')[0]}")
             names.update(f"!{stream}@arr" for _, stream in market_data.all_markets.streams())
         return names
@@ -113,7 +118,7 @@ class WebGateway:
         self._stepped_s = 0
         self.futures.marks.is_stepped = True
         for market_data in self.markets:
-            for feeds in (market_data.trades, market_data.books, market_data.all_markets):
+            for feeds in (market_data.trades, market_data.tickers, market_data.books, market_data.all_markets):
                 feeds.is_stepped = True
 
     async def settle(self, instruments: Sequence[pb.Instrument], last_report: Callable[[int], int]) -> None:
@@ -129,6 +134,8 @@ class WebGateway:
         await self.server.with_each(last_reports, lambda each: self.spot.read_fills(*each))
         feeds = [*self.spot.accounts, *self.futures.accounts, *self._books(), *self._trades(), *self.futures.marks]
         await self._with_feeds(feeds, self._settle)
+        if self._stepped_s is None:
+            await self._with_feeds(self._tickers(), TickerFeed.flush)
         for market_data in self.markets:
             # Alone, so that it holds none of the turns of read_each that its own reads need.
             await self._with_feeds([*market_data.all_markets], self._settle)
@@ -150,6 +157,8 @@ class WebGateway:
 
     async def _with_feeds(self, feeds: Sequence[F], act: Callable[[F], Awaitable[None]]) -> None:
         """``act(feed)`` for each feed.  An unused one must not end while it waits for its turn, or that would fail."""
+        if not feeds:
+            return
         with ExitStack() as stack:
             for feed in feeds:
                 stack.enter_context(feed.kept_running())
@@ -166,7 +175,13 @@ class WebGateway:
             return
         self._stepped_s = now_s
         of_all_markets = [feed for market_data in self.markets for feed in market_data.all_markets]
-        feeds: list[SharedFeed] = [*self._books(), *self._trades(), *self.futures.marks, *of_all_markets]
+        feeds: list[SharedFeed] = [
+            *self._books(),
+            *self._tickers(),
+            *self._trades(),
+            *self.futures.marks,
+            *of_all_markets,
+        ]
         # One at a time and by name, so that their events have the same order in every run.
         for feed in sorted(feeds, key=str):
             await self._with_feeds([feed], lambda each: each.flush())

@@ -106,6 +106,11 @@ class Guard:
         service = self._services.get(method.split("/")[1])
         return None if service is None else service.service(_Named(method))
 
+    def unchecked_handler(self, method: str) -> Any:
+        """The same without the check, for a caller in the node's own process."""
+        service = self._services.get(method.split("/")[1])
+        return None if service is None else service.unchecked.service(_Named(method))
+
     def _guarded(self, role_of_service: AccessRole, handler: Any, method: str) -> Any:
         least = least_role(method, self._services, role_of_service)
         if self._identify is None and least is AccessRole.NODE:
@@ -235,19 +240,19 @@ class _Named(grpc.HandlerCallDetails):
 
 class _GuardedService(grpc.ServiceRpcHandler):
     def __init__(self, service: grpc.ServiceRpcHandler, guard: Callable[[Any, str], Any]) -> None:
-        self._service = service
+        self.unchecked = service
         self._guard = guard
         self._guarded: dict[str, Any] = {}
 
     def service_name(self) -> str:
         """The name of the service."""
-        return str(self._service.service_name())
+        return str(self.unchecked.service_name())
 
     def service(self, details: grpc.HandlerCallDetails) -> Any:
         """What serves a call; None if the service has no such method."""
         method = details.method
         if method not in self._guarded:
-            handler = self._service.service(details)
+            handler = self.unchecked.service(details)
             if handler is None:
                 return None
             self._guarded[method] = self._guard(handler, method)

@@ -19,8 +19,7 @@ import grpc
 from matchengine.replication.auth.method_roles import READS
 from matchengine.replication.client.read_queue import ReadQueue
 from matchengine.replication.contracts.reads import MAX_REQUEST_BYTES
-from matchengine.replication.transport.local_reads import local_reads
-from matchengine.v1.reads_pb2 import ReadCall, ReadResult, ReadsRequest
+from matchengine.v1.reads_pb2 import ReadResult, ReadsRequest
 from matchengine.v1.reads_pb2_grpc import ReadsStub
 
 S = TypeVar("S")
@@ -60,11 +59,7 @@ class SharingChannel:
             data = request_serializer(request)
             if len(data) > MAX_REQUEST_BYTES:
                 return await alone(request, timeout=timeout_s)
-            if serve := local_reads(self._address):
-                read = ReadCall(method=method, request=data, timeout_ms=_ms(timeout_s))
-                result = await serve(read, self._cluster_id())
-            else:
-                result = await self._open_stream().read(method, data, timeout_s)
+            result = await self._open_stream().read(method, data, timeout_s)
             if not result.code:
                 return response_deserializer(result.response)
             code = _CODES.get(result.code, grpc.StatusCode.UNKNOWN)

@@ -22,7 +22,7 @@ from matchengine.replication.ingress.request_errors import InvalidArgumentError,
 from matchengine.replication.server.checks import require_at_most, unparsable
 from matchengine.replication.server.errors import abort, failure_of
 from matchengine.replication.transport.cluster_calls import not_of_cluster
-from matchengine.replication.transport.local_reads import offering_local_reads
+from matchengine.replication.transport.local_reads import NotServedError, offering_local_reads
 from matchengine.v1.reads_pb2 import ReadCall, ReadResult, ReadsRequest, ReadsResponse
 
 if TYPE_CHECKING:
@@ -188,15 +188,14 @@ def add_local_reads(node: RaftNode, server: grpc.aio.Server) -> Sequence[str]:
     """Serve the reads of clients in the node's own event loop without gRPC; only for a node without TLS."""
     guard: Guard = cast("Any", server).guard
 
-    async def serve(read: ReadCall, cluster_id: str) -> ReadResult:
+    async def serve(method: str, request: Any, cluster_id: str) -> Any:
+        handler = guard.unchecked_handler(method) if method in READS else None
+        if handler is None or cluster_id != node.cluster_id:
+            raise NotServedError
         try:
-            _require_cluster(node, cluster_id)
-            async with asyncio.timeout(read.timeout_ms / 1000):
-                return await _call_method(guard, _LOCAL, read)
-        except OtherClusterError as error:
-            return _refused(read, error)
-        except TimeoutError:
-            return _failed(read, grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded")
+            return await handler.unary_unary(request, CarriedCall(_LOCAL, request))
+        except grpc.aio.AbortError:
+            raise NotServedError from None
 
     async def offer() -> None:
         with offering_local_reads(node.config.address, serve):

@@ -13,6 +13,7 @@ from matchengine.replication.client.contracts import ATTEMPT_S
 from matchengine.replication.client.known_nodes import KnownNodes
 from matchengine.replication.client.read_route import ReadRoute
 from matchengine.replication.client.reads_in_turn import NewStub, ReadsInTurn, StubCall
+from matchengine.replication.transport.local_reads import NotServedError, local_channel
 from matchengine.v1.exchange_pb2 import AssetsRequest
 from matchengine.v1.exchange_pb2_grpc import MarketDataStub
 from matchengine.v1.journal_pb2 import JournalStatus, JournalStatusRequest
@@ -60,6 +61,8 @@ class ExchangeReads(ReadsInTurn):
 
     async def read(self, call: StubCall[T], stub: NewStub = MarketDataStub) -> T:
         """The answer of the first node that gives one."""
+        if (local := await self._read_locally(call, stub)) is not None:
+            return local
         try:
             return await self.ask(self.next_nodes(), call, stub)
         except RefusedError as error:
@@ -76,7 +79,13 @@ class ExchangeReads(ReadsInTurn):
         stub: NewStub = MarketDataStub,
         patience_s: float = ATTEMPT_S,
     ) -> T:
-        """The answer of a node that has forgotten nothing of it (0), or else the least, once it repairs no more."""
+        """The answer of a node that still has all of it, which ``forgotten`` tells with 0.
+
+        If no node has, this waits until their repairs have ended, and returns the answer that lacks least.
+        """
+        local = await self._read_locally(call, stub)
+        if local is not None and not forgotten(local):
+            return local
         clock = asyncio.get_running_loop().time
         turn = self._turn
         order = self.next_nodes()
@@ -100,6 +109,21 @@ class ExchangeReads(ReadsInTurn):
             return answers[best]
         # Its repair may have ended since its answer.
         return min(answers[best], await self.ask(from_best, call, stub, patience_s), key=forgotten)
+
+    async def _read_locally(self, call: StubCall[T], stub: NewStub) -> T | None:
+        """The answer of a node in this event loop; None if the read has to take the usual route."""
+        nodes = self.nodes
+        cluster = nodes.channels.cluster
+        address = nodes.given[0]
+        channel = local_channel(address, cluster.id) if cluster.has_answered else None
+        if channel is None:
+            return None
+        try:
+            answer = await call(channel.stub(stub))
+        except NotServedError:
+            return None
+        nodes.answered(address, getattr(answer, "index", 0))
+        return answer
 
     async def read_each(self, call: StubCall[T], stub: NewStub) -> dict[str, T]:
         """The answers of all nodes that give one at once, by address; it waits only if there is none."""

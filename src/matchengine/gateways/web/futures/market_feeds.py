@@ -12,9 +12,10 @@ from typing import Any, Final
 from matchengine.gateways.web.market.all_markets_feed import AllMarketsFeed
 from matchengine.gateways.web.market.market_answers import TradeEvent
 from matchengine.gateways.web.market.market_data import MarketData
-from matchengine.gateways.web.market.market_feeds import KLINE, TICK_S, BookFeed, TradeFeed
+from matchengine.gateways.web.market.market_feeds import TICK_S, BookFeed, TradeFeed
 from matchengine.gateways.web.market.markets import PERPETUAL, futures_name, is_perpetual
 from matchengine.gateways.web.market.stand_ins import quoted_in_futures
+from matchengine.gateways.web.market.ticker_feed import TickerFeed
 from matchengine.gateways.web.server.clocks import GatewayClock
 from matchengine.gateways.web.server.numbers import fixed, milliseconds
 from matchengine.gateways.web.server.shared_feed import MAX_LINGER_S, SharedFeed, StreamEvents, Subscriber
@@ -54,9 +55,12 @@ class _TradeFeed(TradeFeed):
         if stream.endswith(CONTINUOUS):
             candle = {letter: value for letter, value in event["k"].items() if letter != "s"}
             return {"e": "continuous_kline", "E": event["E"], "ps": self._name, "ct": "PERPETUAL", "k": candle}
-        if stream.startswith(KLINE):
-            return dict(event)
-        return _ticker(event)
+        return dict(event)
+
+
+class _TickerFeed(TickerFeed):
+    def publish_all(self, stream: str, events: Iterable[object]) -> None:
+        super().publish_all(stream, map(_ticker, events))
 
 
 class _BookFeed(BookFeed):
@@ -112,6 +116,7 @@ class ContractData(MarketData):
     suffix = PERPETUAL
     is_own = staticmethod(is_perpetual)
     quoted_among = staticmethod(quoted_in_futures)
+    ticker_feed = _TickerFeed
 
     def _trade_feed(self, symbol: str) -> TradeFeed:
         sums = self.recorded_sums(symbol)

@@ -11,7 +11,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable
 from itertools import groupby
 from operator import itemgetter
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from matchengine.gateways.web.market.candles import INTERVALS, candle_of, flat, interval_start, joined, next_start
 from matchengine.gateways.web.market.market_answers import candle_row
@@ -24,6 +24,13 @@ _MINUTE_MS: Final = INTERVALS["1m"]
 _SPANS_MS: Final = [minutes * _MINUTE_MS for minutes in (216, 36, 6)]
 _START: Final = itemgetter(0)
 _CLOSE: Final = itemgetter(4)
+
+
+class _Sum(NamedTuple):
+    """The trades from one time until another, as one candle or as none."""
+
+    span_ms: tuple[int, int]
+    pieces: list[Candle]
 
 
 class Chart:
@@ -42,6 +49,8 @@ class Chart:
         self._rows: list[list[Any]] = []
         #: The sums of the spans that were asked for, by start and length; None without a trade.
         self._sums: dict[tuple[int, int], Candle | None] = {}
+        #: Of the last window, without its last minute.
+        self._earlier: _Sum | None = None
 
     def start_of(self, trade: pb.Trade) -> int:
         """When the candle of a trade begins."""
@@ -76,6 +85,8 @@ class Chart:
 
     def _put(self, start_ms: int, candle: Candle) -> None:
         self.candles[start_ms] = candle
+        if self._earlier and start_ms < self._earlier.span_ms[1]:
+            self._earlier = None
         # Later candles without trades repeat its close.
         del self._rows[bisect_left(self._rows, start_ms, key=_START) :]
         for span_ms in _SPANS_MS:
@@ -116,8 +127,12 @@ class Chart:
 
     def window(self, since_ms: int) -> Candle:
         """The sum of a chart of minutes, from ``since_ms`` up to the minute of the last trade."""
-        end_ms = next_start(self.interval, self.start_of(self.last))
-        pieces = self._pieces(since_ms, end_ms)
+        last_ms = self.start_of(self.last)
+        # The earlier minutes are added up once a minute.
+        if self._earlier is None or self._earlier.span_ms != (since_ms, last_ms):
+            closed = self._pieces(since_ms, last_ms)
+            self._earlier = _Sum((since_ms, last_ms), [joined(since_ms, closed)] if closed else [])
+        pieces = self._earlier.pieces + self._pieces(max(since_ms, last_ms), last_ms + _MINUTE_MS)
         return joined(since_ms, pieces) if pieces else flat(since_ms, self.last.price)
 
     def _pieces(self, since_ms: int, end_ms: int) -> list[Candle]:

@@ -16,6 +16,7 @@ from matchengine.gateways.web.market.market_history import LastTrade, MarketHist
 from matchengine.gateways.web.market.markets import futures_name, is_spot
 from matchengine.gateways.web.market.recorded_sums import RecordedSums
 from matchengine.gateways.web.market.stand_ins import quoted_in_spot, stand_ins_among
+from matchengine.gateways.web.market.ticker_feed import TickerFeed
 from matchengine.gateways.web.server.api_errors import ApiError, not_listed
 from matchengine.gateways.web.server.server import Server
 from matchengine.gateways.web.server.shared_feed import SharedFeeds
@@ -40,14 +41,17 @@ class MarketData:
     suffix = ""
     is_own = staticmethod(is_spot)
     quoted_among = staticmethod(quoted_in_spot)
+    ticker_feed = TickerFeed
 
     def __init__(self, server: Server) -> None:
         self.server = server
         self.history = MarketHistory(server.reader)
         self.charts = Charts(self.history, server.clock)
         self.trades = SharedFeeds(self._trade_feed, _MAX_FEEDS)
+        self.tickers = SharedFeeds(self._ticker_feed, _MAX_FEEDS)
         self.books = SharedFeeds(self._book_feed, _MAX_FEEDS)
         self.all_markets = SharedFeeds(self._feed_of_all_markets, 1)
+        self._instruments: Sequence[pb.Instrument] = ()
         self._symbols: list[str] = []
         #: The symbols of all markets, including delisted ones.
         self._ever_listed: set[str] = set()
@@ -76,6 +80,10 @@ class MarketData:
         sums = self.recorded_sums(symbol)
         return feed(self.server.reader, self.history, self.server.clock, symbol, self.name_of(symbol), sums)
 
+    def _ticker_feed(self, symbol: str) -> TickerFeed:
+        server = self.server
+        return self.ticker_feed(server.reader, self.history, self.charts, server.clock, symbol, self.name_of(symbol))
+
     def _book_feed(self, symbol: str) -> BookFeed:
         feed = BinanceBookFeed if self.server.as_binance else BookFeed
         return feed(self.server.reader, symbol, self.name_of(symbol))
@@ -86,10 +94,13 @@ class MarketData:
 
     async def leave_cluster(self, reason: str) -> None:
         """End all feeds."""
-        await asyncio.gather(self.trades.close(reason), self.books.close(reason), self.all_markets.close(reason))
+        await asyncio.gather(
+            *(each.close(reason) for each in (self.trades, self.tickers, self.books, self.all_markets))
+        )
 
     def forget(self) -> None:
         """Forget the markets of a cluster that another one has replaced."""
+        self._instruments = ()
         self._symbols = []
         self._ever_listed = set()
         self.hidden = set()
@@ -102,7 +113,8 @@ class MarketData:
 
     def renew(self, instruments: Sequence[pb.Instrument]) -> None:
         """Take all instruments of the exchange.  No later response has older symbols or statuses."""
-        self._note_markets(instruments)
+        if instruments is not self._instruments:
+            self._note_markets(instruments)
         self._recent_s = -_RECENT_S
 
     async def symbols(self) -> list[str]:
@@ -113,6 +125,7 @@ class MarketData:
 
     def _note_markets(self, instruments: Sequence[pb.Instrument]) -> None:
         self._looked_s = asyncio.get_running_loop().time()
+        self._instruments = instruments
         own = [*filter(self.is_own, instruments)]
         self._symbols = [each.symbol for each in own if not each.delisted]
         self._ever_listed = {each.symbol for each in own}

@@ -25,7 +25,6 @@ from matchengine.errors import GapError
 from matchengine.gateways.web.market import market_answers as answers
 from matchengine.gateways.web.market.candles import interval_start, start_of_latest
 from matchengine.gateways.web.market.market_history import LastTrade, MarketHistory
-from matchengine.gateways.web.market.market_tickers import TICKERS, average_event
 from matchengine.gateways.web.market.recorded_sums import RecordedSums
 from matchengine.gateways.web.server.clocks import GatewayClock
 from matchengine.gateways.web.server.shared_feed import NOT_BEGUN, SharedFeed, StreamEvents, Subscriber
@@ -64,8 +63,8 @@ def _after(last_id: int, trades: list[TradeRow]) -> list[TradeRow]:
 class TradeFeed(SharedFeed):
     """The trades of a market from now on.
 
-    Streams: ``trade``, ``aggTrade``, ``lastTrades``, ``avgPrice``, ``kline_…``, and those in ``TICKERS``.  Their events
-    have the ``name``, if that differs from the symbol.
+    Streams: ``trade``, ``aggTrade``, ``lastTrades`` and ``kline_…``.  Their events have the ``name``, if that differs
+    from the symbol.
     """
 
     #: How many ticks pass between two events of an open candle that is longer than a second.
@@ -165,7 +164,7 @@ class TradeFeed(SharedFeed):
     async def flush(self, *, with_open_candles: bool = True) -> None:
         """See :class:`SharedFeed`."""
         async with self._telling:
-            await self._tell_sums(self._clock.now_ms(), with_open_candles=with_open_candles)
+            await self._tell_candles(self._clock.now_ms(), with_open_candles=with_open_candles)
         self._tell_news()
 
     async def tell_ended_candles(self) -> None:
@@ -181,22 +180,15 @@ class TradeFeed(SharedFeed):
     def _candle_streams(self) -> list[str]:
         return [stream for stream in self.streams if stream.startswith(KLINE)]
 
-    async def _tell_sums(self, now: int, *, with_open_candles: bool = True) -> None:
-        """Tell the tickers, the candles of now, and once more those that have ended since the last time."""
+    async def _tell_candles(self, now: int, *, with_open_candles: bool = True) -> None:
+        """Tell the candles of now, and once more those that have ended since the last time."""
         candle_streams = self._candle_streams()
-        tickers = [stream for stream in self.streams if stream in TICKERS]
-        has_average = "avgPrice" in self.streams
-        if not (candle_streams or tickers or has_average):
+        if not candle_streams:
             self._told_ms = now
             return
         # Not the followed book: candles are told as complete only once, and need all trades from before their end.
         book = await self._reader.depth(self.symbol, 1)
         last = await self._history.last_trade(self.symbol, book.sequence)
-        named = {"s": self._name}
-        for stream in tickers:
-            self.publish_all(stream, [await TICKERS[stream].event(self._history, last, book, now) | named])
-        if has_average:
-            self.publish_all("avgPrice", [await average_event(self._history, last, now) | named])
         # All are read first, so that no complete candle is told again after a failure.
         events = [(stream, each) for stream in candle_streams for each in await self._candle_events(stream, last, now)]
         self._told_ms = now

@@ -17,6 +17,7 @@ from matchengine.gateways.web.market.candles import interval_start
 from matchengine.gateways.web.market.market_data import MarketData
 from matchengine.gateways.web.market.market_feeds import KLINE, interval_of
 from matchengine.gateways.web.market.stream_names import StreamName, parse_binance_stream, parse_stream
+from matchengine.gateways.web.market.ticker_feed import TICKER_STREAMS
 from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.binance_sockets import SocketRules
 from matchengine.gateways.web.server.connection import POLICY_VIOLATION, WebConnection, parse_request
@@ -193,6 +194,8 @@ async def feed_of(market_data: MarketData, wanted: StreamName) -> SharedFeed:
     if not wanted.symbol:
         return market_data.all_markets.get(None)
     symbol = await market_data.symbol_of_stream(wanted.symbol)
+    if wanted.stream in TICKER_STREAMS:
+        return market_data.tickers.get(symbol)
     if wanted.stream.startswith(KLINE):
         # The client has to hear of it if the present candle is not kept whole.
         history = market_data.history

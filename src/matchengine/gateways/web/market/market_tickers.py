@@ -12,6 +12,7 @@ from matchengine.gateways.web.market.market_history import LastTrade, MarketHist
 from matchengine.gateways.web.market.stream_names import ROLLING_SIZES
 from matchengine.gateways.web.server.numbers import fixed, milliseconds
 from matchengine.v1 import exchange_pb2 as pb
+from matchengine.v1.journal_pb2 import Candle
 
 AVERAGE_MINUTES: Final = 5
 #: The fields of tickers by their letters in events: of 24 hours, of other windows, and of the type ``MINI``.
@@ -46,8 +47,13 @@ class TickerStream(NamedTuple):
         self, history: MarketHistory, last: LastTrade, book: pb.DepthResponse, now_ms: int
     ) -> dict[str, Any]:
         """The present event of a market.  Only the best prices come from the ``book``."""
-        window = await history.window(last, self.start(now_ms))
-        fields = answers.day_fields(last.symbol, window, last.trade, book, now_ms)
+        return self.event_of(last.symbol, await history.window(last, self.start(now_ms)), last.trade, book, now_ms)
+
+    def event_of(
+        self, symbol: str, window: Candle, last: pb.Trade, book: pb.DepthResponse, now_ms: int
+    ) -> dict[str, Any]:
+        """The same for a caller that has added up the window."""
+        fields = answers.day_fields(symbol, window, last, book, now_ms)
         return {"e": self.name, "E": now_ms, **{letter: value for _, letter, value in fields if letter in self.letters}}
 
 
