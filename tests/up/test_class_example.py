@@ -12,12 +12,16 @@ from tests.docs.page_blocks import run_by
 
 from matchengine import BUY, IOC, SELL
 from matchengine.cluster.processes import PROGRAM
+from matchengine.embedded.venue import open_test_venue
 from matchengine.testing import Venue
-from matchengine.venue_file.reading import EXAMPLES
+from matchengine.venue_file.contest import contest_warnings
+from matchengine.venue_file.reading import EXAMPLES, read_venue
 from missing import require_packages
 
-(ROOM,) = run_by(__file__, "docs/guides/class.md")
+ROOM, LIMITS, CONTRACT = run_by(__file__, "docs/guides/class.md")
 AT_100 = re.sub("(?m)^past = .*", "", EXAMPLES["class"].read_text()).replace("volatility = 0.2", "volatility = 0")
+
+WITH_CONTRACT = re.sub("(?m)^limits = .*", LIMITS.text, AT_100) + CONTRACT.changed({"= 0.2": "= 0"}).text
 
 
 @pytest.mark.parametrize(("side", "other", "price"), [(BUY, SELL, "99.00"), (SELL, BUY, "101.00")])
@@ -43,6 +47,63 @@ def test_a_gift_inside_the_spread_costs_its_receiver_more_than_it_brings():
                 venue.client(friend).new_order("ACME", other, "900", price, cl_ord_id=1, time_in_force=IOC)
         funds = {each.asset: Decimal(each.free) for each in venue.reader("student01").balances().balances}
         assert (funds["ACME"], 99_900 < funds["USD"] < 100_000) == (1000, True)
+
+
+def warnings_of(text):
+    return [*contest_warnings(read_venue("class.toml", text))]
+
+
+def gain_in_the_contract(text, distance):
+    """The winner rests an order below the mark and then one above it, and all others trade as much as they may."""
+    with Venue(text.replace("key = true ", 'futures = "100000"\nkey = true ')) as venue:
+        winner = venue.client("student01")
+        for side, other, price, lots in (BUY, SELL, 100 - distance, "1000"), (SELL, BUY, 100 + distance, "2000"):
+            held = sum(position.quantity for position in venue.positions("student01"))
+            if side == BUY or held:
+                winner.new_order("ACMEUSD-PERP", side, str(held or 1000), str(price), cl_ord_id=lots)
+            for friend in range(2, 31):
+                venue.client(friend).new_order("ACMEUSD-PERP", other, lots, str(price), cl_ord_id=1, time_in_force=IOC)
+        wallet = venue.reader("student01").wallet()
+        return Decimal(wallet.wallet) + Decimal(wallet.unrealized_profit) - 100_000
+
+
+@pytest.mark.parametrize("distance", ["0.02", "0.06", "0.28"])
+@pytest.mark.ci
+def test_the_whole_class_passes_a_friend_nothing_in_the_guides_contract(distance):
+    assert gain_in_the_contract(WITH_CONTRACT, Decimal(distance)) <= 0
+    assert warnings_of(WITH_CONTRACT) == []
+
+
+@pytest.mark.parametrize(
+    ("setting", "without", "distance", "remedy"),
+    [
+        ("size = 10000", "size = 100", "0.28", "set flow.size to 10000 or more"),
+        ("maker_fee = 1000\n", "maker_fee = 0\n", "0.02", "set maker_fee and taker_fee to 1000 or more"),
+    ],
+)
+@pytest.mark.ci
+def test_without_one_of_its_settings_the_friend_gains_and_the_venue_warns(setting, without, distance, remedy):
+    text = WITH_CONTRACT.replace(setting, without)
+    assert gain_in_the_contract(text, Decimal(distance)) > 0
+    (warning,) = warnings_of(text)
+    assert warning.endswith(f"and so win the ranking; to prevent it, {remedy}")
+    assert warnings_of(re.sub("(?m)^ranking = .*", "", text)) == []
+
+
+@pytest.mark.parametrize(
+    ("pattern", "remedy"), [(', ACMEUSD-PERP.max_position = "1000"', "max_position"), ("flow = {.*", "give it a flow")]
+)
+async def test_a_start_warns_of_a_contract_without_a_limit_or_a_flow(tmp_path, pattern, remedy):
+    text = re.sub(pattern, "", WITH_CONTRACT).replace('web = "127.0.0.1"', 'web = "127.0.0.1:0"\ntest = true\nport = 0')
+    events = []
+    async with open_test_venue(read_venue(tmp_path / "class.toml", text), events.append):
+        (warning,) = (event.text for event in events if event.event == "warning")
+    assert warning.startswith("ACMEUSD-PERP: friends can pass money")
+    assert remedy in warning
+
+
+def test_nobody_can_compute_the_prices_of_a_new_class():
+    assert [each.flow.unpredictable for each in read_venue("class.toml", WITH_CONTRACT).instruments] == [True, True]
 
 
 @pytest.mark.ci

@@ -13,7 +13,7 @@ from matchengine.cli.logs import LogForm, log_to_stderr
 from matchengine.cli.loop import run, stop_at_eof
 from matchengine.cli.options import DEFAULT_ADDRESSES, DEFAULT_WEB_KEYS, Addresses, Probes, Tls, WebKeys, whole
 from matchengine.gateways.web.server.keys import KeyFile, accept_any_mode, read_keys
-from matchengine.gateways.web.server.limits import CLIENT_SHARE, DEFAULT_LIMITS, WebLimits
+from matchengine.gateways.web.server.limits import CLIENT_SHARE, DEFAULT_LIMITS, MAX_CONNECTIONS, WebLimits
 from matchengine.gateways.web.server.strict import StrictRules
 from matchengine.replication.client.leader_finder import parse_addresses
 from matchengine.replication.config import check_address, is_loopback
@@ -39,7 +39,7 @@ def web(
     insecure: Annotated[bool, Parameter(negative="")] = False,
     max_client_weight: Annotated[int, whole(0, 1_000_000)] = DEFAULT_LIMITS.max_client_weight,
     max_requests: Annotated[int, whole(CLIENT_SHARE, 100_000)] = DEFAULT_LIMITS.max_requests,
-    max_client_connections: Annotated[int, whole(1, 1000)] = DEFAULT_LIMITS.max_client_connections,
+    max_client_connections: Annotated[int, whole(1, MAX_CONNECTIONS)] = DEFAULT_LIMITS.max_client_connections,
     probes: Probes = "",
     until_eof: Annotated[bool, Parameter(negative="")] = False,
     # Only for `up`, which has found that the file system has fixed modes, and has warned of it.

@@ -281,7 +281,7 @@ class EmbeddedVenue(DeclaredVenue):
         return Settings(
             [self.address],
             KeyFile(up.keys),
-            limits=WebLimits(up.max_client_weight),
+            limits=WebLimits(up.max_client_weight, max_client_connections=up.max_client_connections),
             ranking=ranked,
             ranking_asset=up.ranking_asset,
             strict=up.strict,

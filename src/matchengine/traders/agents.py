@@ -26,6 +26,10 @@ _MAKERS: Final = 3
 AGENTS: Final = _MAKERS + 2
 #: The place of the trend follower's account among them.
 TREND_FOLLOWER: Final = _MAKERS
+#: A maker trades so many units at a time for each command of a turn, times its number.
+_UNITS_PER_COMMAND: Final = 10
+#: A maker with a position moves its quotes by up to so many spreads.
+_MAX_SKEW: Final = 2
 _TURNS_PER_S: Final = 50
 #: What the first maker earns on each side, as a share of the price.  The others ask for two and three times as much.
 _SPREAD: Final = 2e-4
@@ -68,6 +72,16 @@ class MarketSettings(msgspec.Struct, frozen=True):
     def turn_s(self) -> float:
         """How long a turn is."""
         return self.commands / self.rate
+
+    @property
+    def quoted_units(self) -> int:
+        """What the makers quote together on each side, in units of the smallest order and without a ``depth``."""
+        return _UNITS_PER_COMMAND * self.commands * sum(range(1, _MAKERS + 1))
+
+
+def farthest_quote(price: int) -> int:
+    """The distance from a price within which all makers quote, both in ticks."""
+    return (_MAKERS + _MAX_SKEW) * _View(price, price, step=1).spread
 
 
 class OrderGrid(msgspec.Struct, frozen=True):
@@ -114,7 +128,7 @@ class Agent(ABC):
         self._grid = grid
         self._number = number
         #: How much it trades at a time.  Resting orders have to last for what comes in a turn.
-        self._lots = 10 * settings.commands * grid.unit
+        self._lots = _UNITS_PER_COMMAND * settings.commands * grid.unit
         #: (side, price, lots) of its open orders by client id.
         self._open: dict[int, tuple[int, int, int]] = {}
 
@@ -185,7 +199,7 @@ class Maker(Agent):
         """The client id, side, lots and price of both orders."""
         width = self._number + 1
         lots = min(self._lots * width, self._grid.most)
-        middle = view.value - view.spread * max(-2.0, min(2.0, self.position / (20 * lots)))
+        middle = view.value - view.spread * max(-_MAX_SKEW, min(_MAX_SKEW, self.position / (20 * lots)))
         for cl_ord_id, side, distance in ((_BID, Side.BUY, -width), (_ASK, Side.SELL, width)):
             yield cl_ord_id, side, lots, self._on_grid(side, middle + distance * view.spread)
 

@@ -33,6 +33,7 @@ from matchengine.up.secret_files import protect_secrets
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.futures import unpinned_mark_note
+from matchengine.venue_file.contest import contest_warnings
 from matchengine.venue_file.model import CandleFlow, RecordedFlow, SimulatedFlow, VenueFile
 from matchengine.venue_file.plan import apply, keys_of, plan
 
@@ -133,6 +134,8 @@ class DeclaredVenue:
         """Apply the file to the nodes, and hand out its keys."""
         await self._apply(addresses)
         await self._tell_of_marks(addresses)
+        for text in contest_warnings(self.file):
+            self._on_event(VenueEvent("warning", text))
         self.keys = {key.operator or key.trader: key for key in keys_of(self.file, self.file.up.keys)}
         write_key_tables(self.file, lambda text: self._on_event(VenueEvent("warning", text)))
         self.first_symbol = await self._first_symbol(addresses)

@@ -78,6 +78,7 @@ class RunningVenue(DeclaredVenue):
         up = self.file.up
         web = {"keys": up.keys, "https": up.https, "ranking": up.ranking, "ranking-asset": up.ranking_asset}
         web["max-client-weight"] = str(up.max_client_weight)
+        web["max-client-connections"] = str(up.max_client_connections)
         web["mark-directory"] = self.directory
         web["strict"] = self.file.path if up.strict else None
         for name, address, own in (("web", self.web, web), ("fix", self.fix, {"config": self.file.path})):

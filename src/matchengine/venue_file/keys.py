@@ -128,6 +128,9 @@ VENUE: Final = KeyTable(
         ),
         "journal_days": Key(_WHOLE, "Each node's retention in days; 0 is unlimited.", "30, or 0 in a test venue"),
         "feed_memory": Key(_WHOLE, "The MiB of recent events that each node keeps in memory.", "64"),
+        "max_client_connections": Key(
+            _WHOLE, "The most connections to the web gateway from one address, up to 3,000; a page holds 10.", "`900`"
+        ),
         "test": Key(
             _FLAG,
             "Runs a [test venue](docs/guides/test-clock.md), with one node and a clock that you control.",

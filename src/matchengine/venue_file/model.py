@@ -75,6 +75,8 @@ class UpSettings(msgspec.Struct, frozen=True):
     journal_size: int | None = None
     journal_days: int | None = None
     feed_memory: int | None = None
+    #: The web gateway's option of this name.
+    max_client_connections: int = DEFAULT_LIMITS.max_client_connections
     #: It includes the key ``strict`` of each instrument.
     strict: StrictRules | None = None
 

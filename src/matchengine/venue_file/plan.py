@@ -32,6 +32,7 @@ from matchengine.venue.client.arguments import assets_of, phase_name
 from matchengine.venue.client.exchange import ExchangeClient, ExchangeReader
 from matchengine.venue.client.futures import unpinned_mark_note
 from matchengine.venue.client.rejections import explain_listing
+from matchengine.venue_file.contest import contest_warnings
 from matchengine.venue_file.funds import deposited, difference, source_of, untransferred
 from matchengine.venue_file.futures_settings import setting_changes
 from matchengine.venue_file.model import (
@@ -102,6 +103,7 @@ async def plan(venue: VenueFile, addresses: str, keys: Path, tls: str = "", *, i
             listed = {each.instrument.symbol for each in (await reader.contracts()).contracts}
             new_contracts = (each for each in venue.instruments if each.contract and each.symbol not in listed)
             found.notes += [unpinned_mark_note(each.symbol) for each in new_contracts]
+            found.notes += contest_warnings(venue)
         for roster in venue.rosters:
             await _compare_names(roster, keys, reader, found)
     _compare_keys(venue, keys, found)

@@ -23,6 +23,7 @@ from matchengine.gateways.fix.settings import DEFAULT_COMP_ID, SessionSettings
 from matchengine.gateways.fix.settings_file import SESSION_KEYS, check_client, parse_session
 from matchengine.gateways.web.market.markets import PERPETUAL
 from matchengine.gateways.web.server.keys import check_key
+from matchengine.gateways.web.server.limits import MAX_CONNECTIONS
 from matchengine.gateways.web.server.signatures import ApiKey, parse_public_key
 from matchengine.gateways.web.server.strict import StrictRules
 from matchengine.readers.recordings.workload import RecordingFormat
@@ -557,4 +558,5 @@ def _up_settings(table: TomlTable, path: Path, assets: Collection[str], strict: 
     start, speed = _test_settings(table, nodes, engine)
     kept = {key: table.whole(key, low, high, unit=unit) for key, (low, high, unit) in _KEPT.items() if key in table}
     up = UpSettings(nodes, directory, port, web, fix, ranking, asset, https, insecure, engine, is_test, start, speed)
-    return replace(up, strict=strict, **kept)
+    connections = table.whole("max_client_connections", 1, MAX_CONNECTIONS, up.max_client_connections)
+    return replace(up, strict=strict, max_client_connections=connections, **kept)

@@ -132,7 +132,7 @@ def test_a_client_has_to_begin_its_tls_handshake(gateway, runner, monkeypatch):
 
 
 @pytest.mark.parametrize("upgrade", [UPGRADE, PING + UPGRADE], ids=["at once", "behind a request"])
-def test_websockets_and_other_connections_of_an_address_count_together_until_they_end(gateway, runner, upgrade):
+def test_websockets_and_other_connections_of_an_address_count_together_until_they_end(gateway, runner, upgrade, caplog):
     async def is_served(connect):
         with suppress(ConnectionError):
             return not await is_closed((await connect(PING))[0])
@@ -143,6 +143,7 @@ def test_websockets_and_other_connections_of_an_address_count_together_until_the
             subscriber, subscribing = await connect(upgrade)
             await subscriber.readuntil(b"HTTP/1.1 101")
             assert [await is_served(connect) for _ in range(2)] == [True, False]
+            assert "which has 2 open; to allow more, raise --max-client-connections" in caplog.text
             subscribing.write(b"\x88\x80" + bytes(4))  # a closing frame
             await subscriber.read()
             assert any([await is_served(connect) for _ in range(3)])

@@ -1,5 +1,6 @@
 """A contract on the page, in a real browser.  Each step begins with what those before it have left."""
 
+import re
 from decimal import Decimal
 
 import pytest
@@ -44,6 +45,7 @@ async def watch(page):
 async def open_protect_and_close(page, venue):
     await send(page, "Transfer", "Transfer", amount="500")
     await has(page, "#wallet-balance", "10,500.00 USDT")
+    await page.locator("#balances", has_text="99,500.00").wait_for(state="attached", timeout=20_000)
     await send(page, "Cross margin · 20\N{MULTIPLICATION SIGN}", "Change", marginType="ISOLATED", leverage="10")
     await has(page, "#open-margin", "Isolated margin · 10\N{MULTIPLICATION SIGN}")
     await order(page, "Buy", "Market", quantity="0.1")
@@ -51,6 +53,14 @@ async def open_protect_and_close(page, venue):
     (position,) = venue.positions("alice")
     liquidation = f"{position.liquidation_price:,.1f}"
     await has(page, "#contract-positions", liquidation)
+
+    await click(page, "Stop long BTCUSDT")
+    await page.locator("dialog[open] [name=stopPrice]").fill("50,000.0")
+    await has(page, "dialog[open]", f"too late: the position is liquidated at {liquidation}.")
+    await click(page.locator("dialog[open]"), "Place")
+    await has(page, "#stops", "50,000.0beyond liquidation")
+    await press(page, "stops", "Cancel")
+    await page.locator("#waiting-stops").wait_for(state="hidden")
 
     await send(page, "Stop long BTCUSDT", "Place", stopPrice="59000")
     await has(page, "#stops", "SellStopmark 59,000.0MarketWhole position")
@@ -63,6 +73,7 @@ async def open_protect_and_close(page, venue):
     await has(page, "#contract-positions", "No position")
     await page.locator("#waiting-stops").wait_for(state="hidden")
     assert venue.positions("alice") == []
+    await has(page, "#wallet-parts", re.compile(r"Transfers\+10,500.00\s*Realized profit-0.02\s*Fees-6.00"))
 
 
 async def manage_orders_of_a_short(page, venue):
@@ -89,7 +100,9 @@ async def manage_orders_of_a_short(page, venue):
 
 async def be_liquidated(page, venue):
     assert await page.locator("#liquidations").is_hidden()
+    cost = f"{Decimal(venue.reader('alice').wallet().wallet):,.2f}"
     venue.move_price("ETHUSDT", "3500", gap=True)
+    await has(page, "#liquidations", f"That cost {cost} USDT")
     await has(page, "#liquidations", "Your short position of 50.000 ETHUSDT")
     await has(page, "#contract-positions", "No position")
     assert [abs(each.quantity) for each in venue.liquidations("alice")] == [Decimal(50)]

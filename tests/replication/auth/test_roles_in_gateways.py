@@ -117,7 +117,7 @@ TYPES_OF_FUTURES = {
     "/sapi/v1/futures/transfer": 1,
     "/sapi/v1/asset/transfer": "MAIN_UMFUTURE",
 }
-FOR_THE_PAGE = ("/markets", "/ranking", "/ranking.csv", "/whoami", "/positions")
+FOR_THE_PAGE = ("/markets", "/ranking", "/ranking.csv", "/whoami", "/positions", "/wallet")
 BY_NAME = {operation.name or operation.path: operation for operation in OPERATIONS}
 NOT_PERMITTED = -2015
 

@@ -38,6 +38,7 @@ from matchengine.gateways.web.server.binance_sockets import PROXY_PING
 from matchengine.gateways.web.server.connection_limits import HttpConnection, serving_http
 from matchengine.gateways.web.server.direct_requests import DirectRequests
 from matchengine.gateways.web.server.outcome import json_response
+from matchengine.gateways.web.server.page_limits import PAGE_HEADER
 
 #: Headers about one connection, which a proxy does not pass on.
 _OF_ONE_HOP: Final = frozenset(("connection", "content-length", "expect", "keep-alive", "transfer-encoding", "upgrade"))
@@ -69,7 +70,7 @@ async def proxying(
     connections: dict[HttpConnection, BotConnection] = {}
     relays = set[_Relay]()
     weights = {product: dict.fromkeys(_WEIGHT_HEADERS, "0") for product in PRODUCTS}
-    # For the page and the operator, who must be able to end a fault.
+    # For the operator, who must be able to end a fault, and for the page, which must not take one meant for the bot.
     spared = Interference(is_recording=False)
 
     async def answer(request: web.BaseRequest, http: HttpConnection) -> web.StreamResponse:
@@ -78,8 +79,7 @@ async def proxying(
             connections[http] = BotConnection(http.transport)
             http.on_lost = partial(forget, http)
         connection = connections[http]
-        # A redirected bot may ask Binance's other hosts for anything, and its user must learn of that.
-        product = product_at(request.path) or (SPOT if "binance." in request.host else None)
+        product = _product_asked_by_bot(request)
         acting, other = (interference, spared) if product else (spared, interference)
         other.connections.discard(connection)
         acting.opened(connection, is_socket=is_socket)
@@ -87,7 +87,7 @@ async def proxying(
             request = await keys.signed_request(request)
             send = partial(direct.answer, request, http) if direct else partial(_send, request, session)
             with http.cancelling_when_lost() if ends_with_its_client(request) else contextlib.nullcontext():
-                return await _RestCall(request, send, weights[product or SPOT], keys).run(connection, acting)
+                return await _RestCall(request, send, weights[product] if product else {}, keys).run(connection, acting)
         relays.add(relay := _Relay(request, product or SPOT, connection, acting, keys))
         try:
             return await relay.run(session)
@@ -115,6 +115,13 @@ async def proxying(
         finally:
             interference.cut_all()
             spared.cut_all()
+
+
+def _product_asked_by_bot(request: web.BaseRequest) -> Product | None:
+    if PAGE_HEADER in request.headers:
+        return None
+    # A redirected bot may ask Binance's other hosts for anything, and its user must learn of that.
+    return product_at(request.path) or (SPOT if "binance." in request.host else None)
 
 
 class _HandshakeRefusedError(aiohttp.ClientError):

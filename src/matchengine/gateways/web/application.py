@@ -18,13 +18,13 @@ from matchengine.gateways.web.desk.page_methods import PAGE_OPERATIONS
 from matchengine.gateways.web.futures.futures import Futures
 from matchengine.gateways.web.futures.operations import FUTURES_OPERATIONS
 from matchengine.gateways.web.futures.request_refusals import RefusingConnection
-from matchengine.gateways.web.futures.stream_names import BASES, names_in_query
+from matchengine.gateways.web.futures.stream_names import ALL_MARKET_DATA, BASES, names_in_query
 from matchengine.gateways.web.futures.streams import FuturesStreams, RootStreams, base_of_root
 from matchengine.gateways.web.gateway import WebGateway
 from matchengine.gateways.web.market.stream_names import names_in
 from matchengine.gateways.web.server.api_errors import NO_CONTROLS, ApiError, unsupported
 from matchengine.gateways.web.server.binance_hosts import is_futures_host, is_spot_host
-from matchengine.gateways.web.server.binance_requests import PAGE_HEADER, check_as_binance
+from matchengine.gateways.web.server.binance_requests import check_as_binance
 from matchengine.gateways.web.server.binance_sockets import (
     FUTURES_STREAMS,
     SPOT_REQUESTS,
@@ -45,6 +45,7 @@ from matchengine.gateways.web.server.operations import (
     signed_call,
 )
 from matchengine.gateways.web.server.outcome import BUSY, failure_of, json_response
+from matchengine.gateways.web.server.page_limits import PAGE_HEADER, PAGE_PATH, as_sent_by, is_page, page_client
 from matchengine.gateways.web.server.parameters import Parameters, parse_form, without_empty
 from matchengine.gateways.web.server.signatures import unsigned
 from matchengine.gateways.web.spot.operations import COINS, OPERATIONS
@@ -56,16 +57,16 @@ MAX_BODY_BYTES: Final = 64 * 1024
 #: How long a client may take for the body of a request, in seconds.
 _BODY_TIMEOUT_S: Final = 10.0
 #: Open WebSockets.  There is room for more connections, so that requests can still be made.
-MAX_SOCKETS: Final = 800
+MAX_SOCKETS: Final = 2400
 #: Of margin trading, and of markets that are to be delisted.
 _LISTS: Final = ("margin/allPairs", "margin/isolated/allPairs", "spot/delist-schedule")
 #: ccxt takes an address for that of a spot market only if "/stream" is in it.
 _CCXT_SPOT_STREAMS: Final = "/stream/ws"
 _PLAIN_STREAMS: Final = ("/ws", "/ws/{names:path}", _CCXT_SPOT_STREAMS, _CCXT_SPOT_STREAMS + "/{names:path}")
-#: Like ``/stream``, but never with Binance's rules.
-_PAGE_STREAMS: Final = "/page/stream"
-_SOCKETS: Final = (*_PLAIN_STREAMS, "/stream", _PAGE_STREAMS, "/ws-api/v3", "/cluster", "/{path:path}")
+_SOCKETS: Final = (*_PLAIN_STREAMS, "/stream", "/ws-api/v3", "/cluster", "/{path:path}")
 _FUTURES_SOCKETS: Final = [f"/{each}/{rest}" for each in BASES for rest in ("ws", "ws/{names:path}", "stream")]
+#: The page has these below its own path, where Binance's rules never apply.
+_PAGE_SOCKETS: Final = ("/stream", "/ws-api/v3", f"/{ALL_MARKET_DATA}/stream", "/private/stream")
 #: Begins the paths of the controls of a test venue.
 CONTROLS_PATH: Final = "/operator/test/"
 _IS_SBE: Final = {"json": False, "sbe": True}
@@ -173,6 +174,9 @@ async def _operate(
 ) -> web.Response:
     """Answer a request, which counts for the limits of ``product``."""
     server = part.server
+    key = request.headers.get("x-mbx-apikey", "")
+    if PAGE_HEADER in request.headers:
+        client = page_client(client, server.settings.keys.find(key))
     call: Call | None = None
     try:
         # The signature covers the query as it was sent.
@@ -182,15 +186,14 @@ async def _operate(
         values = parse_form(query, "" if server.settings.strict and operation.method == "GET" else body)
         if isinstance(product, Futures):
             values = without_empty(values)
-        with product.weights.counting(client, operation.binance_weight, values):
+        with server.counting(product.weights, client, operation.binance_weight, values):
             _require_json_in_milliseconds(request)
-            if server.as_binance and PAGE_HEADER not in request.headers:
+            if server.as_binance and not is_page(client):
                 check_as_binance(operation.name, values, is_signed=operation.is_signed)
             if operation.is_signed:
-                key = request.headers.get("x-mbx-apikey", "")
-                call = signed_call(server, key, [unsigned(query, body)], values)
+                call = as_sent_by(client, signed_call(server, key, [unsigned(query, body)], values))
             elif operation.needs_key:
-                call = keyed_call(server, request.headers.get("x-mbx-apikey", ""), values)
+                call = as_sent_by(client, keyed_call(server, key, values))
             else:
                 call = public_call(client, values)
             result = await operation.answer(part, call)
@@ -236,12 +239,12 @@ async def _connect(gateway: WebGateway, route: str, request: web.BaseRequest, cl
     connection: WebConnection
     if route in _PLAIN_STREAMS:
         connection = _root_streams(gateway, route, request, client, names_in(request.path.partition("/ws/")[2]))
-    elif route in ("/stream", _PAGE_STREAMS):
+    elif route == "/stream":
         connection = _root_streams(gateway, route, request, client, names_in(options.optional("streams")))
     elif route == "/ws-api/v3":
         if options.has("responseFormat") and options.choice("responseFormat", _IS_SBE):
             raise lacking("responseFormat 'sbe'", "its responses are JSON")
-        with gateway.spot.weights.counting(client, OF_CONNECTING, {}):
+        with gateway.server.counting(gateway.spot.weights, client, OF_CONNECTING, {}):
             tells_limits = options.flag("returnRateLimits", default=True)
             rules = _rules_of(gateway, client, SPOT_REQUESTS)
             connection = RequestConnection(client, gateway.spot, tells_limits=tells_limits, rules=rules)
@@ -265,7 +268,7 @@ def _root_streams(
         rules = _rules_of(gateway, client, FUTURES_STREAMS)
         base = base_of_root(as_binance=rules is not None)
         return FuturesStreams(client, gateway.futures, base, names, is_combined=is_combined, rules=rules)
-    rules = None if route == _PAGE_STREAMS else _rules_of(gateway, client, SPOT_STREAMS)
+    rules = _rules_of(gateway, client, SPOT_STREAMS)
     return RootStreams(
         client,
         gateway.market_data,
@@ -278,16 +281,24 @@ def _root_streams(
 
 
 async def _connect_to_futures(gateway: WebGateway, request: web.BaseRequest, client: str) -> WebConnection:
-    base, _, rest = request.path[1:].partition("/")
+    base, _, rest = request.path.removeprefix(PAGE_PATH)[1:].partition("/")
     form, _, names = rest.partition("/")
     rules = _rules_of(gateway, client, FUTURES_STREAMS)
     wanted = [*names_in(names), *names_in_query(request.query.items())]
     return FuturesStreams(client, gateway.futures, base, wanted, is_combined=form == "stream", rules=rules)
 
 
+async def _connect_page(gateway: WebGateway, route: str, request: web.BaseRequest, client: str) -> WebConnection:
+    if route in _FUTURES_SOCKETS:
+        return await _connect_to_futures(gateway, request, page_client(client))
+    return await _connect(gateway, route, request, page_client(client))
+
+
 def _rules_of(gateway: WebGateway, client: str, host: SocketHost) -> SocketRules | None:
     """Binance's rules for a new connection, if they apply; ApiError if they refuse it."""
-    return gateway.server.binance_sockets.admit(client, host) if gateway.server.as_binance else None
+    if gateway.server.as_binance and not is_page(client):
+        return gateway.server.binance_sockets.admit(client, host)
+    return None
 
 
 async def _constant(body: object, _request: web.BaseRequest, _client: str) -> web.Response:
@@ -322,6 +333,7 @@ def make_application(gateway: WebGateway, controls: Sequence[ApiOperation[Desk]]
     routes.append(Route("/dapi/v1/exchangeInfo", _GET, partial(_constant, {"symbols": []})))
     routes += [Route(f"/sapi/v1/{path}", _GET, partial(_constant, [])) for path in _LISTS]
     routes.append(Route(CONTROLS_PATH + "{name:path}", ("POST",), partial(_no_such_control, controls)))
+    routes += [Route(PAGE_PATH + path, (), partial(_connect_page, gateway, path)) for path in _PAGE_SOCKETS]
     routes += [Route(path, (), partial(_connect_to_futures, gateway)) for path in _FUTURES_SOCKETS]
     routes += [Route(path, (), partial(_connect, gateway, path)) for path in _SOCKETS]
     return Application(routes)

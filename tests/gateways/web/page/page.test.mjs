@@ -9,6 +9,10 @@ const PAGE = process.env.PAGE;
 const { Market } = await import(`${PAGE}/market.js`);
 const { RequestError, Signer, Socket, cluster } = await import(`${PAGE}/api.js`);
 const { grouped, product, profitOf, readingsOf, shareOf, trimmed } = await import(`${PAGE}/figures.js`);
+const { Source } = await import(`${PAGE}/freshness.js`);
+const { Lists } = await import(`${PAGE}/lists.js`);
+const { Poll } = await import(`${PAGE}/poll.js`);
+const { FUTURES, SPOT } = await import(`${PAGE}/products.js`);
 const { Operator } = await import(`${PAGE}/operator.js`);
 const { Ticket } = await import(`${PAGE}/ticket.js`);
 
@@ -75,7 +79,7 @@ test("a connection whose network is gone is replaced", async (context) => {
   const before = sockets.length;
   pass(17);
   assert.equal(sockets.length, before + 1);
-  market.sockets[0].end();
+  market.socket.end();
   requests.length = 0;
 });
 
@@ -205,6 +209,49 @@ test("an order is repeated with the same bytes until its outcome is known", asyn
     await answer("order", last, status);
     assert.match(told.textContent, words);
   }
+});
+
+test("a refusal is not an unknown outcome, and tells its end", async () => {
+  for (const status of [418, 429]) {
+    const told = submit("order-form");
+    await tellTime();
+    await answer("order", { code: -1003, msg: "Too many.", data: { serverTime: 1000, retryAfter: 61_000 } }, status);
+    assert.match(told.textContent, /^Not placed: Too many; refused until .*\d\d:\d\d:\d\d\.$/);
+    assert.equal(requests.length, 0);
+  }
+});
+
+test("a panel is old while one of its reads fails or is late", async (context) => {
+  const pass = clockOf(context);
+  const [one, other] = [new Source("a", "b"), new Source("b")];
+  const old = () => ["a", "b"].filter((id) => byId(id).dataset.old);
+  let end;
+  new Poll(() => new Promise((resolve) => (end = resolve)), 1000, one);
+  pass(4);
+  assert.deepEqual(old(), []);
+  pass(2);
+  assert.deepEqual(old(), ["a", "b"]);
+  other.fail({ message: "banned" });
+  end();
+  await turns();
+  assert.deepEqual(old(), ["b"]);
+  other.succeed();
+  assert.deepEqual(old(), []);
+});
+
+test("an event that comes during a read is not lost", async (context) => {
+  clockOf(context);
+  let shown;
+  const lists = new Lists(signer, {}, (_balances, orders) => (shown = orders.map(({ orderId }) => orderId)));
+  const terms = { e: "executionReport", S: "BUY", o: "LIMIT", f: "GTC", p: "9", P: "0", q: "1", z: "0", l: "0", O: 1 };
+  lists.begin(ACME);
+  lists.read();
+  await tellTime();
+  for (const [s, i, X] of [["ACME", 1, "CANCELED"], ["ACME", 2, "NEW"], ["OTHER", 3, "NEW"]]) lists.take({ ...terms, s, i, X }, SPOT);
+  lists.take({ ...terms, s: "ACME", i: 4, X: "NEW" }, FUTURES);
+  await answer("account", { balances: [], canTrade: true });
+  await answer("openOrders", [{ orderId: 1 }]);
+  assert.deepEqual(shown, [2]);
 });
 
 test("a deposit keeps its number until it has an answer", async (context) => {

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+
 from matchengine.gateways.web.desk.cluster_watch import ClusterWatch
 from matchengine.gateways.web.desk.profit import Contest
+from matchengine.gateways.web.desk.wallet_statement import WalletStatement
 from matchengine.gateways.web.market.market_data import MarketData
 from matchengine.gateways.web.server.server import Server
 
@@ -21,3 +24,5 @@ class Desk:
         self.contest = Contest(
             server.reader, settings.ranking, settings.ranking_asset, settings.quote, settings.keys.path, server.clock
         )
+        #: By cluster and account.
+        self.statements = defaultdict[tuple[str, int], WalletStatement](WalletStatement)

@@ -95,6 +95,9 @@ async def accounts(desk: Desk, call: Call) -> dict[str, Any]:
     granted = (part.first for each in traders for part in each.accounts if part.first == part.last)
     known = sorted(account for account in {*balances, *keys, *granted} if account >= first)
 
+    await desk.market_data.symbols()
+    has_contracts = bool(desk.market_data.hidden)
+
     async def row(account: int) -> dict[str, Any]:
         return {
             "account": account,
@@ -103,6 +106,7 @@ async def accounts(desk: Desk, call: Call) -> dict[str, Any]:
             "keys": len(keys[account]),
             "apiKeys": keys[account],
             "balances": balances[account],
+            **(await _futures_of(reader.for_account(account)) if has_contracts else {}),
         }
 
     return {
@@ -113,9 +117,27 @@ async def accounts(desk: Desk, call: Call) -> dict[str, Any]:
     }
 
 
+async def _futures_of(reader: ExchangeReader) -> dict[str, Any]:
+    wallet = await reader.wallet()
+    positions = [
+        {
+            "symbol": each.symbol,
+            "quantity": each.quantity,
+            "entryPrice": each.entry_price,
+            "profit": each.unrealized_profit,
+        }
+        for each in wallet.positions
+        if Decimal(each.quantity)
+    ]
+    return {"futures": {"asset": wallet.asset, "balance": wallet.wallet, "positions": positions}}
+
+
 async def trades(desk: Desk, call: Call) -> list[dict[str, Any]]:
     """The latest trades of a market with their parties: of all accounts or of one, and ``before`` a trade."""
-    symbol = await desk.market_data.ever_listed(call.parameters.text("symbol"))
+    symbol = call.parameters.text("symbol")
+    await desk.market_data.symbols()
+    if symbol not in desk.market_data.hidden:
+        await desk.market_data.ever_listed(symbol)
     limit = call.parameters.limit(30, _MAX_ROWS)
     account = _account(call) if call.parameters.has("account") else None
     reader = desk.server.reader_of(call)

@@ -1,4 +1,4 @@
-"""What the page needs beyond Binance's interface: phases, positions and the ranking.
+"""What the page needs beyond Binance's interface: phases, positions, the wallet and the ranking.
 
 See docs/specifications/page-routes.md.
 """
@@ -17,7 +17,8 @@ from matchengine.gateways.web.market.markets import futures_name, is_perpetual, 
 from matchengine.gateways.web.server.api_errors import unsupported
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.numbers import milliseconds, plain
-from matchengine.gateways.web.server.operations import ApiOperation
+from matchengine.gateways.web.server.operations import LIST_WEIGHT, ApiOperation
+from matchengine.gateways.web.server.paging import in_time
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.v1.futures_pb2 import Contract
 from matchengine.venue.client.arguments import phase_name
@@ -32,6 +33,7 @@ def _market_row(status: pb.InstrumentStatusResponse, quote: str) -> dict[str, An
         "quote": market.quote,
         "tick": status.instrument.tick_size,
         "lot": status.instrument.lot_size,
+        "hasAssets": status.instrument.HasField("assets"),
         "heldFee": 0 if assets.fee_mode == pb.FEE_MODE_RECEIVED else assets.max_fee,
         "phase": phase_name(status.rules.phase),
         "phaseEnds": milliseconds(status.phase_ends) or None,
@@ -109,6 +111,13 @@ async def positions(desk: Desk, call: Call) -> list[dict[str, Any]]:
     return rows
 
 
+async def wallet(desk: Desk, call: Call) -> dict[str, Any]:
+    """The parts of the futures wallet's balance, and the latest liquidations."""
+    reader = desk.server.reader_of(call)
+    async with in_time():
+        return await desk.statements[reader.cluster.id, call.account].read(reader)
+
+
 async def ranking(desk: Desk, _call: Call) -> Ranking:
     """The accounts of ``--ranking`` by their profits."""
     if not desk.server.settings.ranking:
@@ -128,4 +137,5 @@ PAGE_OPERATIONS: Final[Sequence[ApiOperation[Desk]]] = (
     ApiOperation("GET", "/ranking.csv", "", ranking_file),
     ApiOperation("GET", "/whoami", "", who_am_i, is_signed=True, is_for_operators=None),
     ApiOperation("GET", "/positions", "", positions, is_signed=True),
+    ApiOperation("GET", "/wallet", "", wallet, is_signed=True, weight=LIST_WEIGHT),
 )

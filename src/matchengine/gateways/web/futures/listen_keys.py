@@ -3,6 +3,7 @@
 Rules of this file.  An API key has one listen key at a time, which lasts for 60 minutes of the market's time after its
 last renewal at this gateway.  A listen key names its account and is signed with its API key, so that a gateway which
 has restarted, or has not issued it, can adopt it: a client would otherwise hear nothing until its next renewal fails.
+The page has a listen key of its own, because renewing the bot's would hide that the bot forgets to.
 """
 
 from __future__ import annotations
@@ -32,6 +33,10 @@ def _listen_key(key: ApiKey, signed: str) -> str:
     return signed + sign(key.key + key.secret, f"listen key {signed}")[:40]
 
 
+def _new_listen_key(key: ApiKey) -> str:
+    return _listen_key(key, f"{key.account:08x}{token_hex(8)}")
+
+
 class ListenKeys:
     """The listen keys of a gateway."""
 
@@ -41,13 +46,24 @@ class ListenKeys:
         self._leases: dict[str, _Lease] = {}
         #: The last listen key of each API key.  Its lease is kept after its end, so that it is not adopted again.
         self._latest: dict[str, str] = {}
+        #: The same for its page.
+        self._of_pages: dict[str, str] = {}
 
     def open(self, key: ApiKey) -> str:
         """The renewed listen key of an API key, or else a new one."""
         if name := self.renew(key):
             return name
-        name = _listen_key(key, f"{key.account:08x}{token_hex(8)}")
+        name = _new_listen_key(key)
         self._lease(key, name)
+        return name
+
+    def open_for_page(self, key: ApiKey) -> str:
+        """The listen key that all pages of an API key share, renewed."""
+        name = self._of_pages.get(key.key, "")
+        if self.key_of(name) != key:
+            self._leases.pop(name, None)
+            name = self._of_pages[key.key] = _new_listen_key(key)
+        self._leases[name] = _Lease(key, self._clock.now_ms() + _LIFETIME_MS)
         return name
 
     def renew(self, key: ApiKey) -> str:

@@ -13,6 +13,7 @@ from matchengine.gateways.web.server.api_errors import ApiError, wrong
 from matchengine.gateways.web.server.call import Call
 from matchengine.gateways.web.server.lacking import lacking
 from matchengine.gateways.web.server.numbers import short
+from matchengine.gateways.web.server.page_limits import is_page
 from matchengine.gateways.web.server.parameters import Parameters
 from matchengine.gateways.web.server.signatures import ApiKey
 from matchengine.v1 import exchange_pb2 as pb
@@ -128,7 +129,10 @@ async def _granted_key(futures: Futures, call: Call) -> ApiKey:
 
 async def open_stream(futures: Futures, call: Call) -> dict[str, str]:
     """The listen key of the API key, which then lasts for 60 minutes."""
-    return {"listenKey": futures.listen_keys.open(await _granted_key(futures, call))}
+    key = await _granted_key(futures, call)
+    if is_page(call.client):
+        return {"listenKey": futures.listen_keys.open_for_page(key)}
+    return {"listenKey": futures.listen_keys.open(key)}
 
 
 async def renew_stream(futures: Futures, call: Call) -> dict[str, str]:

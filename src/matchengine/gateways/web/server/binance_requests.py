@@ -8,8 +8,6 @@ from typing import Final
 
 from matchengine.gateways.web.server.api_errors import ApiError, illegal, unsupported, wrong
 
-#: The trading page sends this header, because it needs the gateway's own parameters.
-PAGE_HEADER: Final = "X-Matchengine-Page"
 _OWN_PARAMETERS: Final = ("explain", "extended")
 SIGNATURE_PARAMETERS: Final = ("apiKey", "signature", "timestamp", "recvWindow")
 _TIMES: Final = ("startTime", "endTime")

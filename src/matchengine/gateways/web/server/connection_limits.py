@@ -9,6 +9,7 @@ import asyncio
 import logging
 import socket
 import ssl
+from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from typing import Final, TypeAlias, cast
@@ -16,7 +17,7 @@ from typing import Final, TypeAlias, cast
 from aiohttp import web
 from aiohttp.http import HttpProcessingError
 
-from matchengine.gateways.web.server.limits import client_at
+from matchengine.gateways.web.server.limits import MAX_CONNECTIONS, MINUTE_S, IntervalCounts, client_at
 from matchengine.gateways.web.server.outcome import BUSY, STOPPED, json_response
 from matchengine.replication.auth.handshakes import Handshakes
 
@@ -25,8 +26,6 @@ _OF_CLIENTS: Final = (HttpProcessingError, ConnectionError, web.RequestPayloadEr
 logger = logging.getLogger(__name__)
 logger.addFilter(lambda line: not (line.exc_info and isinstance(line.exc_info[1], _OF_CLIENTS)))
 
-#: Connections; further ones are answered with status 503.
-MAX_CONNECTIONS: Final = 1000
 #: How long a client may take for the head of a request, in seconds.
 _HEAD_TIMEOUT_S: Final = 10.0
 #: How long a connection is kept between two requests.  A client that polls at just this interval would now and then
@@ -49,11 +48,11 @@ async def serving_http(
 ) -> AsyncIterator[None]:
     """Serve during the block, with TLS if there is a certificate.  Then requests have ``stop_timeout_s`` to finish."""
     loop = asyncio.get_running_loop()
-    connections = set[HttpConnection]()
+    connections = _OpenConnections(most_of_client)
     requests = set[asyncio.Task[object]]()
 
     async def answer(request: web.BaseRequest) -> web.StreamResponse:
-        if request.transport is None or request.transport.is_closing() or len(connections) >= MAX_CONNECTIONS:
+        if request.transport is None or request.transport.is_closing() or connections.count >= MAX_CONNECTIONS:
             return json_response(BUSY.body(), BUSY.status, must_close=True)
         connection = cast("HttpConnection", request.transport.get_protocol())
         requests.add(task := cast("asyncio.Task[object]", asyncio.current_task()))
@@ -69,7 +68,7 @@ async def serving_http(
             requests.remove(task)
 
     def connect() -> asyncio.Protocol:
-        return HttpConnection(server(), connections, most_of_client)
+        return HttpConnection(server(), connections)
 
     server = web.Server(
         answer,
@@ -83,7 +82,7 @@ async def serving_http(
     # aiohttp waits longer than the requests may take, because it would cancel them without a response.
     runner = web.ServerRunner(server, shutdown_timeout=stop_timeout_s + 1)
     await runner.setup()
-    secure = certificate and Handshakes(lambda: certificate, connect, lambda: MAX_CONNECTIONS - len(connections))
+    secure = certificate and Handshakes(lambda: certificate, connect, lambda: MAX_CONNECTIONS - connections.count)
     listener = await loop.create_server(secure or connect, sock=listening, backlog=MAX_CONNECTIONS)
     try:
         yield
@@ -96,6 +95,38 @@ async def serving_http(
         await stopping
 
 
+class _OpenConnections:
+    """Counts the connections of each client, and logs once a minute that a client has too many."""
+
+    def __init__(self, most_of_client: int) -> None:
+        self.count = 0
+        self._most_of_client = most_of_client
+        self._of_clients = Counter[str]()
+        self._refusals = IntervalCounts(MINUTE_S)
+
+    def admit(self, client: str) -> bool:
+        """Count a connection until it is removed, and return whether it may stay."""
+        self.count += 1
+        self._of_clients[client] += 1
+        if self._of_clients[client] <= self._most_of_client:
+            return True
+        refusals = self._refusals.present()
+        if not refusals[client]:
+            logger.warning(
+                "refused a connection from %(client)s, which has %(limit)d open; to allow more, raise "
+                "--max-client-connections, or max_client_connections under [venue] in a venue file",
+                {"client": client, "limit": self._most_of_client},
+            )
+        refusals[client] += 1
+        return False
+
+    def remove(self, client: str) -> None:
+        """A connection has ended."""
+        self.count -= 1
+        if left := self._of_clients.pop(client) - 1:
+            self._of_clients[client] = left
+
+
 class HttpConnection(asyncio.Protocol):
     """Passes everything on to ``inner``.  It ends if its address has too many, or if it sends no request."""
 
@@ -103,10 +134,9 @@ class HttpConnection(asyncio.Protocol):
     #: The name under which its address counts for the limits.
     client: str
 
-    def __init__(self, inner: asyncio.Protocol, connections: set[HttpConnection], most_of_client: int) -> None:
+    def __init__(self, inner: asyncio.Protocol, connections: _OpenConnections) -> None:
         self._inner = inner
         self._connections = connections
-        self._max_of_client = most_of_client
         #: Whether the next byte begins a request.
         self.is_idle = False
         self.on_lost: Callable[[], object] = lambda: None
@@ -119,9 +149,8 @@ class HttpConnection(asyncio.Protocol):
         self.transport = cast("asyncio.Transport", transport)
         self.client = client_at(transport.get_extra_info("peername"))
         self._inner.connection_made(transport)
-        self._connections.add(self)
         self._await_head()
-        if sum(each.client == self.client for each in self._connections) > self._max_of_client:
+        if not self._connections.admit(self.client):
             self.transport.abort()
 
     def _await_head(self) -> None:
@@ -166,7 +195,7 @@ class HttpConnection(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         """See :class:`asyncio.Protocol`."""
         self.stop_waiting()
-        self._connections.discard(self)
+        self._connections.remove(self.client)
         self._inner.connection_lost(exc)
         self.on_lost()
 

@@ -21,6 +21,8 @@ from matchengine.gateways.web.server.api_errors import ApiError
 from matchengine.gateways.web.server.numbers import milliseconds
 
 MINUTE_S: Final = 60
+#: Of all clients together; further ones are answered with status 503.
+MAX_CONNECTIONS: Final = 3000
 #: One client has at most one of so many places for requests.
 CLIENT_SHARE: Final = 8
 #: Large reads of one client that the gateway works on: a node prepares one while the gateway encodes the other.
@@ -32,7 +34,8 @@ class WebLimits(NamedTuple):
 
     max_client_weight: int = 200
     max_requests: int = 512
-    max_client_connections: int = 300
+    #: A page holds up to 10, so there is room for sixty pages and their bots behind one router.
+    max_client_connections: int = 900
 
 
 DEFAULT_LIMITS: Final = WebLimits()

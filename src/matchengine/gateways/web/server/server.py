@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import lru_cache, partial
 from itertools import count
 from pathlib import Path
@@ -13,13 +13,14 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from matchengine.errors import RefusedError
 from matchengine.gateways.web.server.binance_sockets import BinanceSockets
-from matchengine.gateways.web.server.binance_weights import AddressWeights
+from matchengine.gateways.web.server.binance_weights import AddressWeights, Values, Weight
 from matchengine.gateways.web.server.call import Call, random_name
 from matchengine.gateways.web.server.clocks import MACHINE_CLOCK, GatewayClock
 from matchengine.gateways.web.server.connection import Backlog
 from matchengine.gateways.web.server.keys import KeyFile
 from matchengine.gateways.web.server.limits import DEFAULT_LIMITS, RequestLimiter, WebLimits
 from matchengine.gateways.web.server.order_session import OrderSession
+from matchengine.gateways.web.server.page_limits import PageRequests, is_page
 from matchengine.gateways.web.server.strict import StrictRules
 from matchengine.gateways.web.server.turns import Turns
 from matchengine.replication.client.channel_pool import ClusterIdentity, TlsPath
@@ -92,6 +93,7 @@ class Server:
         #: Each is called when an operator has revoked a key.
         self.on_revoked: set[Callable[[], None]] = set()
         self.limiter = RequestLimiter(settings.limits, clock.limits_s)
+        self._page_requests = PageRequests(clock.limits_s)
         #: By account, at a strict gateway.
         self.turns = defaultdict[int, Turns](Turns)
         self._reading = asyncio.Semaphore(_AT_ONCE_FOR_ALL)
@@ -105,6 +107,15 @@ class Server:
     async def close(self) -> None:
         """Close the connections for reads."""
         await asyncio.gather(self.reader.close(), self.accounts_reader.close())
+
+    def counting(
+        self, weights: AddressWeights, client: str, weight: Weight | None, values: Values
+    ) -> AbstractContextManager[None]:
+        """Count the request that the block handles: for a product's ``weights``, or for the limit of a page."""
+        if is_page(client):
+            self._page_requests.count(client)
+            return nullcontext()
+        return weights.counting(client, weight, values)
 
     def used_weight(self, weights: AddressWeights, address: str, client: str) -> int:
         """The weight that a response reports: a product's ``weights`` if they are limited, and else the gateway's."""

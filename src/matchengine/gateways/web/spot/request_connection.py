@@ -21,6 +21,7 @@ from matchengine.gateways.web.server.connection import POLICY_VIOLATION, WebConn
 from matchengine.gateways.web.server.lacking import METHODS, lacking
 from matchengine.gateways.web.server.operations import logged_on_call, public_call, signed_call
 from matchengine.gateways.web.server.outcome import STOPPED, failure_of
+from matchengine.gateways.web.server.page_limits import as_sent_by
 from matchengine.gateways.web.server.parameters import Parameters, texts_of
 from matchengine.gateways.web.server.shared_feed import StreamEvents, Subscriber
 from matchengine.gateways.web.server.signatures import ApiKey, payloads_of
@@ -106,8 +107,8 @@ class RequestConnection(WebConnection):
             texts = texts_of(values)
             tells_limits = Parameters(texts).flag("returnRateLimits", default=tells_limits)
             texts.pop("returnRateLimits", None)
-            with self._spot.weights.counting(self.client, WEIGHTS.get(method), texts):
-                call = self._call_of(method, values, texts)
+            with self._spot.server.counting(self._spot.weights, self.client, WEIGHTS.get(method), texts):
+                call = as_sent_by(self.client, self._call_of(method, values, texts))
                 client = call.client
                 if method in _OPERATIONS:
                     trader = None if _OPERATIONS[method].method == "GET" else call.account

@@ -2,6 +2,7 @@
 
 import { byId, setText, timeOf } from "./dom.js";
 import { attempt } from "./forms.js";
+import { Source } from "./freshness.js";
 import { Poll } from "./poll.js";
 import { Table } from "./table.js";
 
@@ -15,7 +16,7 @@ export class Actions {
     /** A part of the log without a gap, in the form of an answer. */
     this.known = null;
     this.table = new Table("actions", ACTION, { key: ({ index }) => index, none: "No actions." });
-    this.poll = new Poll(() => this.readNewer(), EVERY_MS);
+    this.poll = new Poll(() => this.readNewer(), EVERY_MS, new Source("actions-panel"));
     byId("older").onclick = () => attempt(() => this.readOlder(), "Not read");
   }
 

@@ -1,5 +1,7 @@
 // Requests to the gateway, with or without a key, and sockets that come back after every failure.
 
+import { timeOf } from "./dom.js";
+
 const SILENT_MS = 15_000;
 const SHORTEST_PAUSE_MS = 250;
 const LONGEST_PAUSE_MS = 4_000;
@@ -9,8 +11,10 @@ const WINDOW_MS = 60_000;
 const TIMEOUT_MS = 30_000;
 const REPEAT_MS = 1000;
 const PING = "ping";
-/** Codes with which the gateway turns a request away unread: it is busy, or the signature is too old. */
-const [BUSY, TOO_OLD] = [-1003, -1021];
+/** The code with which the gateway turns a request away unread, because its signature is too old. */
+const TOO_OLD = -1021;
+/** The statuses of a request beyond a limit, which has had no effect. */
+const OVER_LIMIT = [418, 429];
 /** The code for what is beyond the retention of the journal. */
 export const NOT_KEPT = -1127;
 
@@ -19,6 +23,10 @@ export class RequestError extends Error {
   constructor({ code, msg, detail, data }, status) {
     // The `msg` is Binance's, for programs.
     super(detail ?? msg);
+    if (data?.retryAfter) {
+      const endMs = Date.now() + data.retryAfter - data.serverTime;
+      this.message = `${this.message.replace(/\.$/, "")}; refused until ${timeOf(endMs)}`;
+    }
     Object.assign(this, { code, data, status });
   }
 }
@@ -31,9 +39,18 @@ export const cluster = { executesOnce: false };
 /** Parse JSON.  A field with an integer that a float would round, such as an order id of futures, becomes a string. */
 const parse = (text) => JSON.parse(text.replace(/("\w+":)(\d{16,})(?=[,}])/g, '$1"$2"'));
 
-async function ask(address, options = {}) {
+/** With the key in all its requests, a page spends only its own limit, and not that of the visitors at its address. */
+let ownKey = "";
+
+export function useKey(key) {
+  ownKey = key;
+}
+
+async function ask(address, method = "GET", key = ownKey) {
+  // The gateway counts the page apart from bots, and lets it send `explain` and `extended` under Binance's rules too.
+  const headers = { "X-Matchengine-Page": "1", "X-MBX-APIKEY": key };
   const signal = AbortSignal.timeout(TIMEOUT_MS);
-  const response = await fetch(address, { ...options, signal }).catch(() => null);
+  const response = await fetch(address, { method, headers, signal }).catch(() => null);
   const body = await response?.text().then(parse).catch(() => null);
   if (response && !response.ok) throw new RequestError(body ?? { msg: response.statusText }, response.status);
   if (!body) throw new RequestError({ msg: "the gateway does not answer" });
@@ -66,6 +83,12 @@ export class Signer {
     this.onRefused = () => {};
   }
 
+  /** The gateway's clock counts, and that of this machine may be wrong.  Requests that start together ask once. */
+  async serverTime() {
+    this.asking ??= ask("/api/v3/time", "GET", this.key).finally(() => (this.asking = null));
+    return (await this.asking).serverTime;
+  }
+
   async signature(text) {
     const bytes = await crypto.subtle.sign("HMAC", this.secret, new TextEncoder().encode(text));
     return Array.from(new Uint8Array(bytes), (byte) => byte.toString(16).padStart(2, "0")).join("");
@@ -73,13 +96,10 @@ export class Signer {
 
   /** A function that sends the request, with the same bytes each time. */
   async signed(method, path, values) {
-    // The gateway's clock counts, and that of this machine may be wrong.
-    const { serverTime } = await get("/api/v3/time");
-    const query = new URLSearchParams({ ...values, recvWindow: WINDOW_MS, timestamp: serverTime }).toString();
+    const timestamp = await this.serverTime();
+    const query = new URLSearchParams({ ...values, recvWindow: WINDOW_MS, timestamp }).toString();
     const address = `${path}?${query}&signature=${await this.signature(query)}`;
-    // Without the second header, a gateway that behaves as Binance does would refuse `explain` and `extended`.
-    const headers = { "X-MBX-APIKEY": this.key, "X-Matchengine-Page": "1" };
-    return () => ask(address, { method, headers });
+    return () => ask(address, method, this.key);
   }
 
   async read(path, values = {}) {
@@ -103,7 +123,8 @@ export class Signer {
       } catch (error) {
         // These say nothing about an earlier attempt, which the browser may have made by itself.
         if (error.code === TOO_OLD || (isRepeated && error.status === 401)) return null;
-        if (error.status < 500 && error.code !== BUSY) throw error;
+        const awaitsEarlierOutcome = isRepeated && OVER_LIMIT.includes(error.status);
+        if (error.status < 500 && !awaitsEarlierOutcome) throw error;
       }
       if (!cluster.executesOnce || Date.now() > endMs) return null;
       onRepeat();
@@ -113,7 +134,7 @@ export class Signer {
 
   /** The parameters of a signed request by WebSocket, which are signed in alphabetical order. */
   async parameters() {
-    const { serverTime } = await get("/api/v3/time");
+    const serverTime = await this.serverTime();
     const signature = await this.signature(`apiKey=${this.key}&recvWindow=${WINDOW_MS}&timestamp=${serverTime}`);
     return { apiKey: this.key, recvWindow: WINDOW_MS, timestamp: serverTime, signature };
   }
@@ -123,7 +144,7 @@ export class Signer {
 export class Socket {
   /**
    * `onOpen(socket)` is called after each connection, `onMessage(data)` for each message.  With the method `probe`, it
-   * asks whether the gateway is still there when there is nothing else to hear.
+   * asks whether the gateway is still there when there is nothing else to hear.  `onClose(error)` gets the reason.
    */
   constructor(path, { onOpen = () => {}, onMessage, onClose = () => {}, probe = "" }) {
     this.path = path;
@@ -156,9 +177,9 @@ export class Socket {
     }
   }
 
-  restart() {
+  restart(error = { message: "the gateway does not answer" }) {
     this.end();
-    this.handlers.onClose();
+    this.handlers.onClose(error);
     // A connection that ends at once, because the market has gone for example, is not tried again and again.
     if (Date.now() - this.beganMs > LONGEST_PAUSE_MS) this.pauseMs = SHORTEST_PAUSE_MS;
     this.timer = setTimeout(() => this.connect(), this.pauseMs);

@@ -10,8 +10,8 @@ const CANDLE_PX = 9;
 const AXIS_PX = 80;
 const LABEL_PX = 60;
 const VOLUME_SHARE = 0.16;
-/** The axis stretches to a line that is within so many times the range of the candles.  More would flatten them. */
-const LINE_REACH = 2;
+/** The axis stretches to a line by at most this part of the candles' range, on each side.  More would flatten them. */
+const LINE_REACH = 0.25;
 const [MINUTE_MS, DAY_MS] = [60_000, 86_400_000];
 /** Candles that are read. */
 export const MAX_CANDLES = 500;

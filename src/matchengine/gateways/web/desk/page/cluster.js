@@ -2,11 +2,13 @@
 
 import { Socket, cluster } from "./api.js";
 import { byId, element, timeOf } from "./dom.js";
+import { Source } from "./freshness.js";
 import { showRates } from "./rates.js";
 import { Table } from "./table.js";
 
 const LEADERS = 8;
 
+const source = new Source("cluster-panel");
 const table = new Table("nodes", {
   Node: ({ id, address }) => element("span", { title: id || address }, id || address),
   Role: ({ role }) => (role === "no answer" ? ["does not answer", "gone"] : [role, role === "leader" ? "leads" : ""]),
@@ -28,12 +30,14 @@ export function watchCluster() {
   adapt();
 }
 
-function tellSilence() {
+function tellSilence(error) {
+  source.fail(error);
   byId("health").textContent = "The gateway does not answer.";
   showRates(null);
 }
 
 function render({ nodes, mayFail, agree, hashIndex, leaders, totals, executesOnce }) {
+  source.succeed();
   cluster.executesOnce ||= executesOnce;
   showRates(totals);
   const leader = nodes.some((node) => node.role === "leader");

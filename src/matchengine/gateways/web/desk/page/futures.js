@@ -4,28 +4,31 @@ import { RequestError, Socket } from "./api.js";
 import { byId, setText } from "./dom.js";
 import { inCents, profitOf, trimmed } from "./figures.js";
 import { Dialog, notify } from "./forms.js";
+import { Source } from "./freshness.js";
 import { Liquidations } from "./liquidations.js";
 import { Poll } from "./poll.js";
 import { Positions } from "./positions.js";
-import { isContract } from "./products.js";
+import { FUTURES, isContract } from "./products.js";
 
 /** Profits change with the mark, of which the account's events say nothing. */
 const PROFITS_MS = 3000;
 const SUBSCRIBED = 1;
+const PANELS = ["wallet-panel", "positions-panel", "available"];
 
 export class FuturesAccount {
-  /** `contracts` are the rows of `/markets`, which `trader` keeps up to date. */
-  constructor(trader, chart, contracts) {
+  constructor(trader, chart) {
     this.trader = trader;
     this.signer = trader.signer;
-    this.contracts = contracts;
     this.positions = new Positions(trader, chart);
-    this.liquidations = new Liquidations(this.signer);
+    this.liquidations = new Liquidations(this.signer.key);
     this.makeDialogs();
-    this.poll = new Poll(() => this.read(), PROFITS_MS, () => (this.isStale = true));
-    this.events = new Socket("/private/stream", {
+    this.poll = new Poll(() => this.read(), PROFITS_MS, new Source(...PANELS));
+    this.statement = new Poll(() => this.readStatement(), PROFITS_MS, new Source("wallet-parts"));
+    this.source = new Source(...PANELS, "orders-panel");
+    this.events = new Socket("/page/private/stream", {
       onOpen: () => this.subscribe(),
       onMessage: (message) => this.take(message),
+      onClose: (error) => this.source.fail(error),
       probe: "LIST_SUBSCRIPTIONS",
     });
   }
@@ -51,21 +54,30 @@ export class FuturesAccount {
   async subscribe() {
     const { events } = this;
     const { socket } = events;
-    const answer = await this.signer.change("POST", "/fapi/v1/listenKey", {}, () => {}).catch(() => null);
-    if (socket !== events.socket) return;
-    if (answer) events.send({ id: SUBSCRIBED, method: "SUBSCRIBE", params: [answer.listenKey] });
-    else events.restart();
+    try {
+      const answer = await this.signer.change("POST", "/fapi/v1/listenKey", {}, () => {});
+      if (socket !== events.socket) return;
+      if (answer) events.send({ id: SUBSCRIBED, method: "SUBSCRIBE", params: [answer.listenKey] });
+      else events.restart();
+    } catch (error) {
+      if (socket === events.socket) events.restart(error);
+    }
   }
 
   take({ id, error, data }) {
-    // The listen key is left to expire: a bot with the same API key shares it, and has to notice if it fails to renew.
-    if (error || data?.e === "listenKeyExpired") this.events.restart();
-    else if (id === SUBSCRIBED) this.liquidations.read().catch(tellUnknownLiquidations);
-    else if (data?.e === "ORDER_TRADE_UPDATE") this.liquidations.take(data.o);
-    else if (data?.e === "MARGIN_CALL") notify(`Margin call: ${data.p[0].s} is close to liquidation.`, true);
-    // The wallet waits for its next poll: a read for each event of a busy bot would use up that bot's request weight.
+    if (error) return this.events.restart(new RequestError(error));
+    if (data?.e === "listenKeyExpired") return this.events.restart();
+    if (data?.e === "MARGIN_CALL") notify(`Margin call: ${data.p[0].s} is close to liquidation.`, true);
+    if (data) this.trader.lists.take(data, FUTURES);
+    // No event has the rate of a trailing stop.
+    if (data?.o?.o === "TRAILING_STOP_MARKET") this.trader.lists.poll.soon();
+    if (id === SUBSCRIBED) {
+      this.source.succeed();
+      for (const poll of [this.poll, this.statement, this.trader.lists.poll]) poll.soon();
+    }
+    // Events lack the margins and the liquidation prices, so the next poll reads them.
     this.isStale = true;
-    this.trader.lists.soon();
+    this.hasNewBalance ||= id === SUBSCRIBED || data?.e === "ACCOUNT_UPDATE";
   }
 
   /** Forget what belongs to the market that was shown. */
@@ -88,14 +100,33 @@ export class FuturesAccount {
     const [account, positions] = await Promise.all([
       this.signer.read("/fapi/v2/account"),
       this.signer.read("/fapi/v2/positionRisk"),
-    ]);
+    ]).catch((error) => {
+      this.isStale = true;
+      throw error;
+    });
     if (market.symbol !== this.trader.market.symbol) return;
     this.account = account;
     this.held = positions.filter(({ positionAmt }) => Number(positionAmt));
-    const contractOf = ({ symbol }) => this.contracts.find(({ futuresSymbol }) => futuresSymbol === symbol);
+    const contractOf = ({ symbol }) => this.trader.markets.find(({ futuresSymbol }) => futuresSymbol === symbol);
     this.positions.show(this.held.filter(contractOf).map((position) => ({ ...position, market: contractOf(position) })));
     this.showWallet(market.quote);
     this.showMargin(account.positions.filter(({ symbol }) => symbol === market.futuresSymbol));
+  }
+
+  /** Read the parts of the balance, in every market, because they come with the liquidations. */
+  async readStatement() {
+    if (!this.hasNewBalance) return;
+    this.hasNewBalance = false;
+    const { asset, parts, liquidations } = await this.signer.read("/wallet").catch((error) => {
+      this.hasNewBalance = true;
+      throw error;
+    });
+    for (const [name, amount] of Object.entries(parts)) {
+      const [text, colour] = profitOf(amount, 1);
+      Object.assign(byId(`wallet-${name}`), { textContent: text, className: name === "realizedProfit" ? colour : "" });
+    }
+    for (const name of ["liquidations", "notKept"]) byId(`wallet-${name}`).closest("div").hidden = !Number(parts[name]);
+    this.liquidations.show(liquidations, asset);
   }
 
   showWallet(asset) {
@@ -141,5 +172,3 @@ export class FuturesAccount {
     return `Moved ${values.amount} ${values.asset} to ${values.type === "MAIN_UMFUTURE" ? "futures" : "spot"}.`;
   }
 }
-
-const tellUnknownLiquidations = ({ message }) => notify(`Earlier liquidations were not read: ${message}.`, true);

@@ -1,53 +1,36 @@
 // The banner that shows an account's latest liquidations, in every market, until the trader dismisses it.
 
-import { noneKept } from "./api.js";
 import { byId, element, timeOf } from "./dom.js";
-import { grouped, mean } from "./figures.js";
-import { isLiquidation } from "./orders.js";
+import { grouped, inCents } from "./figures.js";
 
-const SHOWN = 3;
-
-/** With the time, because a venue that starts afresh uses its ids again. */
-const keyOf = ({ orderId, updateTime }) => `${orderId}@${updateTime}`;
+const keyOf = ({ time, cost }) => `${time} ${cost}`;
 
 export class Liquidations {
-  constructor(signer) {
-    this.signer = signer;
-    this.stored = `matchengine-dismissed-${signer.key.slice(0, 8)}`;
-    /** Rows of `forceOrders`, the oldest first. */
-    this.orders = [];
+  constructor(apiKey) {
+    this.stored = `matchengine-dismissed-${apiKey.slice(0, 8)}`;
     byId("dismiss-liquidations").onclick = () => {
-      localStorage.setItem(this.stored, JSON.stringify(this.orders.map(keyOf)));
-      this.render();
+      localStorage.setItem(this.stored, JSON.stringify(this.latest.map(keyOf)));
+      byId("liquidations").hidden = true;
     };
   }
 
-  /** Read the liquidations that happened while the page was not listening. */
-  async read() {
-    this.add(await this.signer.read("/fapi/v1/forceOrders", { limit: SHOWN }).catch(noneKept));
-  }
-
-  /** Take the order of an `ORDER_TRADE_UPDATE`. */
-  take({ c, X, i, s, S, z, ap, T }) {
-    if (!isLiquidation(c) || X !== "FILLED") return;
-    this.add([{ orderId: i, symbol: s, side: S, executedQty: z, avgPrice: ap, updateTime: T }]);
-  }
-
-  add(orders) {
-    const byKey = new Map([...this.orders, ...orders].map((order) => [keyOf(order), order]));
-    this.orders = [...byKey.values()].sort((one, other) => one.updateTime - other.updateTime).slice(-SHOWN);
-    this.render();
-  }
-
-  render() {
+  /** Show the `liquidations` of `/wallet`. */
+  show(latest, asset) {
+    this.latest = latest;
     const dismissed = JSON.parse(localStorage.getItem(this.stored) ?? "[]");
-    const shown = this.orders.filter((order) => !dismissed.includes(keyOf(order)));
-    byId("liquidations").hidden = !shown.length;
-    byId("liquidated").replaceChildren(...shown.map((order) => element("p", {}, sentence(order))));
+    const texts = latest.filter((each) => !dismissed.includes(keyOf(each))).map((each) => inWords(each, asset));
+    byId("liquidations").hidden = !texts.length;
+    // A screen reader would repeat an alert that is set again.
+    if (byId("liquidated").textContent === texts.join("")) return;
+    byId("liquidated").replaceChildren(...texts.map((text) => element("p", {}, text)));
   }
 }
 
-function sentence({ symbol, side, executedQty, avgPrice, updateTime }) {
-  const position = `${side === "SELL" ? "long" : "short"} position of ${grouped(executedQty)} ${symbol}`;
-  return `Your ${position} was taken over at ${mean(avgPrice)} (${timeOf(updateTime)}).`;
+function inWords({ time, fills, cost, toInsuranceFund }, asset) {
+  const rest = toInsuranceFund > 0 ? `, including the last ${inCents(toInsuranceFund)} of the margin for the insurance fund` : "";
+  return `${timeOf(time)}: ${fills.map(takeover).join(" ")} That cost ${inCents(cost)} ${asset}${rest}.`;
+}
+
+function takeover({ symbol, side, qty, price }) {
+  return `Your ${side === "SELL" ? "long" : "short"} position of ${grouped(qty)} ${symbol} was taken over at ${grouped(price)}.`;
 }

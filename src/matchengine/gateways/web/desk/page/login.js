@@ -1,6 +1,6 @@
 // The key that the visitor gives.  It is kept for this tab alone, and nothing but signatures leaves the browser.
 
-import { RequestError, Signer } from "./api.js";
+import { RequestError, Signer, useKey } from "./api.js";
 import { byId } from "./dom.js";
 import { Form, attempt } from "./forms.js";
 
@@ -22,6 +22,7 @@ export function offerLogin(onLogin) {
     const { role, name, account } = await signer.read("/whoami").catch(advise);
     if (hasLoggedIn) return "";
     hasLoggedIn = true;
+    useKey(key);
     sessionStorage.setItem(STORED, JSON.stringify({ key, secret }));
     signer.onRefused = () => logOut({ why: "Logged out: this key is no longer valid. Ask for a new one." });
     form.form.reset();
@@ -33,10 +34,13 @@ export function offerLogin(onLogin) {
   }
 
   byId("log-out").onclick = () => logOut({});
-  const stored = JSON.parse(sessionStorage.getItem(STORED) ?? "{}");
+  const stored = storedKey();
   if (stored.key) attempt(() => logIn(stored), FAILED, (...told) => form.tell(...told));
   else form.tell(stored.why ?? "", true);
 }
+
+/** The `key` and the `secret` of this tab, or else `why` it has none. */
+export const storedKey = () => JSON.parse(sessionStorage.getItem(STORED) ?? "{}");
 
 /** A new document has nothing left of the account: no row, no socket and no answer on its way. */
 function logOut(note) {

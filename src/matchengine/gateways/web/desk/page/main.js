@@ -4,8 +4,9 @@ import { get } from "./api.js";
 import { watchCluster } from "./cluster.js";
 import { byId, setMarketTime, setOptions, setText } from "./dom.js";
 import { dismiss } from "./forms.js";
+import { Source, tell } from "./freshness.js";
 import { offerLogin } from "./login.js";
-import { Market, showTerms, tell, tellFailure } from "./market.js";
+import { Market, showTerms } from "./market.js";
 import { Operator } from "./operator.js";
 import { Poll } from "./poll.js";
 import { apiSymbolOf, isContract } from "./products.js";
@@ -20,7 +21,7 @@ let markets = [];
 let trader, operator, pressedPrice;
 
 async function readMarkets() {
-  const found = await get("/markets");
+  const found = await get("/markets").catch(forgetPhase);
   markets = [...found.markets, ...found.contracts];
   setMarketTime(found.time);
   byId("to-ranking").hidden = !found.hasRanking;
@@ -29,11 +30,10 @@ async function readMarkets() {
   show();
 }
 
-function tellUnknownPhase(error) {
+function forgetPhase(error) {
   setText("phase", "Phase unknown");
   byId("phase").className = "phase";
-  // Otherwise its streams tell.
-  if (!market.symbol) tellFailure(error);
+  throw error;
 }
 
 /** Show the market that the address of the page names, or else the first one. */
@@ -52,7 +52,7 @@ function show() {
     market.show(chosen.symbol);
   }
   showTerms(chosen);
-  trader?.show(chosen, markets.filter(isContract));
+  trader?.show(chosen, markets);
 }
 
 function choose(symbol) {
@@ -92,7 +92,7 @@ addEventListener("hashchange", show);
 
 offerThemes(() => [market.chart, market.book].forEach((part) => part.draw()));
 watchCluster();
-const listing = new Poll(readMarkets, MARKETS_MS, tellUnknownPhase);
+const listing = new Poll(readMarkets, MARKETS_MS, new Source("markets-panel"));
 offerLogin((signer, role) => {
   if (role === "trader") trader = new Trader(signer, market.book, market.chart);
   else operator = new Operator(signer, listing);

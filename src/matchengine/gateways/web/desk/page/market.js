@@ -5,6 +5,7 @@ import { Book } from "./book.js";
 import { Chart, MAX_CANDLES } from "./chart.js";
 import { byId, drawing, element, inWords, row, setText, timeOf } from "./dom.js";
 import { grouped, inSteps, rounded, trimmed } from "./figures.js";
+import { Source, tell } from "./freshness.js";
 import { LEVELS, SPOT, apiSymbolOf, isContract, productOf } from "./products.js";
 
 /** Names the request for streams. */
@@ -17,7 +18,7 @@ export class Market {
     this.book = new Book();
     this.chart = new Chart();
     this.interval = USUAL_INTERVAL;
-    this.sockets = [];
+    this.source = new Source("market-bar", "chart-panel", "book-panel", "trades-panel");
     /** Newest first; null while they are not known. */
     this.trades = null;
     this.draw = drawing(() => this.render());
@@ -40,11 +41,9 @@ export class Market {
     document.title = `${symbol} – matchengine`;
     this.chart.begin();
     this.chart.draw();
-    for (const socket of this.sockets) socket.end();
-    this.subscribed = new Set();
+    this.socket?.end();
     this.reading = null;
-    const streams = product.streams(apiSymbolOf(terms), this.interval);
-    this.sockets = Object.entries(streams).map(([path, names]) => this.subscribe(path, names));
+    this.socket = this.subscribe(product.socket, product.streams(apiSymbolOf(terms), this.interval));
   }
 
   subscribe(path, params) {
@@ -53,16 +52,12 @@ export class Market {
       onMessage: ({ id, error, data }) => {
         if (data) this.take(data);
         // Only the present candle can be beyond the retention; the other streams have begun.
-        else if (error && error.code !== NOT_KEPT) this.fail(new RequestError(error));
-        else if (id === SUBSCRIBED) {
-          this.subscribed.add(path);
-          if (this.subscribed.size === this.sockets.length) this.begin();
-        }
+        else if (error && error.code !== NOT_KEPT) this.socket.restart(new RequestError(error));
+        else if (id === SUBSCRIBED) this.begin();
       },
-      onClose: () => {
-        this.subscribed.delete(path);
+      onClose: (error) => {
         this.reading = null;
-        tellFailure({ message: "the gateway does not answer" });
+        this.source.fail(error);
       },
       probe: "LIST_SUBSCRIPTIONS",
     });
@@ -101,16 +96,11 @@ export class Market {
       this.book.take(book);
       this.chart.show(candles);
       if (trades) this.addTrades(trades);
-      tell("");
+      this.source.succeed();
     } catch (error) {
       // Otherwise the visitor has chosen something else meanwhile, or there is another connection.
-      if (reading === this.reading) this.fail(error);
+      if (reading === this.reading) this.socket.restart(error);
     }
-  }
-
-  fail(error) {
-    for (const socket of this.sockets) socket.restart();
-    tellFailure(error);
   }
 
   take(data) {
@@ -180,7 +170,3 @@ export function showTerms({ phase, phaseEnds, auctionPrice, auctionQty, tick, lo
 }
 
 export const phaseInWords = (phase) => ({ continuous: "Trading", "pre-open": "Pre-open" })[phase] ?? inWords(phase);
-
-export const tellFailure = ({ message }) => tell(`Not live: ${message}. Trying again …`);
-
-export const tell = (text) => setText("connection", text);

@@ -2,11 +2,11 @@
 
 import { Actions } from "./actions.js";
 import { byId, element, setOptions } from "./dom.js";
-import { grouped, trimmed } from "./figures.js";
+import { grouped, inCents, mean, profitOf, trimmed } from "./figures.js";
 import { Dialog, REPEATING, UnknownOutcome, attempt } from "./forms.js";
+import { Source } from "./freshness.js";
 import { phaseInWords } from "./market.js";
 import { Poll } from "./poll.js";
-import { isContract } from "./products.js";
 import { Table } from "./table.js";
 import { Trades } from "./trades.js";
 
@@ -27,12 +27,24 @@ const ACCOUNT = {
   Name: ({ name }) => name || ["–", "quiet"],
   State: ({ blocked }) => (blocked ? element("span", { className: "phase halted" }, "Blocked") : ["Active", "quiet"]),
   Keys: ({ keys }) => keys,
-  Balances: ({ balances }) => element("ul", {}, ...balances.map(balance)),
+  Balances: ({ balances, futures }) => element("ul", {}, ...balances.map(balance), ...(futures ? inFutures(futures) : [])),
 };
 
 function balance({ asset, free, locked }) {
   const more = Number(locked) ? ` + ${trimmed(locked)} locked` : "";
   return element("li", {}, trimmed(free), element("span", { className: "quiet" }, ` ${asset}${more}`));
+}
+
+function inFutures({ asset, balance, positions }) {
+  const wallet = element("li", {}, inCents(balance), element("span", { className: "quiet" }, ` ${asset} in futures`));
+  return [...(Number(balance) ? [wallet] : []), ...positions.map(position)];
+}
+
+function position({ symbol, quantity, entryPrice, profit }) {
+  const [text, colour] = profitOf(profit);
+  const size = `${quantity > 0 ? "Long" : "Short"} ${grouped(quantity.replace("-", ""))}`;
+  const terms = element("span", { className: "quiet" }, ` ${symbol} at ${mean(entryPrice)}, `);
+  return element("li", {}, size, terms, element("span", { className: colour }, text));
 }
 
 export class Operator {
@@ -43,7 +55,7 @@ export class Operator {
     this.pages = [0];
     this.makeDialogs();
     this.makeTables();
-    const accounts = new Poll(() => this.readAccounts(), ACCOUNTS_MS);
+    const accounts = new Poll(() => this.readAccounts(), ACCOUNTS_MS, new Source("accounts-panel"));
     this.trades = new Trades(signer, this.dialogs.bust);
     this.polls = [listing, accounts, this.trades.poll, new Actions(signer).poll];
     for (const [id, turn] of [["next", () => this.pages.push(this.next)], ["previous", () => this.pages.pop()]]) {
@@ -124,8 +136,7 @@ export class Operator {
   /** Show the rows of `/markets`. */
   show(markets) {
     this.markets.show(markets);
-    const pairs = markets.filter((market) => !isContract(market));
-    this.trades.offer(pairs.map(({ symbol }) => symbol));
+    this.trades.offer(markets);
   }
 
   async readAccounts() {

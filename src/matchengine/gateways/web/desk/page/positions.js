@@ -1,7 +1,7 @@
 // A trader's positions in all contracts, and the stops that wait in the contract that is shown.
 
 import { byId, element, timeOf } from "./dom.js";
-import { grouped, inCents, inSteps, profitOf, rounded } from "./figures.js";
+import { grouped, inCents, inSteps, profitOf, readingsOf, rounded } from "./figures.js";
 import { Dialog, attempt } from "./forms.js";
 import { placeOrder, sideCell, typeInWords } from "./orders.js";
 import { Table } from "./table.js";
@@ -33,9 +33,10 @@ const STOP = {
   Time: ({ createTime }) => [timeOf(createTime), "quiet"],
   Side: ({ side }) => sideCell(side === "BUY"),
   Type: ({ orderType }) => typeInWords(orderType),
-  Trigger: ({ workingType, callbackRate, triggerPrice }) => {
+  Trigger: ({ workingType, callbackRate, triggerPrice, warning }) => {
     const trigger = callbackRate ? `${callbackRate} %` : grouped(triggerPrice);
-    return `${workingType === "MARK_PRICE" ? "mark" : "last"} ${trigger}`;
+    const text = `${workingType === "MARK_PRICE" ? "mark" : "last"} ${trigger}`;
+    return warning ? [withNote(text, "beyond liquidation"), "sell"] : text;
   },
   Price: ({ price }) => (Number(price) ? grouped(price) : "Market"),
   Quantity: ({ closePosition, reduceOnly, quantity }) => {
@@ -52,6 +53,8 @@ export class Positions {
       return this.place(this.chosen, { ...values, closePosition: true }, tell);
     });
     this.dialog.stepOf = () => this.chosen.market.tick;
+    this.dialog.form.oninput = () => this.warnInDialog();
+    this.waiting = [];
     this.table = new Table("contract-positions", POSITION, {
       key: nameOf,
       name: nameOf,
@@ -72,14 +75,32 @@ export class Positions {
   /** Show rows of `positionRisk`, each with its `market`. */
   show(positions) {
     this.table.show(positions);
-    this.drawLines();
+    this.showStops(this.waiting);
   }
 
   /** Show the rows of `openAlgoOrders` for the market that is shown. */
   showStops(stops) {
-    this.stops.show(stops.map((stop) => inSteps(stop, this.trader.market)));
+    this.waiting = stops;
+    const warningOf = ({ orderType, triggerPrice, ...rest }) => this.warningFor({ ...rest, type: orderType, stopPrice: triggerPrice });
+    this.stops.show(stops.map((stop) => ({ ...inSteps(stop, this.trader.market), warning: warningOf(stop) })));
     byId("waiting-stops").hidden = !stops.length;
     this.drawLines();
+  }
+
+  /** A sentence if the position that a stop should protect would be liquidated first, and else "". */
+  warningFor({ symbol, side, type, stopPrice }) {
+    const position = this.table.items.find((each) => each.symbol === symbol && closing(each).side === side);
+    const liquidation = Number(position?.liquidationPrice);
+    if (!type.startsWith("STOP") || !liquidation || !Number(stopPrice)) return "";
+    const isBeyond = isLong(position) ? stopPrice <= liquidation : stopPrice >= liquidation;
+    return isBeyond ? `This stop comes too late: the position is liquidated at ${POSITION.Liquidation(position)[0]}.` : "";
+  }
+
+  warnInDialog() {
+    const { type, stopPrice: typed } = this.dialog.fields;
+    const [stopPrice] = readingsOf(typed.value, this.chosen.market.tick);
+    const stop = { symbol: this.chosen.symbol, ...closing(this.chosen), type: type.value, stopPrice };
+    this.dialog.tell(this.warningFor(stop), true);
   }
 
   drawLines() {

@@ -9,6 +9,7 @@ const FOR_AUCTIONS = ["OPG", "CLS"];
 
 export const SPOT = {
   api: "/api/v3",
+  socket: "/page/stream",
   fills: "/api/v3/myTrades",
   cancelAll: "/api/v3/openOrders",
   intervals: ["1s", ...INTERVALS],
@@ -21,9 +22,9 @@ export const SPOT = {
     STOP_LOSS_LIMIT: { prices: ["price", "stopPrice"], times: RESTING },
   },
 
-  /** The names of a market's streams, by the path of their socket. */
+  /** The names of a market's streams. */
   streams(symbol, interval) {
-    return { "/page/stream": named(symbol, [DEPTH, "lastTrades", "ticker", `kline_${interval}`]) };
+    return named(symbol, [DEPTH, "lastTrades", "ticker", `kline_${interval}`]);
   },
 
   /** The path and the parameters of a new order, from the values of the order form. */
@@ -40,6 +41,7 @@ export const SPOT = {
 
 export const FUTURES = {
   api: "/fapi/v1",
+  socket: "/page/fstream/stream",
   fills: "/fapi/v1/userTrades",
   cancelAll: "/fapi/v1/allOpenOrders",
   intervals: INTERVALS,
@@ -53,11 +55,7 @@ export const FUTURES = {
   },
 
   streams(symbol, interval) {
-    const name = symbol.toLowerCase();
-    return {
-      "/public/stream": named(name, [DEPTH]),
-      "/market/stream": named(name, ["aggTrade", "ticker", "markPrice@1s", `kline_${interval}`]),
-    };
+    return named(symbol.toLowerCase(), [DEPTH, "aggTrade", "ticker", "markPrice@1s", `kline_${interval}`]);
   },
 
   order({ stopPrice, ...terms }, clientId) {

@@ -1,8 +1,10 @@
 // The ranking of accounts by their profit, for a projector.  It needs no key.
 
-import { get } from "./api.js";
+import { get, useKey } from "./api.js";
 import { byId, element, setText, timeOf } from "./dom.js";
 import { grouped, profitOf } from "./figures.js";
+import { Source, tell } from "./freshness.js";
+import { storedKey } from "./login.js";
 import { Poll } from "./poll.js";
 import { offerThemes } from "./theme.js";
 
@@ -13,7 +15,7 @@ const [ROWS, COLUMNS] = [12, 3];
 const PRICES = 3;
 
 async function read() {
-  const { asset, time, rows, leftOut, marks } = await get("/ranking");
+  const { asset, time, rows, leftOut, marks } = await get("/ranking").catch(explain);
   const largest = Math.max(0, ...rows.map(({ profit }) => Math.abs(profit)));
   const columns = Math.min(COLUMNS, Math.ceil(rows.length / ROWS)) || 1;
   byId("ranking").style.setProperty("--rows", Math.ceil(rows.length / columns) || 1);
@@ -23,7 +25,7 @@ async function read() {
   const about = [`Profit${asset ? ` in ${asset}` : ""}`, ...(prices.length > PRICES ? [] : prices), timeOf(time)];
   setText("about", about.join(" · "));
   setText("left-out", leftOut.map((why) => `Not counted: ${why}.`).join("\n"));
-  setText("connection", "");
+  tell("");
   byId("csv").hidden = false;
 }
 
@@ -41,10 +43,11 @@ function place({ rank, account, name, profit }, largest) {
   return item;
 }
 
-function tellFailure({ status, message }) {
-  const none = "This gateway has no ranking. It gets one with: matchengine web --ranking 1-30";
-  setText("connection", status === 404 ? none : `Not live: ${message}. Trying again …`);
+function explain(error) {
+  if (error.status === 404) error.message = "this gateway has no ranking. It gets one with: matchengine web --ranking 1-30";
+  throw error;
 }
 
 offerThemes();
-new Poll(read, EVERY_MS, tellFailure);
+useKey(storedKey().key ?? "");
+new Poll(read, EVERY_MS, new Source("ranking"));

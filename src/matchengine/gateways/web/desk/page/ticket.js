@@ -22,9 +22,11 @@ const TIMES = {
 };
 
 export class Ticket extends Form {
-  constructor(signer, onSent) {
+  /** `warningFor(order)` has a sentence if an order in a contract is a stop that comes too late. */
+  constructor(signer, onSent, warningFor) {
     super("order-form", "Not placed", (values, tell) => this.place(values, tell).finally(onSent));
     this.signer = signer;
+    this.warningFor = warningFor;
     this.balances = null;
     /** In a contract, once known: the `available` margin, the `leverage`, the `positions`, and `isHedged`. */
     this.margin = null;
@@ -152,6 +154,8 @@ export class Ticket extends Form {
     byId("understood").className = problem ? "failure" : "";
     const value = product(this.expectedPrice(), quantity);
     setText("value", value ? `${price ? "" : "≈ "}${trimmed(value)} ${quote}` : "–");
+    const order = { symbol: this.market.futuresSymbol, side, type: this.fields.type.value, stopPrice };
+    setText("stop-warning", isContract(this.market) && this.margin ? this.warningFor(order) : "");
     if (isContract(this.market)) this.describeMargin(value);
     else this.describeBalance(side === "BUY" ? quote : base);
     setText("send", `${side === "BUY" ? "Buy" : "Sell"} ${symbol}`);

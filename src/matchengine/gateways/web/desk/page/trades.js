@@ -4,6 +4,7 @@ import { noneKept } from "./api.js";
 import { byId, element, setOptions, timeOf } from "./dom.js";
 import { grouped } from "./figures.js";
 import { Poll } from "./poll.js";
+import { isContract } from "./products.js";
 import { Table } from "./table.js";
 
 const ROWS = 10;
@@ -39,7 +40,7 @@ export class Trades {
       key: ({ id }) => id,
       name: ({ id }) => `trade ${id}`,
       none: "No such trades in this market.",
-      offers: ({ busted }) => (busted ? [] : ["Bust"]),
+      offers: ({ busted }) => (busted || this.isInContract() ? [] : ["Bust"]),
       actions: {
         Bust: ({ id, qty, price, buyer, buyerName, seller, sellerName }) => {
           const what = `${inWords(buyer, buyerName)} bought ${qty} at ${price} from ${inWords(seller, sellerName)}`;
@@ -47,18 +48,26 @@ export class Trades {
         },
       },
     });
-    this.poll = new Poll(() => this.read(), EVERY_MS, ({ message }) => this.tell(`Not read: ${message}.`));
+    // The reason takes the place of the rows, because it is usually an account that is still being typed.
+    const source = { succeed() {}, fail: ({ message }) => this.tell(`Not read: ${message}.`) };
+    this.poll = new Poll(() => this.read(), EVERY_MS, source);
     byId("trades-symbol").onchange = byId("trades-account").oninput = () => this.turnTo([]);
     byId("older-trades").onclick = () => this.turnTo([...this.pages, this.table.items.at(-1).id]);
     byId("newer-trades").onclick = () => this.turnTo(this.pages.slice(0, -1));
   }
 
-  /** Let the operator choose among these markets. */
-  offer(symbols) {
+  /** Let the operator choose among these rows of `/markets`. */
+  offer(markets) {
+    this.markets = markets;
     const select = byId("trades-symbol");
     const before = select.value;
-    setOptions(select, symbols);
+    setOptions(select, markets.map(({ symbol }) => symbol));
     if (select.value !== before) this.turnTo([]);
+  }
+
+  /** A trade in a contract cannot be busted. */
+  isInContract() {
+    return this.markets.some((market) => market.symbol === byId("trades-symbol").value && isContract(market));
   }
 
   showAccount(account) {
@@ -86,7 +95,7 @@ export class Trades {
   async read() {
     const { pages } = this;
     const [symbol, account] = [byId("trades-symbol").value, byId("trades-account").value.trim()];
-    if (!symbol) return this.tell("Only spot trades are listed here, and there is no spot market.");
+    if (!symbol) return this.tell("There is no market yet.");
     // One more than is shown tells whether there is another page.
     const wanted = Object.entries({ symbol, account, before: pages.at(-1), limit: ROWS + 1 });
     const values = Object.fromEntries(wanted.filter(([, value]) => value));
