@@ -44,6 +44,11 @@ ACCEPTED = {
     ),
     # A bot may compute for longer now.  The old value can be given.
     "faf2a2ca: matchengine backtest has lost --timeout=6",
+    # More connections fit now.  The old value can be given.
+    *(
+        f"{release}: matchengine web has lost --max-client-connections=300"
+        for release in ("7f92ef4c", "263a4f69", "b9d11634", "4223b48a", "b7b1b2f4", "faf2a2ca")
+    ),
     # An amendment that does not name a protection keeps it now.  The old values can be given.
     *(
         f"{release}: {name} has lost {default}"

@@ -45,11 +45,13 @@ def as_html(report: Report) -> str:
     """The page, to be saved as UTF-8 with its own line ends."""
     results = report.results
     title = _text(f"Backtest: {', '.join(results.prices)}")
+    uplot = (_UPLOT / "uPlot.esm.js").read_text(encoding="utf-8")
+    own_script = (_OWN_FILES / "report.js").read_text(encoding="utf-8")
     # In a block of its own, because uPlot has names at the top level of its module.
-    script = f"{(_UPLOT / 'uPlot.esm.js').read_text('utf-8')}\n{{\n{(_OWN_FILES / 'report.js').read_text('utf-8')}}}\n"
+    script = f"{uplot}\n{{\n{own_script}}}\n"
     script_hash = base64.b64encode(hashlib.sha256(script.encode()).digest()).decode()
     policy = f"default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-{script_hash}'"
-    style = (_UPLOT / "uPlot.min.css").read_text("utf-8") + (_OWN_FILES / "report.css").read_text("utf-8")
+    style = "".join(file.read_text(encoding="utf-8") for file in (_UPLOT / "uPlot.min.css", _OWN_FILES / "report.css"))
     data = json.dumps(chart_data(results), separators=(",", ":"))
     parts = [
         '<!doctype html>\n<html lang="en">\n<meta charset="utf-8">',

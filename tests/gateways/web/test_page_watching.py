@@ -1,7 +1,5 @@
 """In a real browser, an owner watches a bot: from its events, through its ban, and through a refusal of the page."""
 
-import asyncio
-
 import pytest
 from page_browser import chromium, click, flaws_at_both_widths, has, log_in, open_browser
 
@@ -47,7 +45,11 @@ async def test_the_lists_follow_a_bot_without_being_read_again(example, path):
             side, quantity = ("SELL", "0.005") if number % 2 else ("BUY", "0.01")
             send(venue, "POST", path, symbol="BTCUSDT", side=side, type="MARKET", quantity=quantity)
             await page.locator("#fills tbody tr").nth(number).wait_for()
-        await asyncio.sleep(0.5)
+        # The events of an account keep their order, so all earlier ones are shown with this one.
+        last = send(venue, "POST", path, side="BUY", **limit, **terms)[2]
+        await page.locator("#orders tbody tr").nth(5).wait_for(state="attached")
+        send(venue, "DELETE", path, symbol="BTCUSDT", orderId=last["orderId"])
+        await page.locator("#orders tbody tr").nth(5).wait_for(state="detached")
         from_events = await page.evaluate(ROWS)
         assert len(reads) < 5
 

@@ -100,11 +100,12 @@ WITHOUT_KEYS = {
     *("/", "/page/{name:path}", "/cluster", "/dapi/v1/exchangeInfo"),
     *("/sapi/v1/spot/delist-schedule", "/{path:path}"),
     *("/ws", "/ws/{names:path}", "/stream", "/stream/ws", "/stream/ws/{names:path}", "/page/stream"),
+    "/page/fstream/stream",
     *(f"/{each}/{rest}" for each in ("public", "market", "fstream") for rest in ("ws", "ws/{names:path}", "stream")),
     *(f"/sapi/v1/{path}" for path in ("margin/allPairs", "margin/isolated/allPairs")),
 }
 #: They take a listen key, which only the owner of a granted account gets.
-WITH_LISTEN_KEYS = ("/private/ws", "/private/ws/{names:path}", "/private/stream")
+WITH_LISTEN_KEYS = ("/private/ws", "/private/ws/{names:path}", "/private/stream", "/page/private/stream")
 #: Every route of futures that takes a key gets all of these, and ignores those that it does not know.
 OF_FUTURES = TAKING | {"symbol": "X", "price": "50", "origClientOrderId": "a", "clientAlgoId": "a", "countdownTime": 0}
 OF_FUTURES |= {"leverage": 5, "marginType": "ISOLATED", "dualSidePosition": "true", "multiAssetsMargin": "false"}
@@ -170,7 +171,7 @@ def test_every_route_of_the_web_gateway_has_a_row():
         name: name in SIGNED for name in SIGNED | PUBLIC
     }
     paths = {route.path for route in make_application(Mock()).routes}
-    of_binance = {"/ws-api/v3", *(urljoin("/api/v3/", operation.path) for operation in OPERATIONS)}
+    of_binance = {"/ws-api/v3", "/page/ws-api/v3", *(urljoin("/api/v3/", operation.path) for operation in OPERATIONS)}
     # The controls exist only in a test venue, which has no certificates; here their route only says so.
     of_operators = {"/operator/test/{name:path}", *(each.path for each in OPERATOR_OPERATIONS)}
     of_futures = {*WITH_LISTEN_KEYS, *(each.path for each in FUTURES_OPERATIONS)}
