@@ -81,6 +81,8 @@ MIN_ROUNDS = 5
 _CHART = (
     "![Median and 99th percentile of latency against offered load, for REST, FIX and binary order entry](latency.svg)"
 )
+#: These parts play candles, and no flow of orders.
+_OF_CANDLES = ("history", "polling", "backtest")
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -135,7 +137,8 @@ def _conditions(record: Record, part: str) -> str:
     day = datetime.fromtimestamp(record.path.stat().st_mtime, UTC)
     setup = record.setup
     how = "Counted" if part in COUNTED else f"Measured in {record.count(part)} rounds"
-    return f"{how} on {day:%Y-%m-%d}, with {setup['machine']}. Flow: {setup['flow']}."
+    flow = "" if part in _OF_CANDLES else f" Flow: {setup['flow']}."
+    return f"{how} on {day:%Y-%m-%d}, with {setup['machine']}.{flow}"
 
 
 def _table(record: Record, part: str) -> str:

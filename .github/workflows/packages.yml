@@ -11,8 +11,23 @@ permissions:
   contents: read
 
 jobs:
+  version:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v5
+      - name: A tag must name the package's version
+        if: github.ref_type == 'tag'
+        run: |
+          version=$(sed -n 's/^version = "\(.*\)"$/\1/p' pyproject.toml)
+          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+            echo "The tag is $GITHUB_REF_NAME, but pyproject.toml has the version $version." >&2
+            exit 1
+          fi
+
   # pyproject.toml has the settings of cibuildwheel. The Windows runner comes with MinGW's gcc.
   compiled:
+    needs: version
     strategy:
       fail-fast: false
       matrix:
@@ -39,6 +54,7 @@ jobs:
           if-no-files-found: error
 
   pure:
+    needs: version
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
@@ -53,6 +69,7 @@ jobs:
           if-no-files-found: error
 
   image:
+    needs: version
     strategy:
       fail-fast: false
       matrix:

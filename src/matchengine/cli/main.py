@@ -43,7 +43,8 @@ def _shown_default(value: object) -> str | None:
 app = App(
     name="matchengine",
     help=(
-        "A fault-tolerant order-matching engine: order books replicated through a Raft log over gRPC.\n\n"
+        "An exchange that survives crashes, a place to test a trading bot, "
+        "and Raft over gRPC for your own application.\n\n"
         "Every command has `--help`. "
         "Names such as docs/guides/venue.md are pages of the manual in the project's repository."
     ),

@@ -49,7 +49,7 @@ def web(
     log: LogForm = "text",
     log_level: Literal["debug", "info", "warning", "error"] = "info",
 ) -> int:
-    """Run a web gateway: REST and WebSocket in the style of Binance's spot API, and a trading page.
+    """Run a web gateway: Binance's spot and USD-M futures APIs by REST and WebSocket, and a trading page.
 
     Example: `matchengine web --addresses 127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053`
 

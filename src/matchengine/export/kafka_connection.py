@@ -117,12 +117,14 @@ class KafkaConnection:
 
         It waits for the offset ``last``: a commit takes a moment to show, and a new leader may not know the end yet.
         """
-        values, offset = {}, -1
+        values = {}
+        offset = -1
         self._consumer.assign([TopicPartition(topic, 0, first)])
         while True:
             record = await self._call(self._next_record)
             if (error := record.error()) is None:
-                values[record.key()], offset = record.value(), record.offset() or 0
+                values[record.key()] = record.value()
+                offset = record.offset() or 0
             elif error.code() != KafkaError._PARTITION_EOF:
                 raise KafkaException(error)
             elif offset >= last:

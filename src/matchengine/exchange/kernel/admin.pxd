@@ -133,4 +133,8 @@ cdef inline object exact(value, ratio):
 
 cdef inline object _near(value, ratio):
     """The nearest number in other units that is possible; only 0 becomes 0."""
-    return value and min(max((2 * value * ratio[0] + ratio[1]) // (2 * ratio[1]), 1), INT64_MAX)
+    if not value:
+        return value
+    numerator, denominator = ratio
+    nearest = (2 * value * numerator + denominator) // (2 * denominator)
+    return min(max(nearest, 1), INT64_MAX)
