@@ -59,7 +59,11 @@ class OnlyVoter(RaftNode):
 
     async def read_index(self) -> int:
         """See :meth:`Group.read_index`."""
-        return self.applied if self.is_leader and is_idle(self) else await self.group.read_index()
+        # The HashiCorp backend has its log in another process.
+        knows_its_log = isinstance(self.group.backend, NativeBackend)
+        if knows_its_log and self.is_leader and is_idle(self):
+            return self.applied
+        return await self.group.read_index()
 
 
 def is_idle(node: RaftNode) -> bool:
