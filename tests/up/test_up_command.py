@@ -119,6 +119,18 @@ def test_a_venue_runs_on_the_other_backend_and_stays_there(tmp_path, go_programs
     assert (done.code, "node1, which belongs to 'hashicorp'" in done.err) == (2, True)
 
 
+@pytest.mark.ci
+def test_a_past_of_candles_is_traded_on_the_other_backend(tmp_path, go_programs):
+    rows = (f"{1_709_251_200_000 + minute * 60_000},100,102,99,101,50\n" for minute in range(30))
+    (tmp_path / "candles.csv").write_text("open_time,open,high,low,close,volume\n" + "".join(rows))
+    (tmp_path / "crypto.toml").write_text(
+        'venue = { nodes = 1, port = 0, web = "127.0.0.1:0" }\n'
+        'instruments.ACME = { tick = "0.01", flow = { candles = "candles.csv", past = "10m" } }'
+    )
+    with started(tmp_path, "--engine=hashicorp") as (_, ready), ExchangeReader(ready["nodes"]) as reader:
+        assert 99 <= Decimal(reader.instrument_status("ACME").last_price) <= 102
+
+
 def listening_at(address):
     try:
         return socket.create_server(("127.0.0.1", int(address.rpartition(":")[2])))

@@ -59,15 +59,13 @@ class OnlyVoter(RaftNode):
 
     async def read_index(self) -> int:
         """See :meth:`Group.read_index`."""
-        # The HashiCorp backend has its log in another process.
-        knows_its_log = isinstance(self.group.backend, NativeBackend)
-        if knows_its_log and self.is_leader and is_idle(self):
-            return self.applied
-        return await self.group.read_index()
+        return self.applied if self.is_leader and is_idle(self) else await self.group.read_index()
 
 
 def is_idle(node: RaftNode) -> bool:
-    """Whether a node has applied all that anybody has proposed."""
+    """Whether a node is known to have applied all that anybody has proposed."""
+    if not isinstance(node.group.backend, NativeBackend):
+        return False  # its log is in another process
     is_applied = node.applied == _last_index(node)
     return is_applied and node.machine_is_readable and not node.group.commands.has_waiting
 
@@ -218,8 +216,11 @@ class NodeAccess:
         It has no book, and its status may be older than the latest quiet runs.
 
         None if an entry of somebody else is on its way, a session has to be opened, the instrument is delisted,
-        somebody watches it, or the flow of another contract can move a liquidation price in it.
+        somebody watches it, or the flow of another contract can move a liquidation price in it.  Always None on the
+        HashiCorp backend.
         """
+        if not isinstance(self._node.group.backend, NativeBackend):
+            return None
         is_writing = self._last_proposal is not None and not self._last_proposal.done()
         if not (is_writing or is_idle(self._node)) or self._sessions.standing(self._session_id) is not SESSION_OK:
             return None
