@@ -40,6 +40,11 @@ class Listener(WebConnection):
     def __init__(self, backlog):
         super().__init__("127.0.0.1", backlog)
         self.has_left = asyncio.Event()
+        self.was_dropped = False
+
+    def drop(self):
+        super().drop()
+        self.was_dropped = True
 
     async def received(self, text):
         self.push(text_frames([text.encode()]))
@@ -72,11 +77,12 @@ async def until_closed(listener):
 
 def test_a_client_that_leaves_much_unread_is_dropped(monkeypatch):
     monkeypatch.setattr(connection, "_MAX_BYTES", 15)
-    listener = Listener(backlog := Backlog())
-    listener.push(bytes(15))
-    assert backlog._total == 15
+    listener = Listener(Backlog())
+    listener.push(text_frames([b'"eleven long"']))
+    assert not listener.was_dropped
     listener.push(bytes(1))
-    assert (len(listener._waiting), backlog._total) == (0, 0)
+    assert listener.was_dropped
+    assert answers_to(listener) == []
 
 
 def test_if_too_much_waits_for_all_clients_the_slowest_is_dropped(monkeypatch):
@@ -87,7 +93,7 @@ def test_if_too_much_waits_for_all_clients_the_slowest_is_dropped(monkeypatch):
     def dropped_after(*pushes):
         for listener, size in pushes:
             listener.push(bytes(size))
-        return [listener for listener in listeners if not listener._waiting]
+        return [listener for listener in listeners if listener.was_dropped]
 
     assert dropped_after((slow, 5), (slower, 14)) == []
     assert dropped_after((slow, 2)) == [slower]
@@ -105,12 +111,13 @@ async def test_messages_of_any_size_keep_their_order_and_what_was_sent_does_not_
             assert [await client.recv() for _ in texts] == texts
 
 
-async def test_nothing_is_queued_for_a_client_that_keeps_up():
+async def test_nothing_is_queued_for_a_client_that_keeps_up(monkeypatch):
+    monkeypatch.setattr(connection, "_MAX_BYTES", 0)
     listener = Listener(Backlog())
     async with serving(listener) as url, connect(url) as client:
         await (await client.ping())
         listener.push(text_frames([b"1", b"2"]))
-        assert not listener._waiting
+        assert not listener.was_dropped
         assert [await client.recv() for _ in range(2)] == ["1", "2"]
 
 
@@ -143,7 +150,7 @@ async def test_a_client_that_answers_no_ping_is_forgotten(monkeypatch):
         client.transport.abort()
 
 
-async def test_there_is_room_for_so_many_connections_and_a_client_that_has_gone_is_forgotten(monkeypatch):
+async def test_connections_are_limited_and_a_client_that_has_gone_is_forgotten(monkeypatch):
     monkeypatch.setattr(application, "MAX_SOCKETS", 1)
     listeners = [Listener(Backlog()) for _ in range(3)]
     async with serving(*listeners) as url:

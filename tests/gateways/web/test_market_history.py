@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from types import SimpleNamespace
 
 import pytest
 from kept_trades import START_MS, KeptTrades
@@ -22,15 +23,13 @@ from tiers import ci
 MINUTE, HOUR = 60_000, 3_600_000
 
 
-class Market(KeptTrades):
-    """With the gateway before it, whose clock is ``now_ms``."""
+class MarketData:
+    """A gateway's view of a market that has no feed, so that it asks ``reader`` for everything."""
 
-    def __init__(self):
-        super().__init__()
-        self.server = self.market_data = self
-        self.reader, self.history, self.now_ms = self, MarketHistory(self), START_MS
-        self.clock = MovableClock(lambda: self.now_ms * 10**6)
-        self.charts = Charts(self.history, self.clock)
+    def __init__(self, reader, clock):
+        self.reader = reader
+        self.history = MarketHistory(reader)
+        self.charts = Charts(self.history, clock)
 
     async def sequence_of(self, _symbol):
         return None
@@ -48,14 +47,30 @@ class Market(KeptTrades):
         return await self.history.last_trade(symbol)
 
     async def depth(self, symbol, levels=1):
-        return await super().depth(symbol, levels)
+        return await self.reader.depth(symbol, levels)
+
+
+class Server:
+    def __init__(self, clock):
+        self.clock = clock
 
     async def read_each(self, symbols, read):
         return [await read(symbol) for symbol in symbols]
 
+
+class Market(KeptTrades):
+    """The trades of a market, and a gateway that serves them.  The gateway's time is ``now_ms``."""
+
+    def __init__(self):
+        super().__init__()
+        self.now_ms = START_MS
+        clock = MovableClock(lambda: self.now_ms * 10**6)
+        self.data = MarketData(self, clock)
+        self.product = SimpleNamespace(server=Server(clock), market_data=self.data)
+
     async def answer(self, method, **values):
         parameters = Parameters({"symbol": "ACME", **{name: str(value) for name, value in values.items()}})
-        return await body_of(method(self, Call(parameters)))
+        return await body_of(method(self.product, Call(parameters)))
 
     def ask(self, method, **values):
         return asyncio.run(self.answer(method, **values))
@@ -139,7 +154,7 @@ async def test_the_nodes_do_not_add_up_a_whole_minute_in_each_second(market):
     market.candles = lambda symbol, length, **query: lengths_s.append(length // 10**9) or read(symbol, length, **query)
     for count, market.now_ms in enumerate(range(START_MS, START_MS + MINUTE, 1000), 1):
         market.trade(market.now_ms)
-        assert (await market.history.day("ACME", START_MS, None))[0].trades == count
+        assert (await market.data.history.day("ACME", START_MS, None))[0].trades == count
     assert sum(lengths_s) < 10 * 60
 
 
@@ -160,7 +175,7 @@ async def test_clients_with_times_of_their_own_take_turns_and_little_memory(mark
     starts = [START_MS + number * MINUTE for number in range(20)]
     await asyncio.gather(*(market.answer(candles, interval="1m", startTime=each, limit=3) for each in starts))
     await market.answer(candles, interval="1m", endTime=market.now_ms - 1)
-    assert (max(counts), len(market.history._lists._answers)) == (4, 2)
+    assert (max(counts), len(market.data.history._lists._answers)) == (4, 2)
 
 
 def test_a_failure_is_not_shared_with_later_requests(market):
@@ -225,17 +240,17 @@ async def test_a_polled_chart_equals_a_new_one_after_bursts_busts_repairs_and_lo
             assert polled == [expected] * 2
 
 
-def test_charts_have_bounded_room_and_only_unused_ones_give_way(market, monkeypatch):
+def test_charts_have_bounded_room_and_only_unused_ones_give_way(monkeypatch):
     monkeypatch.setattr(charts, "_MAX_CANDLES", 150)
-    market.charts = Charts(market.history, market.clock)
+    market = Market()
     for market.now_ms in range(START_MS, START_MS + 9 * MINUTE, MINUTE):
         market.trade(market.now_ms)
         lengths = [len(market.minutes(limit=limit)) for limit in (2, 3, 4)]
     assert lengths == [2, 3, 4]
-    assert [len(slot.chart.candles) for slot in market.charts._slots.values()] == [2, 3]
+    assert [len(slot.chart.candles) for slot in market.data.charts._slots.values()] == [2, 3]
     monkeypatch.setattr(charts, "_UNUSED_S", 0)
     market.minutes(limit=4)
-    assert [key.limit for key in market.charts._slots] == [3, 4]
+    assert [key.limit for key in market.data.charts._slots] == [3, 4]
 
 
 def test_a_chart_does_not_outlive_the_retention(market, monkeypatch):
