@@ -11,7 +11,7 @@ from surface_of_output import keys
 
 #: 2024-03-01, 07:56 UTC, which is four minutes before a funding time.
 FIRST_CANDLE_S = 1_709_279_760
-#: One of its orders is filled, and one is refused.
+#: It closes half of its position, and one of its orders is refused.
 BOT = """\
 import contextlib
 import time
@@ -23,6 +23,7 @@ exchange.create_market_buy_order("BTC/USDT", 0.01)
 with contextlib.suppress(ccxt.InsufficientFunds):
     exchange.create_market_sell_order("BTC/USDT", 1)
 time.sleep(120)
+exchange.create_market_sell_order("BTC/USDT", 0.005)
 """
 
 
@@ -44,5 +45,6 @@ def backtest_answers(exchange):
     yield "backtest", [f"exit {process.returncode}", *keys(json.loads(printed))]
     output = exchange.directory / "backtest"
     yield "files", sorted(file.name for file in output.iterdir())
-    header = (output / "fills.csv").read_text(encoding="utf-8-sig").splitlines()[0]
-    yield "fills.csv", [f"column {name}" for name in header.split(",")]
+    for table in ("fills.csv", "closed_trades.csv"):
+        header = (output / table).read_text(encoding="utf-8-sig").splitlines()[0]
+        yield table, [f"column {name}" for name in header.split(",")]

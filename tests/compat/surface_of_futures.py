@@ -94,6 +94,9 @@ alice POST /sapi/v1/asset/transfer type=MAIN_UMFUTURE&asset=USDT&amount=1
 alice POST /sapi/v1/futures/transfer type=2&asset=USDT&amount=1
 alice GET /sapi/v1/asset/transfer type=MAIN_UMFUTURE
 bob GET /fapi/v1/forceOrders
+bob GET /wallet
+admin GET /operator/accounts
+admin GET /operator/trades symbol=BTCUSDT-PERP
 bob POST /fapi/v1/leverage {SYMBOL}&leverage=3
 bob POST /fapi/v1/marginType {SYMBOL}&marginType=CROSSED
 bob POST /fapi/v1/positionSide/dual dualSidePosition=true
