@@ -139,7 +139,7 @@ fuzz: $(COMPILED)
 hostile: $(COMPILED)
 	PYTHONPATH=tests/hostile $(BIN)/python tests/hostile/run_hostile.py --seconds $(ATTACK_SECONDS)
 
-check: $(COMPILED) check-proto check-reference ## Check format, lint, types, imports, generated code and the rules of the house
+check: $(COMPILED) check-proto check-reference ## Check format, lint, types, imports, generated code and the project's conventions
 	$(BIN)/ruff format --check
 	$(BIN)/ruff check
 	$(BIN)/mypy --platform linux

@@ -26,7 +26,7 @@ from matchengine.cluster.local import ClusterEngine, LocalCluster
 from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import BUY, SELL, ExchangeClient
 
-#: All trades are at this price.  Quotes rest on so many levels above and below it.
+#: All trades are at this price.  Quotes rest on this many levels above and below it.
 _PRICE, _LEVELS = 1000, 20
 #: What each account has at the start.
 _OPEN_ORDERS, _FILLS = 10, 20
@@ -207,7 +207,7 @@ class BotVenue:
 
     @asynccontextmanager
     async def bots(self, count: int, *, first_account: int = 1, is_strict: bool = False) -> AsyncIterator[list[Bot]]:
-        """So many bots at a new gateway, whose accounts have funds, open orders and fills."""
+        """This many bots at a new gateway, whose accounts have funds, open orders and fills."""
         accounts = range(first_account, first_account + count)
         with work_directory(None) as directory:
             keys = directory / "keys.json"

@@ -40,7 +40,7 @@ from matchengine.exchange.types import (
 TRADER, OTHER, GAMBLER = 1, 2, 3
 _INSTRUMENT, _OTHER_INSTRUMENT = 1, 2
 _PRICE = 1_000_000
-#: The many orders sell so many lots each, from this price upwards.
+#: The many orders sell this many lots each, from this price upwards.
 _LOTS, _BEST_ASK = 4, _PRICE + 1_000
 #: The trader's position is so much larger than those orders together.
 _SPARE_LOTS = 10
@@ -81,7 +81,7 @@ class Recording(NamedTuple):
 
 
 class Market:
-    """An engine with two spot instruments or two contracts, in which the trader is to have so many ``orders``."""
+    """An engine with two spot instruments or two contracts, in which the trader is to have this many ``orders``."""
 
     def __init__(self, orders: int, *, is_contract: bool) -> None:
         self.orders = orders

@@ -36,13 +36,13 @@ _WORK = {
     "the HTTP server, aiohttp": ("aiohttp/", "yarl/", "multidict/"),
     "Python's library, and gRPC": "",
 }
-#: A follower that no majority needs gets the entries of so many waves together.
+#: A follower that no majority needs gets the entries of this many waves together.
 _WARM_UP_WAVES = 4
 #: They last for one heartbeat interval of Raft.
 _WAVES = 8
 #: On a busy machine, a wave takes seconds.
 _LONGEST_WINDOW = "&recvWindow=60000"
-#: The callgrind pass takes so many batches.
+#: The callgrind pass takes this many batches.
 _BATCHES = 30
 _PRINTED_FUNCTIONS = 12
 

@@ -29,7 +29,7 @@ _Message = tuple[CommandRecord, str]
 _MIDDLE = 10_000
 #: Prices on each side of a book.  They are all nearer than a stop price is to its limit, so no stop is reached.
 _LEVELS = 400
-#: Of so many resting orders, one is at the best price.
+#: Of this many resting orders, one is at the best price.
 _AT_THE_BEST = 50
 #: What a batch has of each step.  A renewal and a crossing are two messages; a crossing makes about two trades.
 _RENEWALS, _AMENDMENTS, _CROSSINGS = 350, 100, 100
@@ -37,7 +37,7 @@ _RENEWALS, _AMENDMENTS, _CROSSINGS = 350, 100, 100
 
 @cache
 def deep_flow(orders: int) -> tuple[list[bytes], list[bytes]]:
-    """The batches that fill the books with so many orders, and twice as many messages that can repeat after them."""
+    """The batches that fill the books with this many orders, and twice as many messages that can repeat after them."""
     return kept(f"deep-{orders}", lambda: _DeepFlow().batches(orders))
 
 

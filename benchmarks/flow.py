@@ -40,7 +40,7 @@ CASH, _CENTS, _SHARES = 1, 10**15, 10**10
 #: It gets the fees, and does not trade.
 FEE_ACCOUNT = 0
 
-#: Of so many orders of a venue that may rest, one is a stop order and one an iceberg.
+#: Of this many orders of a venue that may rest, one is a stop order and one an iceberg.
 SPECIAL, _STOP, _ICEBERG = 50, 0, 1
 #: How far a stop price is from the order's limit, in ticks.
 _STOP_DISTANCE = 500

@@ -16,7 +16,7 @@ from benchmarks.releases import THIS
 _PASS = str(ROOT / "benchmarks" / "machine_pass.py")
 #: The fewest batches in flight that a client allows.  More batches of futures would only take longer to drain.
 _WINDOW = 16
-#: The state machine takes so many batches of spot, which last about as long as the flow of futures.
+#: The state machine takes this many batches of spot, which last about as long as the flow of futures.
 _SPOT_BATCHES = 1000
 #: A crash takes the mark to this share of the price.
 CRASH_PERCENT = 80

@@ -24,7 +24,7 @@ from matchengine.exchange.money_codec import FundingRequest, pack_funding
 from matchengine.exchange.types import FuturesCommand, MovementKind
 
 FUND_ACCOUNT = 1_000_000
-#: An account of a venue has so many USD in its futures wallet, and is never liquidated.
+#: An account of a venue has this many USD in its futures wallet, and is never liquidated.
 _WALLET = 10**11
 _CENTS_IN_USD = 100
 TERMS = ContractTerms(
@@ -52,7 +52,7 @@ def futures_settings() -> list[bytes]:
 
 
 def many_positions(count: int) -> list[bytes]:
-    """A venue in which so many further accounts are long in one contract, and one account is short."""
+    """A venue in which this many further accounts are long in one contract, and one account is short."""
     longs = range(ACCOUNTS.stop, ACCOUNTS.stop + count)
     terms = {"instrument": CONTRACTS[0], "cl_ord_id": 1, "price": _PRICE}
     orders = [limit_order(Side.SELL, account=ACCOUNTS[0], quantity=count, **terms)]

@@ -30,9 +30,9 @@ _BEGIN = datetime(2024, 3, 1, tzinfo=UTC)
 _SYMBOL = "BTCUSDT"
 #: The candles before a venue opens, of which the bot reads the last hundred.
 _SHORT_PAST = 120
-#: A past is so many times as long as an advance, so that the venue's start is a small part of it.
+#: A past is this many times as long as an advance, so that the venue's start is a small part of it.
 _PAST_FACTOR = 20
-#: An advance has so many times as many candles as there are single steps.
+#: An advance has this many times as many candles as there are single steps.
 _STEPS_DIVISOR = 4
 #: The candles of the past for each step of a polling bot; 60 steps have 21 days, and so 500 hours.
 _PAST_PER_STEP = 504

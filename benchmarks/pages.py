@@ -48,7 +48,7 @@ def _significant(figure: float, digits: int) -> float:
 
 
 def rounded(figure: float, digits: int = 2) -> str:
-    """The figure with so many significant digits.  Runs differ by more than the second."""
+    """The figure with this many significant digits.  Runs differ by more than the second."""
     figure = _significant(figure, digits)
     decimals = digits - 1 - math.floor(math.log10(figure)) if figure else 0
     return f"{figure:,.{max(decimals, 0)}f}"

@@ -62,7 +62,7 @@ class Record:
 
 
 async def measure(plan: Plan, parts: dict[str, Callable[[Plan], Rows]], rounds: int, record: Record) -> Counter[str]:
-    """Add rounds until each part has so many or is given up; returns how often each part has failed.
+    """Add rounds until each part has this many or is given up; returns how often each part has failed.
 
     The parts take turns, because the speed of a machine drifts.
     """

@@ -56,7 +56,7 @@ async def _at_native_nodes(plan: Plan, release: Release) -> dict[str, Figures]:
 
 @asynccontextmanager
 async def own_clients(addresses: list[str], number: int, *, order_entry: bool) -> AsyncIterator[list[Caller]]:
-    """So many callers, each with a client and an account of its own."""
+    """This many callers, each with a client and an account of its own."""
     async with AsyncExitStack() as stack:
         # One by one: on a busy machine, hundreds that open at once delay each other until every attempt times out.
         connect = partial(ExchangeClient, addresses, order_entry=order_entry)

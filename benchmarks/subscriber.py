@@ -1,6 +1,6 @@
 """Subscribers of a cluster: python -m benchmarks.subscriber NUMBER ADDRESS...
 
-So many readers follow a book and its trades at the nodes of their choice, and one for each address also follows a drop
+This many readers follow a book and its trades at the nodes of their choice, and one per address also follows a drop
 copy.  The process prints a line once all streams have begun, and runs until its standard input ends.
 """
 

@@ -13,7 +13,7 @@ from matchengine.embedded.faults.kinds import DrillFault, DrillFaultKind
 from matchengine.embedded.faults.traffic import BotRequest
 from matchengine.util.printable import printable
 
-#: The text has so many requests of a mistake, and JSON all.
+#: The text has this many requests of a mistake, and JSON all.
 _SHOWN: Final = 4
 
 

@@ -20,7 +20,7 @@ from matchengine.embedded.faults.traffic import BotRequest
 from matchengine.gateways.web.server.api_errors import ApiError
 
 _MAX_KEPT: Final = 10_000
-#: A report has so many of the last requests, and so many of the earlier orders, cancels and failures.
+#: A report has this many of the last requests, and this many of the earlier orders, cancels and failures.
 _MAX_SHOWN: Final = 20
 _MAX_VALUE_LENGTH: Final = 80
 _CONFIDENTIAL: Final = re.compile("key|secret|signature|token|password", re.IGNORECASE)

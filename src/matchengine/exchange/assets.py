@@ -103,7 +103,7 @@ class AssetTable:
         return _COUNT.pack(len(self._all)) + b"".join(records)
 
     def load(self, take: Callable[[int], bytes]) -> None:
-        """Take in what :meth:`pack` has written; ``take`` reads so many bytes.  ValueError for what cannot be."""
+        """Take in what :meth:`pack` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
         for _ in range(_COUNT.unpack(take(_COUNT.size))[0]):
             defined, total = self.define(*unpack_asset(take(ASSET.size))), unpack_amount(take(AMOUNT_BYTES))
             if defined.reason or not 0 <= total < MAX_AMOUNT_UNITS:

@@ -161,7 +161,7 @@ class Books(OpenOrders, Protocol):
         """As :meth:`begin`, for one command in a contract, while nothing is due."""
 
     def set_outside_orders(self, account: int, count: int) -> None:
-        """So many orders of a listed account wait elsewhere, and count for its MAX_ORDERS.  No snapshot holds this."""
+        """This many orders of a listed account wait elsewhere, and count for its MAX_ORDERS.  Snapshots omit this."""
 
     def count_message(self, account: int, time: int) -> int:
         """Count an order for its account's MAX_RATE; returns TOO_FAST if that is used up, and otherwise 0."""

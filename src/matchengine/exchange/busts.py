@@ -128,7 +128,7 @@ class Busts:
         return _COUNT.pack(len(self._ids)) + self._ids.tobytes()
 
     def load(self, take: Callable[[int], bytes], last_trade_id: int) -> None:
-        """Take in what :meth:`pack` has written; ``take`` reads so many bytes.  ValueError for what cannot be."""
+        """Take in what :meth:`pack` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
         (count,) = _COUNT.unpack(take(_COUNT.size))
         if count > MAX_BUSTS:
             raise ValueError(f"snapshot: {count} busts are more than {MAX_BUSTS}")

@@ -16,7 +16,7 @@ from typing import Final
 MAX_TEXT_ID: Final = 36
 #: Numbers of texts begin here.
 FIRST_TEXT: Final = 2**63
-#: The texts of so many finished orders are remembered, at least.
+#: The texts of this many finished orders are remembered, at least.
 REMEMBERED: Final = 65_536
 
 #: Printable ASCII without spaces, as in symbols.
@@ -75,7 +75,7 @@ def unpack_texts(records: bytes) -> list[tuple[tuple[int, int], str]] | None:
 def read_blocks(take: Callable[[int], bytes]) -> Iterator[bytes]:
     """The records of each block in a snapshot, which has a u32 size before it and 0 behind the last one.
 
-    ``take`` reads so many bytes.
+    ``take(n)`` reads n bytes.
     """
     while size := _SIZE.unpack(take(_SIZE.size))[0]:
         # Before anything is read: a damaged size must not ask for gigabytes.

@@ -98,7 +98,7 @@ _KINDS_WITH_COMMANDS: Final = (KIND_ORDERS, KIND_RULES, KIND_TEXT_ORDERS, KIND_S
 _ATTRIBUTES: Final = struct.Struct(TERMS.format.replace("x", "B"))
 #: The greatest amount in a rejection for funds; it stands for all greater ones.
 MAX_SHORTFALL: Final = 2**96 - 1
-#: The amounts of commands have so many decimals, whatever their asset has.
+#: The amounts of commands have this many decimals, whatever their asset has.
 AMOUNT_DECIMALS: Final = 18
 _WHOLE_AMOUNT: Final[int] = 10**AMOUNT_DECIMALS
 #: The bytes of ``trade_id``, ``last_px`` and ``last_qty``.

@@ -15,7 +15,7 @@ from matchengine.exchange.types import MAX_INT64, Reason, Unit
 
 #: The longest string that is parsed; any 64-bit number with 18 decimals is shorter.
 MAX_TEXT: Final = 64
-#: Prices and quantities come again and again.  So many texts take about 2 MB.
+#: Prices and quantities come again and again.  This many texts take about 2 MB.
 _REMEMBERED: Final = 8192
 _AVERAGE_DECIMALS: Final = 10
 
@@ -102,7 +102,7 @@ def format_mark(instrument: Instrument, mark: int) -> str:
 
 
 def format_entry_price(instrument: Instrument, cost: int, cost_decimals: int, lots: int) -> str:
-    """The price at which lots cost so many 10^-``cost_decimals``, cut at the decimals of a mark; 0 for no lots."""
+    """The price at which lots cost this many 10^-``cost_decimals``, cut at the decimals of a mark; 0 for no lots."""
     dividend = cost * 10 ** (mark_decimals(instrument) + instrument.quantity_decimals)
     divisor = lots * instrument.lot_size * 10**cost_decimals
     return format_mark(instrument, max(dividend // divisor, 0) if lots else 0)

@@ -15,7 +15,7 @@ from typing import Final
 from matchengine.exchange.money_codec import MoneyOutcome
 from matchengine.exchange.types import Reason
 
-#: So many fit one chunk of a snapshot, and one response.
+#: This many fit one chunk of a snapshot, and one response.
 MAX_FREEZES: Final = 65_536
 
 _COUNT: Final = Struct("<I")
@@ -42,7 +42,7 @@ class Freezes:
         return _COUNT.pack(len(self.accounts)) + array("I", sorted(self.accounts)).tobytes()
 
     def load(self, take: Callable[[int], bytes]) -> None:
-        """Take in what :meth:`pack` has written; ``take`` reads so many bytes.  ValueError for what cannot be."""
+        """Take in what :meth:`pack` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
         (count,) = _COUNT.unpack(take(_COUNT.size))
         if count > MAX_FREEZES:
             raise ValueError(f"snapshot: {count} frozen accounts are more than {MAX_FREEZES}")

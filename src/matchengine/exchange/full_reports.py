@@ -52,7 +52,7 @@ MOVEMENT: Final = struct.Struct("<16sBB2xIQ16s")
 FEE_ROUNDING: Final = struct.Struct("<I4x")
 #: The fields of :class:`FuturesPart`.  It ends its record, which has none of the parts about balances.
 FUTURES: Final = struct.Struct("<HBxHHQq" + 10 * "16s")
-#: So many of them are no amounts.
+#: This many of them are not amounts.
 _FUTURES_NUMBERS: Final = 6
 
 #: The bits of ``flags``, beside POST_ONLY: the order waits for its stop price, and its SelfTrade.

@@ -186,7 +186,7 @@ class Funding:
         return _chunks(sources, list(self._withdrawals.values()), list(self._remembered.values()))
 
     def load(self, take: Callable[[int], bytes]) -> None:
-        """Take in what :meth:`freeze` has written; ``take`` reads so many bytes.  ValueError for what cannot be."""
+        """Take in what :meth:`freeze` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
         for record in _records(take, _SOURCE.size, MAX_SOURCES + 1):
             packed, number = _SOURCE.unpack(record)
             if (source := unpack_name(packed)) in self.next_numbers or not 1 < number <= MAX_INT64:

@@ -200,7 +200,7 @@ class GatewaySessions:
 
 
 def read_sessions(take: Callable[[int], bytes], level: int) -> GatewaySessions:
-    """Those that :meth:`GatewaySessions.pack` has written; ``take`` reads so many bytes.  ValueError for others."""
+    """Those that :meth:`GatewaySessions.pack` has written; ``take(n)`` reads n bytes.  ValueError for others."""
     found: dict[str, GatewaySession] = {}
     last_epoch, count = _TABLE.unpack(take(_TABLE.size))
     if count > MAX_GATEWAY_SESSIONS or last_epoch > MAX_INT64:
@@ -237,7 +237,7 @@ def _read_change(data: bytes, at: int, level: int) -> tuple[SessionChange, int]:
 
 
 def _read_changes(data: bytes, at: int, count: int, level: int) -> tuple[list[SessionChange], int]:
-    """So many changes, and the place after them; ValueError if there are fewer."""
+    """This many changes, and the place after them; ValueError if there are fewer."""
     changes: list[SessionChange] = []
     for _ in range(count):
         change, at = _read_change(data, at, level)

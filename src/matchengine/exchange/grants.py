@@ -273,7 +273,7 @@ class Grants:
 
 
 def read_grants(take: Callable[[int], bytes], level: int) -> Grants:
-    """Those that :meth:`Grants.pack` has written at a level; ``take`` reads so many bytes.  ValueError for others."""
+    """Those that :meth:`Grants.pack` has written at a level; ``take(n)`` reads n bytes.  ValueError for others."""
     grants = Grants()
     (traders,) = _COUNT.unpack(take(_COUNT.size))
     for _ in range(traders):

@@ -166,7 +166,7 @@ class MoneyAudit:
         return self._assets(report.instrument) if report.balance or report.exec_type == ExecType.NEW else None
 
     def _check_balance(self, account: int, asset: int, free: int, locked: int, priced: int = 0) -> None:
-        """So many of its unpriced orders are known to hold no more than is counted for them."""
+        """This many of its unpriced orders are known to hold no more than is counted for them."""
         own = self._balances[account, asset]
         most = own.held + own.leeway + own.reserved
         if min(free, locked, own.total, own.reserved) < 0:

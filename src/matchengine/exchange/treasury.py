@@ -107,7 +107,7 @@ class Treasury:
         return chain((self.assets.pack(),), self.funding.freeze(), (self.busts.pack(),), freezes)
 
     def load(self, level: int, take: Callable[[int], bytes], last_trade_id: int) -> None:
-        """Take in what :meth:`freeze` has written; ``take`` reads so many bytes.  ValueError for what cannot be."""
+        """Take in what :meth:`freeze` has written; ``take(n)`` reads n bytes.  ValueError for what cannot be."""
         self.assets.load(take)
         self.funding.load(take)
         self.busts.load(take, last_trade_id)

@@ -10,12 +10,12 @@ from enum import IntEnum
 MAX_INT64 = 2**63 - 1
 #: A day in nanoseconds.
 A_DAY = 86_400 * 10**9
-#: A scheduled close still uncrosses if the schedule is at most so many seconds behind, as after an election.
+#: A scheduled close still uncrosses if the schedule is at most this many seconds behind, as after an election.
 MAX_CLOSE_DELAY_S = 900
-#: From level 2 on, an iceberg consists of so many parts at most.  Each is a trade of its own, so without a bound one
+#: From level 2 on, an iceberg consists of this many parts at most.  Each is a trade of its own, so without a bound one
 #: order could make more trades than any machine can execute.
 MAX_PARTS = 100
-#: So many orders at one price share another one at most.  They stay in the book, so without a bound a batch of small
+#: This many orders at one price share another one at most.  They stay in the book, so without a bound a batch of small
 #: orders could trade with all of them again and again.
 MAX_SHARES = 1000
 #: Steps of prices of one instrument.
@@ -301,7 +301,7 @@ class Rule(IntEnum):
     PRO_RATA = 22
     #: Shares below this are left to the rest.
     MIN_SHARE = 23
-    #: Prices, counted in ticks, have at most so many digits before their zeros: a step grows with the price.
+    #: Prices, counted in ticks, have at most this many digits before their zeros: a step grows with the price.
     PRICE_DIGITS = 24
     #: 1: a POST_ONLY order that would trade at once gets the next price at which it does not.
     REPRICE_POST_ONLY = 25

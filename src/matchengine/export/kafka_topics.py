@@ -27,7 +27,7 @@ from matchengine.util.decoded_types import prepared
 from matchengine.venue.client.drop_copy import LogEntries
 
 SCHEMA_VERSION: Final = 1
-#: The position is looked for so many offsets before the claim, and then so many times as far.
+#: The position is looked for this many offsets before the claim, and then this many times as far.
 _LOOK_BACK: Final = 16
 #: An export outlives the journal, whereas brokers keep records for a week by default.
 _KEEP_EVENTS: Final = {"retention.ms": "-1", "retention.bytes": "-1"}

@@ -18,14 +18,14 @@ from matchengine.flows.walks import LEGS, MEAN_RANGE, Leg, Walk, stored_walks
 
 #: The moment of the close.
 CLOSE: Final = LEGS
-#: An outline has at most so many prices.
+#: An outline has at most this many prices.
 _OUTLINE_TRADES: Final = 3
-#: The padding is measured on so many earlier candles, and holds for a block of candles.
+#: The padding is measured on this many earlier candles, and holds for a block of candles.
 _PADDING_CANDLES: Final = 1000
 _PADDING_BLOCK: Final = 32
-#: The usual range and the pace of the volume are measured on so many earlier candles.
+#: The usual range and the pace of the volume are measured on this many earlier candles.
 _RECENT_CANDLES: Final = 20
-#: Of so many walks with its shape, a candle takes the one whose range is nearest to its own.  With only one, a large
+#: Of this many walks with its shape, a candle takes the one whose range is nearest to its own.  With only one, a large
 #: move would tend to go on.  Many would suit only a market whose volatility never changes.
 _CANDIDATES: Final = 6
 

@@ -31,7 +31,7 @@ MAX_CANDLES: Final = 3_000_000
 _PROGRESS_ROWS: Final = 100_000
 #: What programs write for a value that is missing.
 _MISSING: Final = frozenset(("", "null", "nan", "none", "na", "n/a", "#n/a", "-"))
-#: A time in seconds has at least so many digits.
+#: A time in seconds has at least this many digits.
 _TIME_DIGITS: Final = 9
 
 

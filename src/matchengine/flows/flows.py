@@ -100,7 +100,7 @@ class InstrumentFlow(ABC):
 
     @abstractmethod
     async def turn(self, seconds: float) -> Iterable[str]:
-        """Send the orders of so many seconds; returns the reasons of those that were rejected."""
+        """Send the orders of this many seconds; returns the reasons of those that were rejected."""
 
     @abstractmethod
     def _first_price(self, listed: pb.Instrument) -> int:

@@ -33,7 +33,7 @@ _MAX_RATE: Final = Decimal(MAX_FUNDING_RATE) / WHOLE_FUNDING_RATE
 
 
 def read_funding(paths: tuple[Path, ...], hours: int, span_ms: range, on_event: OnEvent) -> dict[int, int]:
-    """The rates for a funding every so many ``hours``, by the files' time.  ``span_ms`` is the time of the candles.
+    """The rates for fundings that are ``hours`` apart, by the files' time.  ``span_ms`` is the time of the candles.
 
     A rate between two fundings is added to the later one, since Binance changes the interval of some contracts.
     """

@@ -14,7 +14,7 @@ from matchengine.venue.client.arguments import decimal_text
 from matchengine.venue.client.feed_batches import instrument_of
 from matchengine.venue.client.tick_table import TickTable
 
-#: A quantity above the maximum of an order is divided into at most so many orders.
+#: A quantity above the maximum of an order is divided into at most this many orders.
 MAX_PARTS: Final = 1000
 
 
@@ -75,7 +75,7 @@ class OrderRules:
         return self._parse(field, text, decimals.parse_quantity, f"the lot size {self.quantity_text(1)}")
 
     def check_size(self, field: str, lots: int, price: int, *, is_market: bool = False) -> None:
-        """Raise ValueError unless orders at this price can have so many lots together."""
+        """Raise ValueError unless orders at this price can have this many lots together."""
         least = self.min_quantity if is_market else self.min_lots(price)
         most = MAX_PARTS * self.max_lots(price)
         if not least <= lots <= most:

@@ -48,7 +48,7 @@ from matchengine.venue.typed_records import reason_name
 
 #: A triggered order, or one that a user has just sent, can leave the last price elsewhere.
 _ATTEMPTS: Final = 5
-#: A deposit lasts for about so many batches.
+#: A deposit lasts for about this many batches.
 _RESERVE: Final = 1000
 
 
@@ -286,7 +286,7 @@ def _explain(batch: MoverBatch, rejected: CommandRecord, reason: str) -> str:
 
 
 async def provide(access: MarketAccess, listed: pb.Instrument, holds: Iterable[tuple[int, int, int]]) -> None:
-    """Make deposits, unless each account can pay for orders of so many lots and so many ticks times lots."""
+    """Make deposits, unless each account can pay for orders of this many lots and this many ticks times lots."""
     if not listed.HasField("assets"):
         return
     lot = Decimal(listed.lot_size)

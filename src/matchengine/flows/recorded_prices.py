@@ -27,7 +27,7 @@ class RecordedPrices:
         self._played = 0
 
     def price_after(self, commands: int) -> int:
-        """The last price in ticks after so many commands, or else the first one to come; 0 if nothing ever trades."""
+        """The last price in ticks after this many commands, or else the first one to come; 0 if nothing ever trades."""
         engine = self._engine
         while self._played < len(self._recording.times_s):
             if self._played >= commands and engine.last_price(_INSTRUMENT):

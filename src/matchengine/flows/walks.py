@@ -14,11 +14,11 @@ from itertools import accumulate
 from operator import add, attrgetter
 from typing import Final, NamedTuple
 
-#: A walk has so many legs.  Walks share their legs, which keeps the store small and quick to make.
+#: A walk has this many legs.  Walks share their legs, which keeps the store small and quick to make.
 LEGS: Final = 60
 _STORED_LEGS: Final = 2048
 _STORED_WALKS: Final = 8192
-#: A leg has so many swings.  The range of a swing grows from the first range to 1.
+#: A leg has this many swings.  The range of a swing grows from the first range to 1.
 _SWINGS: Final = 12
 _FIRST_RANGE: Final = 0.005
 #: A swing has a variance of 1 / 2.

@@ -26,9 +26,9 @@ _MAKERS: Final = 3
 AGENTS: Final = _MAKERS + 2
 #: The place of the trend follower's account among them.
 TREND_FOLLOWER: Final = _MAKERS
-#: A maker trades so many units at a time for each command of a turn, times its number.
+#: A maker trades this many units at a time for each command of a turn, times its number.
 _UNITS_PER_COMMAND: Final = 10
-#: A maker with a position moves its quotes by up to so many spreads.
+#: A maker with a position moves its quotes by up to this many spreads.
 _MAX_SKEW: Final = 2
 _TURNS_PER_S: Final = 50
 #: What the first maker earns on each side, as a share of the price.  The others ask for two and three times as much.
@@ -39,13 +39,13 @@ _REACH: Final = 2e-3
 _RANGE: Final = 100
 _REPLACE: Final = OrderFlag.QUANTITY_IS_LEAVES | OrderFlag.LOSE_PLACE
 _BID, _ASK = 1, 2
-#: So many times what it trades at a time is enough for an agent's orders and position.
+#: This many times what it trades at a time is enough for an agent's orders and position.
 _STAKE: Final = 2000
-#: So many orders of the noise trader fill the book at a fresh start.
+#: This many orders of the noise trader fill the book at a fresh start.
 _FIRST_ORDERS: Final = 60
 #: The largest order of the noise trader, in units.
 _NOISE_UNITS: Final = 50
-#: The exchange allows an iceberg so many slices.
+#: The exchange allows an iceberg this many slices.
 _SLICES: Final = 100
 
 
@@ -53,8 +53,8 @@ class MarketSettings(msgspec.Struct, frozen=True):
     """What kind of market the agents make.
 
     ``volatility`` is the standard deviation of the price's relative change in a minute.  ``rate`` is the number of
-    commands in a second, and ``account`` the first of AGENTS accounts.  With a ``depth``, the last maker quotes so many
-    lots on each side.
+    commands in a second, and ``account`` the first of AGENTS accounts.  With a ``depth``, the last maker quotes that
+    many lots on each side.
     """
 
     seed: int
@@ -287,7 +287,7 @@ class Noise(Agent):
 
 
 class Agents:
-    """All traders of an instrument, whose price begins at so many ticks.
+    """All traders of an instrument, whose price begins at this many ticks.
 
     Each turn, send :meth:`turn` and pass the answer to :meth:`take`.  The first turn is a fresh start: it cancels the
     orders that their accounts have, and fills the book.  So is one after a lost answer, behind which there may be

@@ -67,7 +67,7 @@ def packed_amount(text: str) -> dict[str, int]:
 def write_futures(
     message: pb.FuturesReport, report: FullReport, instrument: Instrument | None, asset: str, decimals: int
 ) -> None:
-    """Write the futures part of a report into an empty message; the asset has so many ``decimals``."""
+    """Write the futures part of a report into an empty message; the asset has this many ``decimals``."""
     part = report.futures
     assert part is not None
     if report.exec_type == ExecType.MOVEMENT:

@@ -239,7 +239,7 @@ class Roster(msgspec.Struct, frozen=True):
 
 
 class VenueFile(msgspec.Struct, frozen=True):
-    """A whole file.  A table with a ``count`` has become so many accounts, keys and sessions."""
+    """A whole file.  A table with a ``count`` has become that many accounts, keys and sessions."""
 
     path: Path
     up: UpSettings

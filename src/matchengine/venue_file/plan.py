@@ -53,7 +53,7 @@ _UNLISTED: Final = pb.InstrumentStatusResponse(rules=pb.InstrumentRules(phase=pb
 #: Binance's usual minimum.  The other terms of a new contract have the client's defaults.
 _MIN_NOTIONAL: Final = "5"
 _SECOND_NS: Final = 10**9
-#: A file adds sources only until the exchange has so many, which leaves half of them to banks and other deposits.
+#: A file adds sources only until the exchange has this many, which leaves half of them to banks and other deposits.
 _MAX_SOURCES: Final = MAX_SOURCES // 2
 #: What it leaves to them below the level ``MORE_SOURCES``.
 _SPARE_SOURCES: Final = 32

@@ -9,7 +9,7 @@ from itertools import cycle
 from operator import xor
 from typing import Final
 
-#: With this header, the backtest lets a response arrive so many milliseconds of the market's time later.
+#: With this header, the backtest lets a response arrive this many milliseconds of the market's time later.
 DELAY_HEADER: Final = "X-Matchengine-Delay"
 
 _DELAY: Final = re.compile(rf"(?i)\r\n{DELAY_HEADER}: *(\d+)".encode())

@@ -19,7 +19,7 @@ from .traffic import POLL_IN, Inbox, Traffic, really_readable
 from .turns import Turns
 from .wrapping import Original, wrap
 
-#: Waits so many real seconds, or None for no limit, and returns the events of each descriptor that has some.
+#: Waits this many real seconds, or None for no limit, and returns the events of each descriptor that has some.
 Poll = Callable[[Any], "dict[int, int]"]
 
 _SELECTORS: Final = ("SelectSelector", "PollSelector", "EpollSelector", "DevpollSelector", "KqueueSelector")

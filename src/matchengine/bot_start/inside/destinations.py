@@ -31,7 +31,7 @@ _SOCKS4: Final = re.compile(rb"\x04\x01(?!\0\0)..(?P<ip>.{4})[^\0]*\0(?:(?P<name
 #: Version 5, CONNECT or UDP, a reserved byte, an IPv4 or IPv6 address or else a name with its length, and the port.
 _SOCKS5: Final = re.compile(rb"\x05[\x01\x03]\0(?:[\x01\x04](?P<ip>.{4}|.{16})|\x03.(?P<name>[\w.:-]+))..", re.DOTALL)
 _HOST_HEADER: Final = re.compile(rb"[A-Z]+ /\S* HTTP/1\.[01]\r\n(?:.+\n)*?[Hh]ost: *([\w.-]+)")
-#: Every protocol of proxies, and a usual request, names the host within so many bytes.
+#: Every protocol of proxies, and a usual request, names the host within this many bytes.
 _HEAD_BYTES: Final = 4096
 #: The addresses to which Binance's hosts and the chat services resolve; see :mod:`redirection`.
 VENUE_MARK: Final = "127.66.0.1"

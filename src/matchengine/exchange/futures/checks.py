@@ -315,7 +315,7 @@ class Checks:
         return self._cost(position, side, lots, value) if opens else NO_REASON
 
     def _cost(self, position: Position, side: int, lots: int, value: int) -> Reason:
-        """Why an account cannot open so many lots for this value."""
+        """Why an account cannot open this many lots for this value."""
         contract = position.contract
         if side == BUY:
             exposure = position.exposure(more_bids=value)

@@ -70,7 +70,7 @@ class Clearing:
         yield from self.follow((yield from self.match(records, kind)))
 
     def reduce(self, reductions: Iterable[tuple[BookOrder, int]], reason: Reason) -> Generator[None, None, int]:
-        """Take so many lots off each order, or without a reason all of them; returns the number of orders."""
+        """Take this many lots off each order, or without a reason all of them; returns the number of orders."""
         records = []
         for order, lots in reductions:
             account = order.position.wallet.account

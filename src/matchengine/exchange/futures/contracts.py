@@ -35,7 +35,7 @@ FUNDING_DECIMALS: Final = 8
 WHOLE_FUNDING_RATE: Final = 10**FUNDING_DECIMALS
 MAX_FUNDING_RATE: Final = WHOLE_FUNDING_RATE // 20
 DEFAULT_FUNDING_RATE: Final = WHOLE_FUNDING_RATE // 10_000
-#: A market order trades at most so many percent beyond a pinned mark, as in Binance's largest contracts.
+#: A market order trades at most this many percent beyond a pinned mark, as in Binance's largest contracts.
 MARKET_BOUND_PERCENT: Final = 5
 KEPT_FUNDINGS: Final = 1000
 FUNDING_HOURS: Final = (1, 2, 3, 4, 6, 8, 12, 24)
@@ -235,7 +235,7 @@ class Contract:
         return self.terms.brackets[0].max_leverage
 
     def value(self, lots: int, mark: int) -> int:
-        """What so many lots are worth at a mark, with their sign."""
+        """What this many lots are worth at a mark, with their sign."""
         return cut(lots * mark * self.unit, self.marks_per_tick)
 
     def bracket_of(self, notional: int) -> int:

@@ -34,7 +34,7 @@ from matchengine.exchange.types import (
 #: How the client ids of liquidations begin, as at Binance.
 LIQUIDATION_PREFIX: Final = "autoclose-"
 
-#: A margin call comes when the maintenance margin is so many percent of the equity.
+#: A margin call comes when the maintenance margin is this many percent of the equity.
 _CALL_PERCENT: Final = 80
 #: A change of a notional moves the equity by as much, and the line of a margin call by at most 0.5 / 0.8 of it.
 _MAX_APPROACH: Final = 2

@@ -119,7 +119,7 @@ def _wallet_rows(wallet: Wallet) -> Iterator[bytes]:
 
 
 class Loader:
-    """Fills an empty state from what :func:`freeze` has written; ``take`` reads so many bytes.
+    """Fills an empty state from what :func:`freeze` has written; ``take(n)`` reads n bytes.
 
     It raises ValueError for what cannot be.
     """

@@ -35,7 +35,7 @@ def applies_to(position: Position) -> bool:
 
 
 def bankruptcy_price(position: Position, side: int, lots: int, *, may_self_trade: bool) -> int:
-    """The worst price at which an account can pay for taking so many lots."""
+    """The worst price at which an account can pay for taking this many lots."""
     if not applies_to(position):
         return ANY_PRICE[side]
     contract = position.contract
@@ -48,7 +48,7 @@ def bankruptcy_price(position: Position, side: int, lots: int, *, may_self_trade
 
 
 def _price_for_cost(contract: Contract, side: int, lots: int, cost: int, fee_rate: int) -> int:
-    """The worst price at which so many lots cost no more than an amount."""
+    """The worst price at which this many lots cost no more than an amount."""
     sign = SIGN[side]
     worth = lots * contract.unit * contract.mark + sign * cost * contract.marks_per_tick
     per_tick = lots * contract.unit * contract.marks_per_tick * (WHOLE_RATE + sign * fee_rate)

@@ -635,7 +635,7 @@ cdef inline bint _exceeds(int128_t value, int64_t limit) noexcept:
 
 
 cdef inline bint is_one_too_many(const State* state, uint32_t account) noexcept:
-    """Accounts are never forgotten, because their reports are numbered without gaps.  So there can only be so many."""
+    """Accounts are never forgotten, because their reports are numbered without gaps.  So their number has a limit."""
     if state.listed_accounts < MAX_ACCOUNTS:
         return False
     return not 0 < account_at(state, account).rank <= MAX_ACCOUNTS

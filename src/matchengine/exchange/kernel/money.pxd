@@ -64,7 +64,7 @@ cdef inline uint128_t hold(
 cdef inline int64_t affordable(
     const Assets* assets, int64_t rate, uint128_t free, int32_t prepaid, int64_t other
 ) noexcept:
-    """The most lots that a buyer can pay for at the price ``other``; or the highest price for so many lots."""
+    """The most lots that a buyer can pay for at the price ``other``; or the highest price for this many lots."""
     cdef uint64_t whole = MILLION + rate
     if not assets.is_fee_received:
         free = free // whole * MILLION + (free % whole * MILLION + prepaid) // whole

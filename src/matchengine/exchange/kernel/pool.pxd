@@ -63,7 +63,7 @@ cdef inline int open_pool(Pool* pool, size_t width) except -1:
 
 
 cdef inline int reserve_rows(Pool* pool, uint32_t more) except -1:
-    """Make room for so many further rows."""
+    """Make room for this many further rows."""
     if pool.used + more <= pool.capacity:
         return 0
     cdef size_t capacity = pool.used + max(more, pool.used)

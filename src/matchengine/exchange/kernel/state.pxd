@@ -9,12 +9,12 @@ from matchengine.exchange.kernel.pool cimport Index, Pool, close_index, grow_ind
 from matchengine.exchange.kernel.records cimport *
 
 cdef enum:
-    # So many units of work may follow ``make_room``.  One takes at most so many rows of a pool, and writes at most so
-    # many reports and book updates.
+    # This many units of work may follow ``make_room``.  One takes at most this many rows of a pool, and writes at most
+    # this many reports and book updates.
     UNITS = 32, ROWS_PER_UNIT = 4, RECORDS_PER_UNIT = 8
     # To look at a group of hidden orders is less than a unit of work, but there may be hundreds.
     GROUPS_PER_UNIT = 4
-    # So many commands or texts go through each pass of a prefetch together, so that their cache misses overlap.
+    # This many commands or texts go through each pass of a prefetch together, so that their cache misses overlap.
     WINDOW = 32
     # Arrays by side leave their first item unused.
     SIDES = 3

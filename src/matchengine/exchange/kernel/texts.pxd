@@ -77,7 +77,7 @@ cdef inline void forget(State* state, int64_t added) noexcept:
 
 
 cdef inline void _fetch_oldest(const State* state, size_t count) noexcept:
-    """Prefetch what it takes to forget so many texts, at most WINDOW."""
+    """Prefetch what it takes to forget this many texts, at most WINDOW."""
     cdef uint32_t codes[WINDOW]
     cdef uint32_t slot = state.oldest_text, code
     cdef size_t at

@@ -13,7 +13,7 @@ from matchengine.gateways.fix.codec import Message
 from matchengine.gateways.fix.tags import Tag
 from matchengine.gateways.fix.times import parse_time, resolution_of
 
-#: A client's clock may lose one part in so many.  That is twice what ntpd corrects.
+#: A client's clock may lose one part in this many.  That is twice what ntpd corrects.
 _DRIFT: Final = 1_000
 
 

@@ -78,7 +78,7 @@ def one_of(values: str) -> Format:
 
 
 def at_most(length: int) -> Format:
-    """Accepts texts with up to so many characters."""
+    """Accepts texts with up to this many characters."""
     return Format(f"[^\x01]{{1,{length}}}+", WRONG_VALUE)
 
 

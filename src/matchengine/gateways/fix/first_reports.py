@@ -23,7 +23,7 @@ from matchengine.venue.client.order_tracker import client_id, is_open
 from matchengine.venue.client.packed_pages import page_rows
 from matchengine.venue.typed_records import ReportRow, row_of
 
-#: So many unread reports are searched.  Those of a lost gateway's last requests are among the first.
+#: This many unread reports are searched.  Those of a lost gateway's last requests are among the first.
 _MAX_UNREAD: Final = 10_000
 #: The accuracy of the time at which a request was first sent.
 _ACCURACY_NS: Final = 2 * SECOND

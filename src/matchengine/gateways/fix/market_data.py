@@ -56,7 +56,7 @@ _UNSUPPORTED_TYPE: Final = 8
 _MAX_STREAMS: Final = 200
 #: The types of entries that come through one stream.
 _PARTS: Final = (market.OF_BOOK, {market.TRADE}, market.OF_DAY)
-#: For so many streams counts a book by order, because the gateway keeps all of its orders.
+#: A book by order counts as this many streams, because the gateway keeps all of its orders.
 _BY_ORDER_STREAMS: Final = 20
 #: Price levels or orders of a side.
 _MAX_LEVELS: Final = 1_000

@@ -69,7 +69,7 @@ _OFFERED: Final = {
 }
 #: Requests for trades whose reports have not all been sent.
 _MAX_CAPTURES: Final = 8
-#: An average price seldom ends by itself.  It has so many decimals, or two more than the prices.
+#: An average price seldom ends by itself.  It has this many decimals, or two more than the prices.
 _AVERAGE_DECIMALS: Final = 10
 #: Digits of a price times a quantity; Decimal would round to 28.
 _DIGITS: Final = 100

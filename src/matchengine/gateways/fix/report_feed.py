@@ -36,9 +36,9 @@ logger = logging.getLogger(__name__)
 
 #: How long an answer waits for the reports before it.
 _ORDERLY_S: Final = 5.0
-#: So many of a session's last requests to cancel are known by their own ClOrdIDs.
+#: This many of a session's last requests to cancel are known by their own ClOrdIDs.
 _MAX_CANCELED: Final = 4_000
-#: So many of the last reports are kept, for requests that come too late for their orders.
+#: This many of the last reports are kept, for requests that come too late for their orders.
 _MAX_RECENT: Final = 64
 #: Every report is compared with it, and to look up a member of an enum takes longer than that.
 _NEW: Final = ReportType.NEW

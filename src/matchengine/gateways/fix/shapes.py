@@ -15,7 +15,7 @@ from matchengine.gateways.fix.codec import Message, parse
 from matchengine.gateways.fix.dictionary import Dictionary
 from matchengine.gateways.fix.tags import Tag
 
-#: To learn a shape takes a millisecond, so each connection can only teach so many.
+#: To learn a shape takes a millisecond, so each connection can only teach this many.
 _MAX_LEARNED: Final = 64
 
 

@@ -25,7 +25,7 @@ _POLLS: Final = 10
 
 
 class OpenConnection(NamedTuple):
-    """A connection of ``client``, a certificate or a host, with so many open ``calls``."""
+    """A connection of ``client``, a certificate or a host, with this many open ``calls``."""
 
     client: str
     calls: int

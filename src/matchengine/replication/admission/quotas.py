@@ -25,14 +25,14 @@ T = TypeVar("T")
 _MAX_CLIENTS: Final = 8192
 #: A client that is ahead of its rate is delayed up to this time; beyond it, it is refused.
 _MAX_DELAY_S: Final = 1.0
-#: A client may make the calls of so many seconds at once, as when it starts.
+#: A client may make the calls of this many seconds at once, as when it starts.
 _BURST_S: Final = 1.0
 
 #: The part of the time for which one client may pause the state machine in the long run, and the seconds at once.
 PAUSE_SHARE: Final = 0.1
 PAUSE_BURST_S: Final = 0.05
 #: Every command waits for a copy of the state, or for the syncs of a snapshot, so a client may have either made only
-#: for this part of the time.  That adds no more than so many seconds to its wait: a large one is rare anyway.
+#: for this part of the time.  That adds no more than this many seconds to its wait: a large one is rare anyway.
 COPY_SHARE: Final = 0.01
 _MAX_COPY_DELAY_S: Final = 2.0
 #: A client that would have to wait longer for its next pause is refused.

@@ -44,7 +44,7 @@ from matchengine.util.decoded_types import prepared
 
 logger = logging.getLogger(__name__)
 
-#: A log from below library level 6 may hold any bytes, so only so many different reasons are logged.
+#: A log from below library level 6 may hold any bytes, so only this many different reasons are logged.
 _MAX_WARNINGS: Final = 32
 _NAME: Final = "classes.json"
 _FORMAT: Final = 1

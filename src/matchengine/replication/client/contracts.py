@@ -13,7 +13,7 @@ from matchengine.errors import MatchEngineError
 
 T_contra = TypeVar("T_contra", contravariant=True)
 
-#: After so many seconds without an answer, a client looks for another node.  Also the time limit of a probe.
+#: After this many seconds without an answer, a client looks for another node.  Also the time limit of a probe.
 ATTEMPT_S: Final = 1.0
 #: A query waits so long before it probes its node, and so long for that probe.
 PROBE_S: Final = ATTEMPT_S / 2

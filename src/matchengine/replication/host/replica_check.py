@@ -32,7 +32,7 @@ from matchengine.v1.cluster_pb2 import Checksum
 
 logger = logging.getLogger(__name__)
 
-#: The state is hashed after so many seconds without an entry.
+#: The state is hashed after this many seconds without an entry.
 _QUIET_S: Final = 5.0
 #: The largest state that is hashed without an operator's command.
 _MAX_STATE_BYTES: Final = 4 * 1024 * 1024

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 #: How long followers may take after the entry was executed.
 _FOLLOWERS_S: Final = 1.0
-#: Most entries are executed within so many looks, which follow each other without a pause.
+#: Most entries are executed within this many looks, which follow each other without a pause.
 _QUICK_LOOKS: Final = 200
 _PAUSE_S: Final = 0.001
 

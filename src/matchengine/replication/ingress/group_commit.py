@@ -20,9 +20,9 @@ Soon: TypeAlias = Callable[[Callable[[], None]], object]
 #: See :meth:`matchengine.replication.contracts.backend.LocalReplica.propose`.
 ProposeEntry: TypeAlias = Callable[[bytes, Done, bytes], None]
 
-#: A command of so many bytes costs more than a round, and waits for no others.
+#: A command of this many bytes costs more than a round, and waits for no others.
 LARGE_BYTES: Final = 4 * 1024
-#: So many entries fill an append.
+#: This many entries fill an append.
 _MAX_WAITING: Final = 64
 #: A group of this size waits for no further calls: its round is now a small part of what its calls cost.
 _ENOUGH_CALLS: Final = 32
@@ -82,7 +82,7 @@ class GroupCommit:
         return has_several_calls and self._waiting_before_call < self._waiting < _ENOUGH_CALLS
 
     def begin(self, proposals: int) -> None:
-        """All commands that wait are sent, due or not, as so many proposals."""
+        """All commands that wait are sent, due or not, as this many proposals."""
         self.in_flight += proposals
         self._waiting = 0
         self._waiting_before_call = 0

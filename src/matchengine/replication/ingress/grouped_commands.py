@@ -41,7 +41,7 @@ Propose: TypeAlias = Callable[[bytes, Done], None]
 class GroupLimits(msgspec.Struct, frozen=True):
     """When commands share an entry.
 
-    A command of ``large_bytes`` is large; an entry of ``entry_bytes`` has room for a smaller one.  At most so many
+    A command of ``large_bytes`` is large; an entry of ``entry_bytes`` has room for a smaller one.  At most this many
     small ``commands`` may be without an outcome; this is the backends' limit for entries.
     """
 

@@ -16,7 +16,7 @@ from matchengine.replication.ingress.contracts import Signal
 Q = TypeVar("Q")
 R = TypeVar("R")
 
-#: With so many reads whose results are not on their way, a stream takes no further message.
+#: With this many reads whose results are not on their way, a stream takes no further message.
 MAX_OPEN_READS: Final = 1024
 #: While results of this size wait for the transport, further reads are refused.
 MAX_UNSENT_BYTES: Final = 4 * 2**20

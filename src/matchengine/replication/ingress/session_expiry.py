@@ -58,7 +58,7 @@ class IdleTracker:
 #: Polls in the time after which a session is idle, and the longest time between two polls.
 _POLLS: Final = 10
 _MAX_INTERVAL_NS: Final = 5_000_000_000
-#: Polls that are further apart than so many intervals were kept apart by a pause of the process.
+#: Polls that are further apart than this many intervals were kept apart by a pause of the process.
 _MAX_GAP: Final = 2
 
 

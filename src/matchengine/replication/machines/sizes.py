@@ -11,9 +11,9 @@ from matchengine.replication.machines.data_digests import is_data
 from matchengine.replication.machines.fields import field_names
 from matchengine.replication.machines.places import CONTAINERS
 
-#: A snapshot of so many values takes some tens of milliseconds.
+#: A snapshot of this many values takes some tens of milliseconds.
 _MAX_VALUES: Final = 10_000
-#: So many characters or bytes take about as long as one value.
+#: This many characters or bytes take about as long as one value.
 _TEXT_PER_VALUE: Final = 256
 #: Beyond this, finding an object among its own owners would take too long.
 _MAX_DEPTH: Final = 100

@@ -20,7 +20,7 @@ MAX_HEARTBEATS = 8
 _REPLICATE: Final = Mode.REPLICATE
 _SINGLE: Final = SearchPhase.SINGLE
 _EXHAUSTED: Final = SearchPhase.EXHAUSTED
-#: After so many failed attempts the newest snapshot is sent although the follower may have applied more.  With the
+#: After this many failed attempts the newest snapshot is sent although the follower may have applied more.  With the
 #: pauses between the attempts that is at least a third of a second.
 _ATTEMPTS_BEFORE_OLDER_SNAPSHOT: Final = 6
 

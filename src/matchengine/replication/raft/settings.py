@@ -69,9 +69,9 @@ class RaftConfig(msgspec.Struct, frozen=True):
     #: Unanswered appends per follower.
     max_inflight_requests: int = 32
     max_inflight_bytes: int = 8 * 1024 * 1024
-    #: While so many appends are unanswered, only full ones are sent, so that what arrives meanwhile is sent together.
+    #: While this many appends are unanswered, only full ones are sent, so that what arrives meanwhile is sent together.
     max_partial_requests: int = 1
-    #: While small appends follow each other closely, work for which no commit waits is put off for up to so many ticks,
+    #: While small appends follow each other closely, work for which no commit waits is delayed up to this many ticks,
     #: and then done together; ``replication.py`` lists it.  Entries of more bytes are never put off.
     max_lag_ticks: int = 0
     max_lag_bytes: int = 32 * 1024

@@ -41,10 +41,10 @@ OnApplied = Callable[[tuple[Entry, ...], Iterable[Answer], Index], None]
 T = TypeVar("T")
 
 _NOT_COMMANDS: Final = b""
-#: Entries are executed together until their answers have so many bytes, which takes some milliseconds: each of them may
+#: Entries are executed together until their answers have this many bytes, which takes milliseconds: each of them may
 #: do as much as fits into one step.
 _ANSWER_BYTES: Final = 4 * 1024 * 1024
-#: A byte of an expanded command counts as so many of them, because the core's bound on a batch sees only its block.
+#: A byte of an expanded command counts as this many of them, because the core's bound on a batch sees only its block.
 #: That makes 14 full batches of orders.  With 5, bundles and appends are so small that the throughput falls by a tenth.
 _EXPANDED_WEIGHT: Final = 4
 

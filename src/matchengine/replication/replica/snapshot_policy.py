@@ -9,9 +9,9 @@ import msgspec
 
 from matchengine.replication.raft.types import ServerId
 
-#: The log may be so many times as large as the last snapshot (thesis section 5.1.2).
+#: The log may be this many times as large as the last snapshot (thesis section 5.1.2).
 _LOG_PER_SNAPSHOT: Final = 2
-#: The log is in memory as well, so it never gets more than so many times ``bytes``.
+#: The log is in memory as well, so it never gets more than this many times ``bytes``.
 _MAX_GROWTH: Final = 4
 
 

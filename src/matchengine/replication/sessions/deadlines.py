@@ -19,7 +19,7 @@ from typing import Final
 from matchengine.replication.sessions.envelopes import SessionCommand
 from matchengine.replication.sessions.request_table import table_of
 
-#: No command that can be executed acknowledges so many answers.
+#: No command that can be executed acknowledges this many answers.
 TIMED: Final = 1 << 62
 _DEADLINE: Final = Struct("<q")
 

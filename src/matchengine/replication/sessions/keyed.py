@@ -40,7 +40,7 @@ from matchengine.replication.sessions.request_table import KEY_BYTES, NO_OWNER, 
 from matchengine.replication.sessions.table import SessionLimits
 from matchengine.util.answers import Answer, behind, chunks_of, size_of, whole
 
-#: No command that can be executed acknowledges so many answers.
+#: No command that can be executed acknowledges this many answers.
 KEYED: Final = 1 << 63
 _KEY: Final = Struct(f"<{KEY_BYTES}sq")
 #: What a key adds to the size of its command.

@@ -27,7 +27,7 @@ from matchengine.replication.sessions.table import LAST_STAMP
 from matchengine.util.answers import Answer, behind, chunks_of, from_chunks, head
 from matchengine.util.decoded_types import prepared
 
-#: No command that can be executed acknowledges so many answers.
+#: No command that can be executed acknowledges this many answers.
 TABLED: Final = 1 << 61
 KEY_BYTES: Final = 16
 NO_DEADLINE: Final = LAST_STAMP
@@ -117,7 +117,7 @@ def _end_of_table(command: SessionCommand) -> int:
 
 
 def all_executed(count: int) -> bytes:
-    """The statuses of so many requests that are all OK."""
+    """The statuses of this many requests that are all OK."""
     return bytes([SessionStatus.OK]) * count
 
 
@@ -128,7 +128,7 @@ def with_statuses(statuses: bytes, answer: Answer) -> Answer:
 
 
 def split_statuses(payload: Answer, count: int) -> tuple[bytes, Answer] | None:
-    """The arguments of :func:`with_statuses`; None if this is not the answer to so many requests."""
+    """The arguments of :func:`with_statuses`; None if this is not the answer to this many requests."""
     size = _COUNT.size + count
     beginning = head(payload, size)
     if len(beginning) < size or not beginning.startswith(_COUNT.pack(count)):

@@ -35,7 +35,7 @@ _RECORD_BYTES: Final = _RECORD.size + _CHECKSUM.size
 #: The sector size of current disks, so that no write touches both slots.
 _SLOT_BYTES: Final = 4096
 _FILE_BYTES: Final = 2 * _SLOT_BYTES
-#: Every so many records the file is synced, which limits how old a record can be after a power loss.
+#: The file is synced once in this many records, which limits how old a record can be after a power loss.
 SYNC_EVERY = 1024
 
 _logger = logging.getLogger(__name__)

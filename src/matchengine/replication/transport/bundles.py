@@ -26,7 +26,7 @@ MAX_REQUEST_BYTES: Final = 64 * 1024
 MAX_RESPONSE_BYTES: Final = 512 * 1024
 #: The most messages in a bundle.
 MAX_MESSAGES: Final = 16
-#: A bundle is full with so many compressed bytes.
+#: A bundle is full with this many compressed bytes.
 _FULL_BYTES: Final = 256 * 1024
 #: The messages of one bundle keep the loop for so long at most, in seconds.
 _TURN_S: Final = 0.002

@@ -74,7 +74,7 @@ _logger = logging.getLogger(__name__)
 
 #: Time between two messages about the same silent peer, in seconds.
 _REMIND_S: Final = 60.0
-#: A server that does nothing but refuse for so many seconds may not be the peer.
+#: A server that does nothing but refuse for this many seconds may not be the peer.
 _REFUSING_S: Final = 1.0
 
 

@@ -20,9 +20,9 @@ from matchengine.testing.simulator.world import World
 
 Deed: TypeAlias = Callable[[SimulatedHost, Chance], str]
 _BURST: Final = 3
-#: A leader can have a successor from so many nodes on; if it has none after this time, it is back all the same.
+#: A leader can have a successor from this many nodes on; if it has none after this time, it is back all the same.
 _ENOUGH: Final = 3
-#: Beside so many other nodes a leader may keep a follower.
+#: Beside this many other nodes a leader may keep a follower.
 _ENOUGH_FOR_TWO: Final = 4
 _LONGEST_US: Final = 3 * SECOND
 _TWO_LEADERS: Final = 0.3

@@ -62,7 +62,7 @@ _OWN_NUMBERS: Final = 2**32
 #: How often it dies instead of sending a batch, and how many answers it has forgotten then at most.
 _DIES: Final = 0.02
 _FORGOTTEN: Final = 20
-#: Of so many last batches it busts trades.
+#: It busts trades of this many recent batches.
 _RECENT: Final = 30
 _SECOND_NS: Final = 1_000_000_000
 

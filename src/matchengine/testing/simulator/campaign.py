@@ -62,7 +62,7 @@ def campaign(
     *,
     seeds: int = 0,
 ) -> Campaign:
-    """Run ``plan`` with its seed and those after it: for about ``seconds``, or so many ``seeds`` if that is given.
+    """Run ``plan`` with its seed and those after it: for about ``seconds``, or this many ``seeds`` if that is given.
 
     ``progress`` hears of every run.
     """

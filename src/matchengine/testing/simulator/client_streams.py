@@ -15,7 +15,7 @@ from matchengine.testing.simulator.order_entry import ServerConnection
 from matchengine.testing.simulator.services import ServerStream, SimulatedRequest, SimulatedResponse
 from matchengine.testing.simulator.simulated_network import SimulatedNetwork
 
-#: So many of the messages on TCP arrive in two segments.
+#: This share of the messages on TCP arrives in two segments.
 _SPLIT: Final = 0.1
 
 

@@ -54,7 +54,7 @@ class Fault(StrEnum):
 #: A founder that comes back with an empty disk, and founds a cluster once more, is more than a cluster survives.
 ALL: Final = tuple(kind for kind in Fault if kind is not Fault.REFOUND)
 _ENDS: Final = tuple(End)
-#: About so many calls to the disk a start makes that finds files of an older version.
+#: A start that finds files of an older version makes about this many calls to the disk.
 _STARTING_CALLS: Final = 28
 
 

@@ -29,7 +29,7 @@ from matchengine.venue.journal.records import ExecutedBatch, Step
 
 _SPOT_SYMBOLS: Final = tuple(symbol.decode() for symbol in SYMBOLS)
 _CONTRACT_SYMBOLS: Final = tuple(each.symbol.decode() for each in CONTRACTS)
-#: Subscribers read once in so many ticks of their node, and at most so many bytes.
+#: Subscribers read once in this many ticks of their node, and at most this many bytes.
 _TICKS_PER_READ: Final = 4
 _READ_BYTES: Final = 2000
 #: How often a subscriber goes to another node although its own one works.

@@ -53,7 +53,7 @@ def futures_command(chance: Chance, account: int, cl_ord_id: int, contract: Trad
 
 
 def moving(command: CommandRecord, cents: int) -> CommandRecord:
-    """A transfer or a margin move, with an amount of so many hundredths of a coin."""
+    """A transfer or a margin move, with an amount of this many hundredths of a coin."""
     return replace(command, **amount_fields(cents * _CENT))
 
 

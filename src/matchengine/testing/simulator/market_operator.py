@@ -28,9 +28,9 @@ FUND: Final = 6
 TRADERS: Final = ("alice", "bob")
 
 _SECOND_NS: Final = 1_000_000_000
-#: In so many batches the operator halts an instrument, changes it or lists it anew, and lets trade go on.
+#: In this many batches the operator halts an instrument, changes it or lists it anew, and lets trade go on.
 _ROUND: Final = 12
-#: One round of so many delists an instrument.
+#: One round in this many delists an instrument.
 _DELISTINGS: Final = 3
 #: With these rules an instrument trades, and its positions are booked.
 _TRADING: Final = ((Rule.POSITIONS, 1), (Rule.PHASE, Phase.CONTINUOUS))

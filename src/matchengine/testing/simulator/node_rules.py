@@ -41,7 +41,7 @@ from matchengine.testing.simulator.oracle import Oracle
 from matchengine.testing.simulator.simulated_network import Inbound
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 
-#: A node's memory is checked once in so many ticks.
+#: A node's memory is checked once in this many ticks.
 _CHECK_EVERY_TICKS: Final = 32
 
 

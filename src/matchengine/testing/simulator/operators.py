@@ -33,7 +33,7 @@ _HASTE: Final = 0.3
 _RETRY_US: Final = 5 * MS
 _REJOIN_US: Final = 2 * SECOND
 _SETTLED_US: Final = 2 * SECOND
-#: A member is removed to be added again only while so many voters are there.
+#: A member is removed to be added again only while this many voters are there.
 _FEWEST_TO_REJOIN: Final = 3
 #: By what factor the link is slow of a member that is replaced for it, and for how long.
 _SLOW: Final = 100

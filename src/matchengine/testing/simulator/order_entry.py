@@ -109,7 +109,7 @@ class ServerConnection:
             self._arrived += data
 
     def taken(self, size: int) -> None:
-        """The client has read so many bytes."""
+        """The client has read this many bytes."""
         self._unread_bytes -= size
         if self._is_full and self._unread_bytes < _UNREAD_BYTES // 2:
             self._is_full = False

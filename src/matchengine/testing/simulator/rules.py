@@ -53,7 +53,7 @@ from matchengine.testing.simulator.simulated_process import ProcessHost, Simulat
 from matchengine.testing.simulator.snapshot_rules import StorableState
 from matchengine.testing.simulator.watch_rules import OrderedWatches
 
-#: At every so many indexes the full states are compared, and not just the answers.
+#: Once in this many indexes, the full states are compared, and not just the answers.
 _COMPARED: Final = 16
 _WITHOUT_EFFECT: Final = frozenset((EntryType.NOOP, EntryType.BARRIER))
 

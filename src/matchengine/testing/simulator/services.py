@@ -52,7 +52,7 @@ Reply: TypeAlias = Callable[[object, Exception | None], None]
 #: What one slice of an answer holds, and when the next follows.
 _SLICE_BYTES: Final = 250
 _SLICE_US: Final = 5_000
-#: One process of so many is of a version that sends answers whole.
+#: One process in this many is of a version that sends answers whole.
 _WITHOUT_SLICES: Final = 6
 
 

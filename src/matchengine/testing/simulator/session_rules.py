@@ -16,7 +16,7 @@ from matchengine.testing.simulator.oracle import Oracle, Sent, answers_in, comma
 from matchengine.testing.simulator.simulated_process import SimulatedProcess
 from matchengine.util.answers import whole
 
-#: At every so many indexes, and after every restore, what the sessions hold is counted.
+#: Once in this many indexes, and after every restore, what the sessions hold is counted.
 _COUNTED: Final = 8
 #: Faults after which neither stamps nor a leader's own clock say how much time has passed.
 _CLOCKS: Final = ("clock-jump", "drift")

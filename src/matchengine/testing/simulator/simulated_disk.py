@@ -49,7 +49,7 @@ class SimulatedDisk:
         self._until_probe = 0
 
     def probe_in(self, calls: int, probe: Callable[[], None]) -> None:
-        """Call ``probe`` between two changes or syncs of the process, after so many; it changes nothing."""
+        """Call ``probe`` between two changes or syncs of the process, after this many; it changes nothing."""
         self._until_probe, self._probe = calls, probe
         self.files.fault = self._strike
 

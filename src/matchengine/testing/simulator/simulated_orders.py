@@ -56,7 +56,7 @@ _LARGEST: Final = 24
 #: The second leg of an OCO pair has the id of the first one and this.
 _OCO_LEG: Final = 2**32
 _SECOND_NS: Final = 1_000_000_000
-#: Every so many batches, one is for the session of a gateway, and these are claims.
+#: One in this many batches is for the session of a gateway, and these are claims.
 _EVERY: Final = 8
 _CLAIMS: Final = (8, 48, 160, 800)
 #: How often a command is for any account instead of the client's own.
@@ -83,7 +83,7 @@ _SPECIAL: Final = (
 _FLAGS: Final = (0, 0, 0, OrderFlag.POST_ONLY, *(choice * OrderFlag.SELF_TRADE for choice in SelfTrade))
 #: What a change names: price and total, price and open quantity, only a price, only a total.
 _CHANGES: Final = (0, OrderFlag.QUANTITY_IS_LEAVES, OrderFlag.KEEP_QUANTITY, OrderFlag.KEEP_PRICE)
-#: Every so many commands, one has conditions with one of these flags.
+#: One in this many commands has conditions with one of these flags.
 _CONDITIONAL: Final = 5
 _OF_NEW_ORDERS: Final = (
     ConditionFlag.CANCEL_FIRST,

@@ -35,10 +35,10 @@ from matchengine.venue.journal_keeper import JournalKeeper
 SEGMENT_BYTES: Final = 16 * 1024
 # Asked with every tick: to look an enum's member up costs Python 3.11 several times as much as a global.
 _LEADER: Final = Role.LEADER
-#: One command of so many is executed in this number of steps.
+#: One command in this many is executed in this number of steps.
 _LONG_EVERY: Final = 5
 _LONG_STEPS: Final = 4
-#: About every fourth part of so many calls to the disk it is tried what a power loss would leave.
+#: About four times in this many calls to the disk, a probe checks what a power loss would leave.
 _IMAGINED: Final = 400
 #: A busy process takes a while to come to the work that it was woken for.
 _LATE: Final = 0.1

@@ -18,7 +18,7 @@ from matchengine.testing.simulator.timeline import MS, SECOND
 
 #: For so long the transport is busy with an update, and further results replace each other.
 _WRITE_MS: Final = (0, 200)
-#: So many streams end after a confirmation although nothing is wrong, as when a proxy closes them.
+#: This share of the streams ends after a confirmation although nothing is wrong, as when a proxy closes them.
 _CLOSED: Final = 0.3
 #: With a shorter timeout no stream would last until its next confirmation, and new ones would hide a stale stream.
 _TIMEOUTS_S: Final = (4.0, 10.0)

@@ -272,7 +272,7 @@ class FuturesTraders:
         return self._prices[symbol] + self._chance.randint(-_STEP, _STEP)
 
     def _amount(self, lowest: int, highest: int) -> str:
-        """With so many decimals that it tells its command from others."""
+        """With enough decimals to tell its command from others."""
         return f"{self._chance.randint(lowest, highest)}.{self._chance.randrange(1, 10**8):08}"
 
 

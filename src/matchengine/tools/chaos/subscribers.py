@@ -22,7 +22,7 @@ from matchengine.v1 import exchange_pb2 as pb
 from matchengine.venue.client.exchange import ExchangeReader
 from matchengine.venue.client.live_books import LiveBook, LiveQueues
 
-#: Trades and books of so many instruments are followed at most: an idle stream still asks its node now and then.
+#: Trades and books of this many instruments are followed at most: an idle stream still asks its node now and then.
 _MAX_INSTRUMENTS: Final = 20
 #: Between two of them.
 _LEAST_PAUSE_S: Final = 0.5

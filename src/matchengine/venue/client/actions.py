@@ -52,7 +52,7 @@ _TRADERS_KINDS: Final = (
     layout.KIND_TRADERS,
 )
 _CALENDAR_HEADER_BYTES: Final = 2
-#: A search reads so many entries at a time, until it has found so many actions or has read so many bytes.
+#: A search reads this many entries at a time, until it has found this many actions or has read this many bytes.
 _STEP_ENTRIES: Final = 256
 _ENOUGH_ACTIONS: Final = 100
 _ENOUGH_BYTES: Final = 8 << 20

@@ -414,7 +414,7 @@ class _Rejected:
             "display": order.display_quantity or "of the order",
             "peg": _figures(offset=order.peg_offset, tick=status.instrument.tick_size),
             "minimum": order.min_quantity,
-            "steps": rules.price_steps or f"at most {rules.price_digits or 'so many'} significant digits",
+            "steps": rules.price_steps or f"at most {rules.price_digits or 'the allowed'} significant digits",
             "prices": _figures(low=rules.low_price, high=rules.high_price),
             "quantities": _figures(
                 min=rules.min_quantity, max=rules.max_quantity, account_max=position.limits.max_order_quantity

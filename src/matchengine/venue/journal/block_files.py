@@ -35,7 +35,7 @@ _TRAILER: Final = Struct("<III8s")
 _ENTRY: Final = Struct("<QII")
 #: identity, number, number of blocks
 _PLACE: Final = Struct("<III")
-#: So many files are asked for the identity.
+#: This many files are asked for the identity.
 _WITNESSES: Final = 9
 #: Blocks are written together up to this size.
 _WRITE_BYTES: Final = 4 * 2**20

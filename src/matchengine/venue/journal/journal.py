@@ -37,9 +37,9 @@ R = TypeVar("R")
 MEMORY_BYTES: Final = 64 * 2**20
 #: A table is sealed at this size, and small segments are merged up to it.
 TABLE_BYTES: Final = 16 * 2**20
-#: So many full tables may wait for the disk.
+#: This many full tables may wait for the disk.
 _MAX_UNWRITTEN: Final = 8
-#: Without a disk, the memory is divided into so many tables, of which the oldest goes.
+#: Without a disk, the memory is divided into this many tables, of which the oldest goes.
 _TABLES: Final = 8
 
 _DROPPED: Final = "dropped"

@@ -52,7 +52,7 @@ compat.keep_moved(__name__)
 
 R = TypeVar("R")
 
-#: Searching so many reports takes about a millisecond.
+#: Searching this many reports takes about a millisecond.
 _FEW_REPORTS: Final = 4096
 #: Every row that is found needs its index, and to unpack all fields takes much longer.
 _INDEX: Final = Struct(f"<{INDEX_AT}xQ")

@@ -39,7 +39,7 @@ BOUNDS: Final = Struct("<8q")
 #: The kinds of terms by which segments are found: the run of an account, its fills, one of its client ids, an order
 #: that was entered in an earlier segment, the run of an instrument, its trades.
 ACCOUNT, FILLS, CLIENT_ID, OLD_ORDER, INSTRUMENT, TRADES = range(6)
-#: The fingerprints of terms are stored in so many partitions, of which a search reads one.
+#: The fingerprints of terms are stored in this many partitions, of which a search reads one.
 PARTITIONS: Final = 128
 FINGERPRINT_BYTES: Final = 4
 

@@ -17,7 +17,7 @@ from matchengine.exchange.types import MAX_INT64
 from matchengine.venue.journal.segment import JournalSegment
 from matchengine.venue.journal.view import JournalView
 
-#: A full journal has about so many checkpoints.
+#: A full journal has about this many checkpoints.
 _STEPS: Final = 8
 _DAY_NS: Final = 86_400 * 10**9
 

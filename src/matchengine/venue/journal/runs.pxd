@@ -23,7 +23,7 @@ cdef struct Index:
     # All records in the order of the log, and the number of each one's run.
     Run log
     uint32_t* log_runs
-    # So many records of the log are in their runs.
+    # This many records of the log are in their runs.
     Py_ssize_t distributed
     Run* runs
     Py_ssize_t run_count

@@ -13,7 +13,7 @@ from matchengine.venue.journal.records import ANY, BOOKS, REPORTS, ExecutedBatch
 #: What a table and a batch cost beside their records, roughly.
 _TABLE_BYTES: Final = 2000
 _BATCH_BYTES: Final = 400
-#: So many records are read at a time.
+#: This many records are read at a time.
 _PIECE: Final = 512
 
 

@@ -37,7 +37,7 @@ from matchengine.venue.journal.records import (
 from matchengine.venue.journal.segment import JournalSegment
 from matchengine.venue.journal.view import JournalView, Part
 
-#: So many blocks of a table are searched without a thread.
+#: This many blocks of a table are searched without a thread.
 _FEW_BLOCKS: Final = 4
 
 

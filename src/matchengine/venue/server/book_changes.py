@@ -44,7 +44,7 @@ class BookChanges(ABC, Generic[C, S, R]):
     Each message is made when it is sent, because a large book has thousands of them.
     """
 
-    #: Steps of so many bytes are read at a time.
+    #: Steps of this many bytes are read at a time.
     _read_bytes: int
 
     def __init__(self, subscribers: Subscribers) -> None:
@@ -125,7 +125,7 @@ class BookChanges(ABC, Generic[C, S, R]):
 
     @abstractmethod
     def _is_far_behind(self, engine: MatchingEngine, number: int, reports: int) -> bool:
-        """Whether the whole book costs less than the changes of so many reports."""
+        """Whether the whole book costs less than the changes of this many reports."""
 
     @abstractmethod
     def _change(self, engine: MatchingEngine, instrument: Instrument, steps: list[Step]) -> Reading[C] | None:

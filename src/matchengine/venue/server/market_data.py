@@ -53,7 +53,7 @@ if TYPE_CHECKING:
 SERVICE: Final = "matchengine.v1.MarketData"
 MAX_LEVELS: Final = 1000
 MAX_ORDERS: Final = 1000
-#: A book with so many levels is written in less than half a millisecond.
+#: A book with this many levels is written in less than half a millisecond.
 _FEW_LEVELS: Final = 100
 #: The same for a list of instruments.
 _FEW_INSTRUMENTS: Final = 32

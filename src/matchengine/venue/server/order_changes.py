@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 #: Trades that do not change an order in the book: those of an auction, whose two orders are REDUCED, and those with
 #: hidden orders.
 _OTHER_TRADES: Final = frozenset(map(int, (UpdateAction.CROSSED, UpdateAction.UNSEEN)))
-#: So many reports are never too many to be sent one by one.
+#: This many reports are never too many to be sent one by one.
 _FEW: Final = 10_000
 
 _BUY: Final = int(Side.BUY)  # as a number, which is quicker to compare

@@ -57,7 +57,7 @@ def refusal(answer: Answer) -> str:
 
 #: Types of reports that are not in the feed of an account, or end a command there.
 _OUTCOMES: Final = re.compile(b"[%c%c%c]" % (ExecType.REJECTED, ExecType.CANCEL_REJECTED, ExecType.ALL_CANCELED))
-#: Looking at so many reports takes less than a millisecond; a node does other work in between.
+#: Looking at this many reports takes less than a millisecond; a node does other work in between.
 REPORTS_PER_SCAN: Final = 8192
 
 

@@ -20,7 +20,7 @@ SHARE: Final = 0.1
 NONVOTERS_SHARE: Final = 0.4
 #: The same for the latest reports of accounts: those who trade have to hear of their fills before they go on.
 TRADERS_SHARE: Final = 0.5
-#: So many seconds of work need no pause.
+#: This many seconds of work need no pause.
 AT_ONCE_S: Final = 0.01
 #: Readers leave this part of the time to other work, if there is that much of it.  Then a node counts as busy.
 BUSY: Final = 0.2

@@ -166,7 +166,7 @@ async def trades(desk: Desk, call: Call) -> list[dict[str, Any]]:
 async def _latest_fills(
     reader: ExchangeReader, symbol: str, account: int | None, before: int, limit: int
 ) -> dict[int, list[ReportRow]]:
-    """The fills of ``limit`` trades or more, if there are so many, by their ids; the oldest first."""
+    """The fills of ``limit`` trades or more, if there are that many, by their ids; the oldest first."""
     until = None
     if before:
         if not (later := (await reader.parties(before)).reports):

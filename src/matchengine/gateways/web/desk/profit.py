@@ -34,7 +34,7 @@ _AT_ONCE: Final = 8
 _MARK_TRADES: Final = 100
 #: Stands in the place of a symbol for the futures wallet.
 _CONTRACTS: Final = "all contracts"
-#: Viewers share a ranking for so long, and for so many times as long as it took to compute.
+#: Viewers share a ranking for this long, and for this many times as long as it took to compute.
 _SHARED_S: Final = 1.0
 _SHARED_TIMES: Final = 4
 

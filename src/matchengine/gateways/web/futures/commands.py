@@ -84,7 +84,7 @@ async def error_of(
 
 
 def _by_announced_precision(filters: MarketFilters, command: pb.Command, reason: str) -> str:
-    """A number with more decimals than its step is only off that step, if the contract announces so many decimals."""
+    """A number with more decimals than its step is only off that step, if the contract announces that many decimals."""
     order = command.new_order
     prices = order.price, order.stop_price, order.activation_price, command.replace.price
     quantities = order.quantity, command.replace.quantity

@@ -18,7 +18,7 @@ from matchengine.venue.typed_records import ReportRow
 
 T = TypeVar("T")
 
-#: If the newest reports have too few rows, so many times as many are read.
+#: If the newest reports have too few rows, this many times as many are read.
 _GROWTH: Final = 8
 
 

@@ -25,7 +25,7 @@ from matchengine.v1.journal_pb2 import Candle
 
 #: Of all charts together.
 _MAX_CANDLES: Final = 40_000
-#: A chart has room for so many candles beyond the gateway's clock, which the exchange's time may be ahead of.
+#: A chart has room for this many candles beyond the gateway's clock, which the exchange's time may be ahead of.
 _MAX_AHEAD: Final = 60
 #: More new trades than these are added up by the nodes.
 _MAX_NEW_TRADES: Final = 200

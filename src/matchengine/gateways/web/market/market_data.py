@@ -26,7 +26,7 @@ from matchengine.venue.typed_records import ReportRow, ReportType
 
 #: Feeds of books, and of trades.  Each is one of the calls that a node allows a connection.
 _MAX_FEEDS: Final = 256
-#: With so many books, requests start no more feeds, and leave the others to streams.
+#: With this many books, requests start no more feeds, and leave the others to streams.
 _MAX_POLLED: Final = 32
 #: An instrument that is not known is looked for again, but not more often than this.
 _LOOK_AGAIN_S: Final = 1.0

@@ -43,7 +43,7 @@ CONFIRMED_S: Final = 1.0
 _DUE_S: Final = 0.1
 #: Between two events of tickers, candles and average prices.
 TICK_S: Final = 1.0
-#: Of the candles of a stream that have ended at once, the latest so many are told.  More would drop its clients.
+#: Of the candles of a stream that have ended at once, this many of the latest are sent.  More would drop its clients.
 _MAX_CANDLES: Final = 10_000
 #: Begins the names of streams of candles.
 KLINE: Final = "kline_"

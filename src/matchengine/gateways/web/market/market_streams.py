@@ -30,7 +30,7 @@ logger = logging.getLogger(__name__)
 
 #: Streams of one connection.
 _MAX_STREAMS: Final = 200
-#: Under Binance's rules, the connection is read on while so many requests wait.
+#: Under Binance's rules, the connection is read on while this many requests wait.
 _MAX_WAITING: Final = 32
 #: The ids that Binance takes, besides null.  A number with decimals arrives here as a text with a point.
 _BINANCE_ID: Final = re.compile(r"[\w-]{1,36}", re.ASCII)

@@ -32,7 +32,7 @@ _MAX_FOR_ALL: Final = 256 * 1024 * 1024
 _CHUNK_BYTES: Final = 64 * 1024
 #: aiohttp refuses a message of this size or more.
 _TOO_LONG_BYTES: Final = 64 * 1024 + 1
-#: So many bytes of pongs may wait for a client that does not read.
+#: This many bytes of pongs may wait for a client that does not read.
 _MAX_PONG_BYTES: Final = 64 * 1024
 #: A client that sends nothing gets a ping after two thirds of this time, and is dropped at its end.
 _SILENCE_S: Final = 40
@@ -74,7 +74,7 @@ class Backlog:
         self._total = 0
 
     def add(self, client: WebConnection, size: int) -> None:
-        """So many more bytes wait for ``client``; fewer if ``size`` is negative."""
+        """This many more bytes wait for ``client``; fewer if ``size`` is negative."""
         self._bytes[client] += size
         self._total += size
         if self._bytes[client] > _MAX_BYTES:

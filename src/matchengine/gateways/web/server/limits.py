@@ -23,7 +23,7 @@ from matchengine.gateways.web.server.numbers import milliseconds
 MINUTE_S: Final = 60
 #: Of all clients together; further ones are answered with status 503.
 MAX_CONNECTIONS: Final = 3000
-#: One client has at most one of so many places for requests.
+#: One client may use at most one in this many places for requests.
 CLIENT_SHARE: Final = 8
 #: Large reads of one client that the gateway works on: a node prepares one while the gateway encodes the other.
 _LARGE_AT_ONCE: Final = 2
@@ -94,7 +94,7 @@ class OrderLimit(NamedTuple):
 
 
 def excess_orders(limits: Sequence[OrderLimit], account: int, new_orders: int) -> ApiError | None:
-    """The error if an account may not place so many orders now.  The longest interval is the last of the limits."""
+    """The error if an account may not place this many orders now.  The longest interval is the last of the limits."""
     for each in reversed(limits):
         if each.counts.present()[account] + new_orders > each.limit:
             text = f"Too many new orders; current limit is {each.limit} orders per {each.number} {each.interval}."

@@ -33,7 +33,7 @@ _STALLED_S: Final = 1.0
 _PAUSE_S: Final = 1.0
 #: A feed that is not used ends after this time.  Clients that come and go have it begun at most so often.
 _LINGER_S: Final = 2.0
-#: It stays so many times as long as a caller has waited for it, because a large book costs a node much to send.
+#: It stays this many times as long as a caller has waited for it, because a large book costs a node much to send.
 _LINGER_FACTOR: Final = 100
 MAX_LINGER_S: Final = 60.0
 #: The sequence of a feed that has yet to learn where the exchange is.

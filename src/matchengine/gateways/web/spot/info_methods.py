@@ -13,7 +13,7 @@ from matchengine.gateways.web.spot.order_requests import ORDER_TYPES, self_trade
 from matchengine.gateways.web.spot.spot import Spot
 from matchengine.v1 import exchange_pb2 as pb
 
-#: Binance announces so many for nearly all assets.
+#: Binance announces this many for nearly all assets.
 _STAND_IN_DECIMALS: Final = 8
 
 

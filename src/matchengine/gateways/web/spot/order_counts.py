@@ -19,7 +19,7 @@ from matchengine.gateways.web.server.strict import StrictRules
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import ReportRow, ReportType, row_of
 
-#: After reports that were in no response, the journal is read when so many more have changed the count.
+#: After reports that were in no response, the journal is read when this many more have changed the count.
 _MAX_UNCHECKED: Final = 50
 
 
@@ -84,7 +84,7 @@ class UnfilledOrders:
                 progress.unchecked[report.sequence] = added
 
     def has_room(self, account: int, new_orders: int) -> bool:
-        """Whether an account may place so many orders without :meth:`read_fills` before."""
+        """Whether an account may place this many orders without :meth:`read_fills` before."""
         return len(self._progress[account].unchecked) < _MAX_UNCHECKED and not self.excess(account, new_orders)
 
     def counted_accounts(self) -> list[int]:
@@ -93,7 +93,7 @@ class UnfilledOrders:
         return [account for account in self._progress if any(each[account] for each in counts)]
 
     def excess(self, account: int, new_orders: int) -> ApiError | None:
-        """The error if an account may not place so many orders now."""
+        """The error if an account may not place this many orders now."""
         return excess_orders(self._limits, account, new_orders)
 
     def add(self, account: int, orders: int) -> None:

@@ -137,7 +137,7 @@ async def of_two_stops(spot: Spot, call: Call, symbol: str) -> ApiError | None:
 
 
 async def of_rate(spot: Spot, call: Call, new_orders: int) -> ApiError | None:
-    """The error of a strict gateway if the account may not place so many orders now."""
+    """The error of a strict gateway if the account may not place this many orders now."""
     if spot.strict is None:
         return None
     unfilled = spot.unfilled

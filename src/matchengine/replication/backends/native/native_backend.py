@@ -43,7 +43,7 @@ logger = logging.getLogger(__name__)
 #: How long a follower pauses between two steps of a long command, about as long as a step: its leader may run on the
 #: same machine, and clients wait for the leader.
 _PAUSE_S: Final = 0.002
-#: With so many committed entries to apply, a follower does not pause: under constant load it would fall behind.
+#: With this many committed entries to apply, a follower does not pause: under constant load it would fall behind.
 _PAUSE_BACKLOG: Final = 64
 #: The first tick may come at once, so two are the fewest that outlast a round of appends.
 _LAG_TICKS: Final = 2

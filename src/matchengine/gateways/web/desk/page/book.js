@@ -6,7 +6,7 @@ import { decimalsOf, grouped, inSteps } from "./figures.js";
 
 /** Levels of each side in the ladder. */
 const SHOWN = 12;
-/** A level with so many times the median quantity is a wall.  On its scale, no other level could be seen. */
+/** A level with this many times the median quantity is a wall.  On its scale, no other level could be seen. */
 const WALL_TIMES = 500;
 
 export class Book {
