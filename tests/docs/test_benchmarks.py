@@ -277,14 +277,14 @@ def test_every_block_is_written_and_a_run_without_a_release_keeps_the_comparison
 def test_a_run_beside_a_release_can_be_resumed(changed, earlier, tmp_path, monkeypatch):
     arguments = ["--beside", earlier, "--write"]
     with monkeypatch.context() as broken:
-        broken.setitem(bench.PARTS, "engine", None)
-        with pytest.raises(SystemExit, match="not finished: engine"):
+        broken.setitem(bench.PARTS, "batches", None)
+        with pytest.raises(SystemExit, match="not finished: batches"):
             bench.main(arguments)
     assert "beside_bots" in changed()
-    assert "beside_engine" not in changed()
+    assert "beside_batches" not in changed()
     (saved,) = tmp_path.glob("build/bench/*")
     bench.main([*arguments, "--resume", str(saved)])
-    assert "| 7,300 | 3,300 | 2.21 |" in changed()["beside_engine"]
+    assert "| 7,300 | 3,300 | 2.21 |" in changed()["beside_batches"]
 
 
 def test_one_part_is_written_with_its_own_conditions_and_its_headline(changed):
