@@ -198,7 +198,7 @@ def check_backtest(directory, python, bot_python, **variables):
     assert backtest(directory, python, bot_python, "bot.py", **variables)["blocked"] == []
     fills = (directory / "backtest/fills.csv").read_text()
     assert set(re.findall(r"2024-03-01.(\d\d:\d\d)", fills)) == {"00:15", "00:25", "00:35"}
-    assert "<svg" in (directory / "backtest/report.html").read_text("utf-8")
+    assert "new uPlot(" in (directory / "backtest/report.html").read_text("utf-8")
 
 
 def test_the_pure_wheel_backtests_a_bot_of_another_environment(pure_wheel, tmp_path, namespaces):
