@@ -223,8 +223,9 @@ def test_threads_take_turns_on_windows(pure_windows_python, tmp_path, namespaces
         bot = f"Z:{ROOT}/tests/backtest/bots/{name}"
         return backtest(tmp_path, pure_windows_python, f"Z:{WINDOWS_PYTHON}/python.exe", bot, *arguments, **variables)
 
-    # Wine reports our own CPU time as that of any other process, so a child that stays never looks idle there.
-    assert run_bot("every_wait.py", "pools_of_processes_that_stay")["ending"] == "the bot has ended by itself"
+    # Wine reports our own CPU time as that of any other process, so it cannot tell whether a child is at work.
+    left_out = ("child_that_is_polled", "pools_of_processes_that_stay")
+    assert run_bot("every_wait.py", *left_out)["ending"] == "the bot has ended by itself"
     results = []
     for _ in range(2):
         assert run_bot("four_threads.py")["fills"] == 23 + 15  # a buy every 2 and every 3 of 45 minutes

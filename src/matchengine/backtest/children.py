@@ -33,6 +33,15 @@ class Children:
         return bool(found), bool(found) and can_run
 
 
+def _is_console_host(process: psutil.Process) -> bool:
+    """Windows runs a process's console as its child.  That child never ends, and does none of the bot's work."""
+    try:
+        command = process.cmdline()
+    except (psutil.Error, OSError):
+        return False
+    return bool(command) and command[0].lower().endswith(r"\conhost.exe")
+
+
 def _activities(parent: int) -> dict[int, _Activity]:
     found: dict[int, _Activity] = {}
     try:
@@ -40,6 +49,8 @@ def _activities(parent: int) -> dict[int, _Activity]:
     except psutil.Error:
         return found
     for each in descendants:
+        if psutil.WINDOWS and _is_console_host(each):
+            continue
         try:
             with each.oneshot():
                 status = each.status()
