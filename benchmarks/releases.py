@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 import subprocess
 import sys
 import tomllib
@@ -68,5 +69,7 @@ def _built(commit: str) -> Release:
         archive = subprocess.run(["git", "archive", name], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
         subprocess.run(["tar", "-x", "-C", unfinished], input=archive, check=True)
         unfinished.rename(directory)
-    subprocess.run(["make", "-C", directory, "venv"], stdout=sys.stderr, check=True)
+    # A release's HashiCorp backend works only with the Go program of that release.
+    targets = ["venv", "engine"] if shutil.which("go") else ["venv"]
+    subprocess.run(["make", "-C", directory, *targets], stdout=sys.stderr, check=True)
     return earlier_release(str(directory))

@@ -6,10 +6,11 @@ import asyncio
 import json
 import signal
 import sys
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
-from subprocess import DEVNULL, PIPE, Popen, run
+from subprocess import DEVNULL, PIPE, CompletedProcess, Popen, run
+from tempfile import TemporaryFile
 
 from benchmarks.cluster import (
     BACKENDS,
@@ -29,6 +30,8 @@ from matchengine.util.grpc_settings import users_environment
 
 _WORKERS = (1, 10, 64, 256)
 _ATTEMPTS = 300
+#: Go's programs wait forever for a server that does not listen.
+_TIMEOUT_S = 60
 
 
 async def hammer(plan: Plan) -> Rows:
@@ -53,11 +56,14 @@ async def hammer(plan: Plan) -> Rows:
 async def _at_cluster(plan: Plan, program: list[str]) -> dict[str, Figures]:
     """The session of the example's page."""
     first, *others = addresses = free_addresses(3)
-    with quiet_directory() as directory, ExitStack() as stack:
+    async with AsyncExitStack() as stack:
+        directory = stack.enter_context(quiet_directory())
         for number, address in enumerate(addresses):
             (directory / f"node{number}").mkdir()
             flags = [f"--raft_id=node{number}", f"--address={address}", f"--raft_data_dir={directory}"]
-            stack.enter_context(await _started([*program, *flags, *(["--raft_bootstrap"] if address == first else [])]))
+            if address == first:
+                flags.append("--raft_bootstrap")
+            await stack.enter_async_context(_running([*program, *flags]))
         for number, address in enumerate(others, 1):
             await _until_done(address, "state")
             await _until_done(first, "verify_leader")
@@ -67,28 +73,37 @@ async def _at_cluster(plan: Plan, program: list[str]) -> dict[str, Figures]:
 
 async def _at_empty_handler(plan: Plan) -> dict[str, Figures]:
     addresses = free_addresses(1)
-    with await _started([sys.executable, str(ROOT / "benchmarks" / "empty_handler.py"), *addresses]):
+    async with _running([sys.executable, str(ROOT / "benchmarks" / "empty_handler.py"), *addresses]):
         return await _loads(plan, addresses)
 
 
-async def _started(command: list[str], output: int = DEVNULL):
-    """A context that ends the process.  A user's program does not have the gRPC settings of this one."""
-    # uvloop's own subprocesses fork, which gRPC's threads do not allow.
-    return _ended(await asyncio.to_thread(Popen, command, env=users_environment(), stdout=output, stderr=DEVNULL))
+@asynccontextmanager
+async def _running(command: list[str], output: int = DEVNULL) -> AsyncIterator[Popen]:
+    """A process that ends with the context.  If it has failed by then, the error has its messages.
+
+    A user's program does not have the gRPC settings of this one.
+    """
+    with TemporaryFile("w+") as log:
+        # uvloop's own subprocesses fork, which gRPC's threads do not allow.
+        process = await asyncio.to_thread(Popen, command, env=users_environment(), stdout=output, stderr=log)
+        with process:
+            try:
+                yield process
+            finally:
+                exit_code = process.poll()
+                process.kill()
+                if exit_code:
+                    log.seek(0)
+                    raise RuntimeError(f"{' '.join(command)} has failed with exit code {exit_code}: {log.read()}")
 
 
-@contextmanager
-def _ended(process: Popen) -> Iterator[Popen]:
-    with process:
-        try:
-            yield process
-        finally:
-            process.kill()
+async def _completed(command: list[str]) -> CompletedProcess[bytes]:
+    return await asyncio.to_thread(run, command, capture_output=True, check=False, timeout=_TIMEOUT_S)
 
 
 async def _until_done(*words: str) -> None:
     for _ in range(_ATTEMPTS):
-        done = await asyncio.to_thread(run, [GO_PROGRAMS / "raftadmin", *words], capture_output=True, check=False)
+        done = await _completed([str(GO_PROGRAMS / "raftadmin"), *words])
         if done.returncode == 0 and b"error" not in done.stderr:
             return
         await asyncio.sleep(0.1)
@@ -97,10 +112,11 @@ async def _until_done(*words: str) -> None:
 
 async def _loads(plan: Plan, addresses: list[str]) -> dict[str, Figures]:
     command = [str(GO_PROGRAMS / "hammer"), f"--addresses=multi:///{','.join(addresses)}"]
-    await asyncio.to_thread(run, [*command, "--count=100"], capture_output=True, check=True)  # the warm-up
+    warm_up = await _completed([*command, "--count=100"])
+    warm_up.check_returncode()
     figures = {}
     for workers in _WORKERS:
-        with await _started([*command, f"--workers={workers}", "--count=0"], PIPE) as process:
+        async with _running([*command, f"--workers={workers}", "--count=0"], PIPE) as process:
             await asyncio.sleep(plan.seconds)
             process.send_signal(signal.SIGINT)
             report = json.loads(await asyncio.to_thread(process.stdout.read))

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 import pytest
 from benchmarks import __main__ as bench
-from benchmarks import cluster, deep_flow, flow, futures, futures_flow, history, loops, pages, releases
+from benchmarks import cluster, deep_flow, flow, futures, futures_flow, history, loops, pages, releases, word_tracker
 from tests.docs.page_blocks import GENERATED_PAGES, PAGES, ROOT
 
 from matchengine.exchange.codec import CommandType, unpack_batch
@@ -422,6 +422,31 @@ def test_a_release_runs_its_own_source(tmp_path):
     (tmp_path / "src" / "matchengine.py").write_text("print('earlier')")
     command = releases.earlier_release(str(tmp_path)).python("-c", "import matchengine")
     assert subprocess.check_output(command, text=True) == "earlier\n"
+
+
+@pytest.mark.ci
+@pytest.mark.skipif(not shutil.which("go"), reason=cluster.NEEDS_GO)
+def test_a_commit_is_built_with_its_own_go_program(tmp_path, monkeypatch):
+    (tmp_path / "Makefile").write_text("venv:\n\tmkdir -p .venv/bin; touch .venv/bin/python\nengine:\n\ttouch built\n")
+    shutil.copytree(ROOT / "docs/reference", tmp_path / "docs/reference")
+    git = ["git", "-C", tmp_path, "-c", "user.name=test", "-c", "user.email=test@example.org"]
+    for words in (["init"], ["add", "Makefile"], ["commit", "--no-gpg-sign", "-m", "Release"]):
+        subprocess.run([*git, *words], check=True)
+    monkeypatch.setattr(releases, "ROOT", tmp_path)
+    assert (releases.earlier_release("HEAD").directory / "built").exists()
+
+
+@pytest.mark.ci
+async def test_the_hammer_says_why_its_nodes_have_failed_instead_of_waiting_for_them(tmp_path, monkeypatch):
+    scripts = {"wordtracker": "echo no disk >&2; exit 3", "raftadmin": "exec sleep 600"}
+    for name, script in scripts.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
+        (tmp_path / name).chmod(0o700)
+    monkeypatch.setattr(word_tracker, "GO_PROGRAMS", tmp_path)
+    monkeypatch.setattr(word_tracker, "has_go_programs", lambda: True)
+    monkeypatch.setattr(word_tracker, "_TIMEOUT_S", 3)
+    with pytest.raises(RuntimeError, match="exit code 3: no disk"):
+        await anext(word_tracker.hammer(cluster.Plan(flow.generated_flow(0))))
 
 
 def quick_run(parts):
