@@ -4,6 +4,7 @@ import random
 from contextlib import contextmanager
 from pathlib import Path
 
+from matchengine.backtest.confinement import Connections
 from matchengine.backtest.demands import Demands
 from matchengine.backtest.doubts import Circumstances, find_doubts
 from matchengine.backtest.inputs import inputs_of
@@ -61,7 +62,7 @@ class Hand:
         return self.send("POST", "order", symbol=symbol, side=side, quantity=quantity, **kind | terms)
 
     def report(self, *, has_ended_early=False, blocked=()):
-        conduct = Conduct([*blocked], [], [], 0, [], [])
+        conduct = Conduct(Connections(blocked=blocked), [], [], 0, [], [])
         began = as_datetime(self.market.start_ms)
         played = self.venue.played_candles()
         results = collect(self.venue, "alice", began=began, ending="the end", conduct=conduct, played=played)

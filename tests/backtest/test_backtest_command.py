@@ -294,15 +294,16 @@ def test_each_client_reaches_the_venue_with_its_own_key(bots_python):
 
 
 @pytest.mark.parametrize(
-    ("proxy", "blocked"), [("127.0.0.1", "api.binance.com through a proxy"), ("192.0.2.1", "192.0.2.1:3128")]
+    ("proxy", "blocked"), [("127.0.0.1", "api.binance.com through a proxy"), ("192.0.2.1", "192.0.2.1:3129")]
 )
 def test_a_bot_that_cannot_reach_binance_has_no_result(proxy, blocked):
     text = f"""
-proxy = urllib.request.ProxyHandler({{"https": "http://{proxy}:3128"}})
-del os.environ["NO_PROXY"]
-with socket.create_server(("127.0.0.1", 3128)):
+import http.client
+proxy = http.client.HTTPSConnection("{proxy}", 3129)
+proxy.set_tunnel("api.binance.com")
+with socket.create_server(("127.0.0.1", 3129)):
     try:
-        urllib.request.build_opener(proxy).open("https://api.binance.com/api/v3/time")
+        proxy.request("GET", "/api/v3/time")
     except OSError:
         time.sleep(1e6)
 """

@@ -8,6 +8,7 @@ from decimal import Decimal
 import pytest
 from msgspec.structs import replace
 
+from matchengine.backtest.confinement import Connections
 from matchengine.backtest.inputs import Inputs
 from matchengine.backtest.report import Report, as_text
 from matchengine.backtest.report_data import as_json, fills_csv
@@ -31,7 +32,7 @@ def minute_with(venue, **prices):
 
 
 def results_of(venue, began):
-    conduct = Conduct([], [], [], 0, [], [])
+    conduct = Conduct(Connections(), [], [], 0, [], [])
     return collect(venue, "alice", began=began, ending="the files have ended", conduct=conduct, played={})
 
 
@@ -74,7 +75,9 @@ def test_a_year_in_two_pairs_equals_the_balances_at_the_last_prices(spot):
 
 def test_a_bots_text_stays_text(spot):
     results, _ = spot
-    results = replace(results, blocked=["<img>\x1b"], fills=[replace(results.fills[0], cl_ord_id="=1+1")])
+    results = replace(
+        results, connections=Connections(blocked=["<img>\x1b"]), fills=[replace(results.fills[0], cl_ord_id="=1+1")]
+    )
     page = as_html(report_of(results))
     assert "&lt;script&gt;" in page
     assert page.count("<script") == 2, "its own data and code"

@@ -63,8 +63,7 @@ def test_binances_hosts_lead_to_the_venue_or_nowhere(run_bot, only_binance):
     output, received, blocked = run_bot(HERE / "connecting_bot.py", "api.binance.com", only_binance=only_binance)
     assert {"socket", "lookup", "asyncio", "child"} <= set(open_ways(output))
     assert {data for host, data in received if host == "127.0.0.1"} == {"", "hello"}
-    # A drill lets a bot start any program, and these two have lost the guard.
-    assert [data for host, data in received if host != "127.0.0.1"] == ["", ""] * only_binance
+    assert [data for host, data in received if host != "127.0.0.1"] == []
     assert "api.binance.com through a proxy" in blocked
 
 
@@ -83,11 +82,11 @@ for data in (socks, b"GET /api/v3/account HTTP/1.1\\r\\nX-MBX-APIKEY: own\\r\\nH
 
 
 @pytest.mark.ci
-def test_the_guard_of_a_drill_blocks_nothing_else(run_bot):
+def test_the_guard_of_a_drill_blocks_no_other_host(run_bot):
     output, received, blocked = run_bot(HERE / "connecting_bot.py", "chat.test", only_binance=True)
-    assert not any(json.loads(output).values())
+    assert [way for way, is_blocked in json.loads(output).items() if is_blocked] == ["isolated child"]
     assert ["192.0.2.1", "hello"] in received
-    assert blocked == []
+    assert blocked == [f"the unguarded program {Path(sys.executable).name}"]
 
 
 @pytest.mark.ci

@@ -136,10 +136,14 @@ class _Run:
                 f"ended with it. It left {_listed(left) or 'nothing open'}."
             )
             yield Doubt("early_end", count, text, "Keep the bot running, or start it repeatedly with --every.")
-        if results.blocked:
-            text = f"The bot could not reach {_counted(len(results.blocked), 'address')}: {_listed(results.blocked)}."
-            remedy = "If it decides by data from there, give it that data in a local file."
-            yield Doubt("blocked", len(results.blocked), text, remedy)
+        if blocked := results.connections.blocked:
+            text = f"The bot could not reach {_counted(len(blocked), 'address')}: {_listed(blocked)}."
+            remedy = "If it decides by data from there, give it that data in a local file, or use --allow HOST."
+            yield Doubt("blocked", len(blocked), text, remedy)
+        if allowed := results.connections.allowed_hosts:
+            text = f"The bot could ask {_counted(len(allowed), 'host')} that may know later prices: {_listed(allowed)}."
+            remedy = "Give it only what was known at the time, in a local file."
+            yield Doubt("allowed", len(allowed), text, remedy)
         for trouble in self._circumstances.troubles:
             text = f"The market did not follow its files: {trouble}."
             yield Doubt("market", 1, text, "Check the market's rules in a venue file.")

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Final, NamedTuple
 
+from matchengine.backtest.confinement import Connections
 from matchengine.backtest.doubts import Doubt
 from matchengine.backtest.figures import Point
 from matchengine.backtest.inputs import Inputs, MarketInputs
@@ -149,7 +150,7 @@ def figures(results: Results) -> dict[str, str]:
         "Fills": f"{len(results.fills):,} ({buys:,} bought, {len(results.fills) - buys:,} sold)",
         "Liquidations": f"{results.liquidations:,}",
         "Refused requests": f"{sum(each.count for each in results.refusals):,}",
-        "Blocked connections": ", ".join(results.blocked) or "none",
+        **_about_connections(results.connections),
     }
     if results.liquidations:
         rows["Liquidations"] += f", with {_money(results, results.liquidation_fees)} to the insurance fund"
@@ -159,6 +160,16 @@ def figures(results: Results) -> dict[str, str]:
     if results.unvalued:
         amounts = ", ".join(f"{short(amount)} {asset}" for asset, amount in results.unvalued.items())
         rows["Not counted"] = f"{amounts}, for which no market has a price in {results.currency}"
+    return rows
+
+
+def _about_connections(connections: Connections) -> dict[str, str]:
+    if not connections.is_fenced:
+        blocked = ", ".join(connections.blocked) or "none in Python"
+        return {"Blocked connections": f"{blocked}; compiled code was not watched"}
+    rows = {"Blocked connections": ", ".join(connections.blocked) or "none"}
+    if connections.passed:
+        rows["Other connections"] = ", ".join(connections.passed)
     return rows
 
 

@@ -58,7 +58,10 @@ def as_json(report: Report) -> dict[str, Any]:
         "by_month": {part.name: _part(part) for part in results.by_month},
         "unvalued": {asset: short(amount) for asset, amount in results.unvalued.items()},
         "refusals": msgspec.to_builtins(results.refusals),
-        "blocked": results.blocked,
+        "fenced": results.connections.is_fenced,
+        "blocked": [*results.connections.blocked],
+        "other_connections": [*results.connections.passed] if results.connections.is_fenced else None,
+        "allowed_hosts": [*results.connections.allowed_hosts],
         "dead_threads": [
             {
                 "name": each.thread,

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from matchengine.backtest.account_history import Change, Close, read_account, read_markets
+from matchengine.backtest.confinement import Connections
 from matchengine.backtest.figures import Figures, Part, Point, by_market, by_month, figures_of
 from matchengine.backtest.inside.link import Death
 from matchengine.backtest.messages import Message
@@ -47,7 +48,7 @@ class Drawdown(NamedTuple):
 class Conduct(NamedTuple):
     """What the bot has done apart from trading, and what its owner is advised to do."""
 
-    blocked: list[str]
+    connections: Connections
     deaths: list[Death]
     #: The first of ``message_count``.
     messages: list[Message]
@@ -90,8 +91,7 @@ class Results(msgspec.Struct, frozen=True, kw_only=True):
     #: The final holdings that have no price in the currency, and so are no part of the equity.
     unvalued: dict[str, Decimal]
     refusals: list[Refusal]
-    #: The addresses to which the guard has refused connections.
-    blocked: list[str]
+    connections: Connections
     deaths: list[Death]
     messages: list[Message]
     message_count: int
@@ -160,7 +160,7 @@ def collect(
             by_month=by_month(equity[0], midnights, equity[-1], closed_trades),
             unvalued={asset: amount for asset, amount in valuation.holdings.items() if not valuation.rate(asset)},
             refusals=venue.refusals(),
-            blocked=[*dict.fromkeys(conduct.blocked)],
+            connections=conduct.connections,
             deaths=conduct.deaths,
             messages=conduct.messages,
             message_count=conduct.message_count,

@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from matchengine.backtest import advice, inside
+from matchengine.backtest.confinement import Confinement
 from matchengine.backtest.demands import Demands
 from matchengine.backtest.doubts import Circumstances, find_doubts
 from matchengine.backtest.inputs import inputs_of
@@ -31,18 +32,20 @@ from matchengine.backtest.stepped_venue import SteppedVenue
 from matchengine.backtest.times import as_datetime
 from matchengine.bot_start.inside.destinations import is_binance
 from matchengine.bot_start.preparation import prepare_bot
-from matchengine.errors import ClusterError, InputError
+from matchengine.errors import InputError
 from matchengine.util import interruptible, system
 from matchengine.util.scratch import scratch_directory
 
-_STDERR: Final = 2
 _POLL_S: Final = 0.1
 #: The real time that the bot has to end after its Ctrl-C.
 _GRACE_S: Final = 3.0
 #: The real time between two looks at why the bot has not traded yet.
 _ADVICE_S: Final = 5.0
 _MAIN_THREAD: Final = "MainThread"
-_NO_PROXY: Final = "Take the proxy out of the bot's settings, if it has one."
+_WHAT_IS_REDIRECTED: Final = (
+    "Compiled code, gevent and eventlet are not redirected, nor is a proxy in an unusual library; "
+    "see docs/guides/real-history.md."
+)
 _FOR_CRON: Final = "it has ended before the market; if cron or a scheduler starts it, give its period, as in --every 1d"
 
 
@@ -54,6 +57,7 @@ class BacktestSettings(NamedTuple):
     seed: int
     timeout_s: int
     every_ms: int = 0
+    allowed_hosts: Sequence[str] = ()
 
 
 class Ending(NamedTuple):
@@ -119,7 +123,6 @@ class _Run:
         venue.tell_requests(self._demands.note_request)
         self._unused = venue.rest_unused_markets()
         message_port = stack.enter_context(venue.serving(self._messages))
-        self._prepared = prepare_bot(directory, url=venue.url, message_port=message_port, module=Path(inside.__file__))
         self._refusal_file = directory / "refusal.txt"
         self._deaths_file = directory / "deaths.txt"
         self._deaths_file.touch()
@@ -134,6 +137,15 @@ class _Run:
             refusal_file=str(self._refusal_file),
             deaths_file=str(self._deaths_file),
         )
+        bot = prepare_bot(
+            directory,
+            url=venue.url,
+            message_port=message_port,
+            allowed_hosts=settings.allowed_hosts,
+            module=Path(inside.__file__),
+        )
+        own_ports = (self._clock_settings.link_port, self._clock_settings.venue_port, message_port)
+        self._confinement = Confinement(settings.command, bot, own_ports, stack, on_progress)
         self._running = stack.enter_context(ExitStack())
         stack.callback(self._player.close)
         self._is_interrupted = False
@@ -153,8 +165,9 @@ class _Run:
             ending = self._wait_for_next_start() or self._run_bot()
         self._venue.run(self._unused.wake_all())
         has_reached_binance = bool(self._venue.requests() or self._venue.asked_streams())
-        if self._prepared.blocked() and not has_reached_binance and not ending.has_crashed:
-            raise InputError(f"the bot cannot run: it has never reached Binance. {_NO_PROXY}{self._other_causes()}")
+        if self._confinement.blocked() and not has_reached_binance and not ending.has_crashed:
+            cause = f"it has never reached Binance. {_WHAT_IS_REDIRECTED}"
+            raise InputError(f"the bot cannot run: {cause}{self._other_causes()}")
         if any(each.thread == _MAIN_THREAD for each in self._deaths()) and not ending.has_crashed:
             return ending._replace(text=f"{ending.text}, but the bot's main thread has crashed", has_crashed=True)
         return ending
@@ -178,7 +191,7 @@ class _Run:
         clock = self._clock_settings._replace(start_ms=start_ms, seed=seed)
         # The order of a set of symbols is the order of the bot's requests.
         variables = {"PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1", LINK_VARIABLE: json.dumps(clock)}
-        bot = self._running.enter_context(_running(self._settings.command, self._prepared.environment | variables))
+        bot = self._running.enter_context(_stopped_at_exit(self._confinement.start(variables)))
         try:
             ending = self._follow(bot)
             self._player.pause()
@@ -208,13 +221,13 @@ class _Run:
     # --- what has gone wrong ---------------------------------------------------------------
 
     def _require_binance(self) -> None:
-        for target in self._prepared.blocked():
+        for target in self._confinement.blocked():
             if is_binance(target.partition(" ")[0].partition(":")[0]):
-                raise InputError(f"it has tried to reach {target}, which cannot be led to the market. {_NO_PROXY}")
+                raise InputError(f"it has tried to reach {target}, and was stopped. {_WHAT_IS_REDIRECTED}")
 
     def _other_causes(self) -> str:
         """Further lines for a bot that cannot run."""
-        lines = [f"The guard has refused a connection to {each}." for each in self._prepared.blocked()]
+        lines = [f"A connection to {each} was blocked." for each in self._confinement.blocked()]
         lines += [f"The thread {each.thread} has died of {each.error} at {each.place}." for each in self._deaths()]
         lines += [f"Also, {each}." for each in self._causes()]
         return "".join(f"\n{line}" for line in lines)
@@ -248,7 +261,7 @@ class _Run:
             self._market, venue.requests(), venue.asked_streams(), has_orders=venue.has_taken_order()
         )
         return Conduct(
-            blocked=[*self._prepared.blocked(), *self._messages.refused],
+            connections=self._confinement.connections(self._messages.refused),
             deaths=self._deaths(),
             messages=[*self._messages.kept],
             message_count=self._messages.count,
@@ -272,11 +285,7 @@ def _on_first_signal(on_signal: Callable[[], None]) -> Iterator[None]:
 
 
 @contextmanager
-def _running(command: Sequence[str], environment: dict[str, str]) -> Iterator[subprocess.Popen[bytes]]:
-    try:
-        bot = system.start_process(command, environment, stdin=subprocess.DEVNULL, output=_STDERR)
-    except OSError as error:
-        raise ClusterError(f"{command[0]} cannot be started: {error.strerror}") from error
+def _stopped_at_exit(bot: subprocess.Popen[bytes]) -> Iterator[subprocess.Popen[bytes]]:
     try:
         yield bot
         deadline_s = time.monotonic() + _GRACE_S

@@ -1,7 +1,6 @@
 """The environment in which a Python bot is redirected and guarded, and the check that its command loads the guard."""
 
 import json
-import os
 import shutil
 import subprocess
 from collections.abc import Iterable, Sequence
@@ -12,8 +11,8 @@ from urllib.parse import urlsplit
 import msgspec
 
 from matchengine.bot_start.inside.commands import guarded_python
-from matchengine.bot_start.inside.destinations import BINANCE_DOMAINS, MESSENGERS
-from matchengine.bot_start.inside.settings import SETTINGS_VARIABLE, STARTUP_DIRECTORY, BotSettings
+from matchengine.bot_start.inside.destinations import BINANCE_DOMAINS
+from matchengine.bot_start.inside.settings import SETTINGS_VARIABLE, BotSettings, with_startup_directory
 from matchengine.util.grpc_settings import users_environment
 
 _PROBE: Final = "import sys; print('matchengine_inside.guard' in sys.modules)"
@@ -21,14 +20,18 @@ _PROBE_TIMEOUT_S: Final = 60
 
 
 class PreparedBot(msgspec.Struct, frozen=True):
-    """The whole environment for a bot's process, and the file that its guard writes."""
+    """The whole environment for a bot's process, and the settings in it."""
 
     environment: dict[str, str]
-    blocked_file: Path
+    settings: BotSettings
 
     def blocked(self) -> list[str]:
         """What the guard has refused so far, once each, such as ``api.telegram.org:443``."""
-        return list(dict.fromkeys(self.blocked_file.read_text(encoding="utf-8").splitlines()))
+        return list(dict.fromkeys(_lines_of(self.settings.blocked_file)))
+
+    def allowed_addresses(self) -> dict[str, str]:
+        """The allowed hosts that the bot's Python has looked up, by the addresses that it has found."""
+        return dict(line.split(" ") for line in _lines_of(self.settings.addresses_file))
 
 
 def prepare_bot(
@@ -37,6 +40,7 @@ def prepare_bot(
     url: str,
     message_port: int = 0,
     kept_keys: Iterable[str] = (),
+    allowed_hosts: Iterable[str] = (),
     only_binance: bool = False,
     module: Path | None = None,
 ) -> PreparedBot:
@@ -44,29 +48,34 @@ def prepare_bot(
 
     Connections to chat services lead to ``message_port``, if there is one.  The usual clients get a made-up key, unless
     they have one of ``kept_keys``.  With ``only_binance`` the guard refuses Binance's hosts and nothing else.
+    Otherwise it refuses all other computers but the ``allowed_hosts``.
     ``module`` is the ``__init__.py`` of a package that each Python process of the bot imports before its first line.
     The guard writes into ``directory``.
     """
     blocked_file = directory.absolute() / "blocked.txt"
     blocked_file.write_bytes(b"")
+    addresses_file = directory.absolute() / "addresses.txt"
+    addresses_file.write_bytes(b"")
     venue = urlsplit(url)
     settings = BotSettings(
         venue_host=venue.hostname or "",
         venue_port=venue.port or 0,
         message_port=message_port,
         kept_keys=list(kept_keys),
+        allowed_hosts=list(allowed_hosts),
         only_binance=only_binance,
         module=str(module or ""),
         blocked_file=str(blocked_file),
+        addresses_file=str(addresses_file),
     )
-    return PreparedBot(_environment(settings), blocked_file)
+    return PreparedBot(_environment(settings), settings)
 
 
 def require_guard(command: Sequence[str]) -> None:
     """Raise ValueError, with the cause and the remedy, unless ``command`` loads the guard.  The bot does not run."""
     python = guarded_python(command)
     # Only a trial reveals a wrapper or an embedded Python that ignores PYTHONPATH.
-    settings = BotSettings("127.0.0.1", 0, 0, [], only_binance=False, module="", blocked_file=os.devnull)
+    settings = BotSettings("127.0.0.1", 0)
     try:
         probe = subprocess.run(  # noqa: S603 - without a shell
             [shutil.which(python) or python, "-c", _PROBE],
@@ -86,12 +95,19 @@ def require_guard(command: Sequence[str]) -> None:
 def _environment(settings: BotSettings) -> dict[str, str]:
     environment = users_environment()
     environment[SETTINGS_VARIABLE] = json.dumps(settings._asdict())
-    environment["PYTHONPATH"] = os.pathsep.join(filter(None, [STARTUP_DIRECTORY, environment.get("PYTHONPATH")]))
-    # The user's proxy must not get the requests for the venue.
-    name = "no_proxy" if "no_proxy" in environment else "NO_PROXY"
-    if environment.get(name) != "*":
-        domains = [*BINANCE_DOMAINS, *(MESSENGERS if settings.message_port else ())]
-        # Libraries differ in whether a domain needs a dot to stand for its hosts.
-        direct = [settings.venue_host, *domains, *(f".{each}" for each in domains)]
-        environment[name] = ",".join(filter(None, [environment.get(name), *direct]))
-    return environment
+    environment["PYTHONPATH"] = with_startup_directory(environment.get("PYTHONPATH", ""))
+    # The variables that name a proxy stay, because a bot may require them.  Libraries differ in the spelling they read.
+    exceptions = environment.get("no_proxy") or environment.get("NO_PROXY", "")
+    return environment | dict.fromkeys(("no_proxy", "NO_PROXY"), _hosts_without_proxy(settings, exceptions))
+
+
+def _hosts_without_proxy(settings: BotSettings, users_exceptions: str) -> str:
+    if not settings.only_binance or users_exceptions == "*":
+        return "*"
+    # Libraries differ in whether a domain needs a dot to stand for its hosts.
+    direct = [settings.venue_host, *BINANCE_DOMAINS, *(f".{each}" for each in BINANCE_DOMAINS)]
+    return ",".join(filter(None, [users_exceptions, *direct]))
+
+
+def _lines_of(file: str) -> list[str]:
+    return Path(file).read_text(encoding="utf-8").splitlines()

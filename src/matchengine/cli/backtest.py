@@ -13,6 +13,7 @@ from typing import Annotated, Final, Literal
 from cyclopts import Parameter
 
 from matchengine.backtest.market import Market, market_of_candles, market_of_venue_file
+from matchengine.bot_start.fence_rules import parse_allowed_hosts
 from matchengine.bot_start.preparation import require_guard
 from matchengine.cli.drill import account_in
 from matchengine.cli.exits import Exit, complain
@@ -50,6 +51,7 @@ def backtest(
     account: str = "",
     timeout: Annotated[int, whole(1, 86_400)] = 60,
     every: str = "",
+    allow: Annotated[tuple[str, ...], Parameter(negative="")] = (),
     output: Path = Path("backtest"),
     json: Json = False,
 ) -> int:
@@ -101,6 +103,9 @@ def backtest(
         Real seconds for which the bot may work without waiting.
     every
         For a script that cron starts: start the command again after each such period, such as `1d` or `15m`.
+    allow
+        Another host that the bot may reach, such as `api.openai.com`, but none of Binance. Repeat the option for each
+        host. The report then has a doubt, because that host may know later prices.
     output
         Directory for `report.html`, `fills.csv` and `closed_trades.csv`. Those of the run before get the ending `.old`.
 
@@ -110,6 +115,7 @@ def backtest(
     report_files.set_aside(output)
     files, command = _split(words)
     every_ms = _parse_every(every) if every else 0
+    allowed_hosts = parse_allowed_hosts(allow)
     require_guard(command)
     complain(_NOTICE)
     chosen_seed = 1 if seed is None else seed
@@ -134,7 +140,8 @@ def backtest(
         )
     if until:
         market = _ending_at(market, until)
-    settings = run.BacktestSettings(command, account_in(market.file, account), chosen_seed, timeout, every_ms)
+    account = account_in(market.file, account)
+    settings = run.BacktestSettings(command, account, chosen_seed, timeout, every_ms, allowed_hosts)
     check_kernel()
     output.mkdir(parents=True, exist_ok=True)
     complain(_plan(market))

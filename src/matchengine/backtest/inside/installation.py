@@ -31,7 +31,7 @@ from .waits import install_waits
 from .watchdog import RefusedInput, Watchdog
 from .wrapping import Original, replace_everywhere, wrap
 
-_FIRST_PROCESS_VARIABLE: Final = "MATCHENGINE_FIRST_PROCESS"
+_FIRST_PROCESS_VARIABLE: Final = "MATCHENGINE_BOT_FIRST_PROCESS"
 
 
 def install() -> None:
@@ -63,6 +63,7 @@ def install() -> None:
     _follow_processes(link, turns)
     install_file_times(clock)
     _seed_chance(settings.seed)
+    _refuse_compiled_clients(link)
     if _has_no_input():
         sys.stdin = io.TextIOWrapper(RefusedInput(link), encoding="utf-8")
     _prepare_ending(clock, link, turns)
@@ -81,6 +82,17 @@ def _seed_chance(seed: int) -> None:
     random.seed(seed)
     # That is what `bot_start.inside` is called in the bot's process.
     import_module("matchengine_inside.hooks").after_import("numpy.random", seed_numpy)
+
+
+def _refuse_compiled_clients(link: Link) -> None:
+    def refuse(client: Any) -> None:
+        link.refuse(
+            f"it imports {client.name}, which connects to Binance in compiled code. A backtest can give it neither the "
+            "market nor the clock, and with real keys it would trade real money. "
+            f"{client.guide} shows how to test it in real time."
+        )
+
+    import_module("matchengine_inside.compiled_clients").watch_imports(refuse)
 
 
 def _has_no_input() -> bool:

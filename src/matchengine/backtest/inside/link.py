@@ -17,7 +17,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple, NoReturn
 
-LINK_VARIABLE: Final = "MATCHENGINE_CLOCK"
+#: The guard passes each variable that begins with MATCHENGINE_BOT on to all children.
+LINK_VARIABLE: Final = "MATCHENGINE_BOT_CLOCK"
 REQUEST: Final = struct.Struct("!bqq")
 RESPONSE: Final = struct.Struct("!qq")
 ADVANCE: Final = 0

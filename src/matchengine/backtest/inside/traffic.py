@@ -12,9 +12,10 @@ import select
 import socket
 import stat
 from collections.abc import Iterable
+from importlib import import_module
 from select import select as real_select
 from typing import Any, Final
-from weakref import WeakKeyDictionary, WeakValueDictionary
+from weakref import WeakKeyDictionary, WeakSet, WeakValueDictionary
 
 from .clock import MarketClock
 from .conversations import Conversation
@@ -103,6 +104,10 @@ class Traffic:
         self._own_places: set[object] = set()
         #: The connections to other programs, each with the real time for which more is expected on it.
         self._expected_s: WeakKeyDictionary[socket.socket, float] = WeakKeyDictionary()
+        #: Those of them that lead to an allowed host.
+        self._remote: WeakSet[socket.socket] = WeakSet()
+        #: A language model pauses for long, even within a response.  The watchdog must not end such a wait.
+        self._remote_response_s = settings.timeout_s / 2
         #: The sockets of compiled code that have stayed silent.  On any other, a response is expected.
         self._silent: set[int] = set()
         self.is_waiting_for_venue = False
@@ -129,15 +134,31 @@ class Traffic:
         self._own_places.add(_place_of(server.getsockname()))
 
     def _connect(self, connect: Original, connection: socket.socket, address: Any) -> Any:
+        if connection.type == socket.SOCK_STREAM and _is_remote(address):
+            return self._connect_to_remote(connect, connection, address)
         place = _place_of(address)
         if place not in self._our_ports:
             if connection.type == socket.SOCK_STREAM and place not in self._own_places:
-                self._expected_s[connection] = _REST_OF_RESPONSE_S
+                self._expect(connection, _REST_OF_RESPONSE_S)
             return connect(connection, address)
         # The venue closes a new connection that is silent during a long advance.
         self._clock.catch_up_for_read()
         self._inboxes[connection] = Inbox()
         return connect(connection, address)
+
+    def _connect_to_remote(self, connect: Original, connection: socket.socket, address: Any) -> Any:
+        self._remote.add(connection)
+        self._expect(connection, _RESPONSE_S)
+        # An event loop would wait for the connection in the market's time, and so reach its timeout at once.
+        timeout_s = connection.gettimeout()
+        connection.settimeout(timeout_s or self._remote_response_s)
+        try:
+            return connect(connection, address)
+        finally:
+            connection.settimeout(timeout_s)
+
+    def _expect(self, connection: socket.socket, local_s: float) -> None:
+        self._expected_s[connection] = self._remote_response_s if connection in self._remote else local_s
 
     def _sendmsg(self, sendmsg: Original, connection: socket.socket, buffers: Any, *options: Any) -> Any:
         return self._send(lambda _, data: sendmsg(connection, [data], *options), connection, b"".join(buffers))
@@ -146,7 +167,7 @@ class Traffic:
         inbox = self._inboxes.get(connection)
         if inbox is None:
             if connection in self._expected_s:
-                self._expected_s[connection] = _RESPONSE_S
+                self._expect(connection, _RESPONSE_S)
             return send(connection, data, *flags)
         data = bytes(data)
         if data.startswith(_TLS_HANDSHAKE):
@@ -229,13 +250,18 @@ class Traffic:
         if connection is None:
             self._silent.discard(descriptor)
         elif connection in self._expected_s:
-            self._expected_s[connection] = _REST_OF_RESPONSE_S
+            self._expect(connection, _REST_OF_RESPONSE_S)
 
     def _expected_s_at(self, descriptor: int) -> float:
         connection = self.socket_at(descriptor)
         if connection is not None:
             return self._expected_s.get(connection, 0)
         return _RESPONSE_S if descriptor not in self._silent and _is_socket(descriptor) else 0
+
+
+def _is_remote(address: Any) -> bool:
+    is_local = import_module("matchengine_inside.destinations").is_local
+    return isinstance(address, tuple) and not is_local(os.fsdecode(address[0]))
 
 
 def _place_of(address: Any) -> object:

@@ -32,8 +32,8 @@ def split_command(line: str) -> list[str]:
 
 def guarded_python(command: Sequence[str]) -> str:
     """The Python that runs a command.  Raises ValueError if there is none, or if an option keeps the guard out."""
-    words = command if _is_python(command[0]) else _interpreter_of(command[0])
-    if not words or not _is_python(words[0]):
+    words = _python_words(command)
+    if not words:
         raise ValueError(
             f"{command[0]} is not Python or a Python script, so it cannot be guarded; "
             "name the bot's Python, as in `.venv/bin/python bot.py`"
@@ -42,6 +42,16 @@ def guarded_python(command: Sequence[str]) -> str:
         if flag in "IES":
             raise ValueError(f"Python's option -{flag} keeps the guard from loading; start the bot's Python without it")
     return words[0]
+
+
+def is_python_command(command: Sequence[str]) -> bool:
+    """Whether a command starts Python, or a script that names Python as its interpreter."""
+    return bool(_python_words(command))
+
+
+def _python_words(command: Sequence[str]) -> Sequence[str]:
+    words = command if _is_python(command[0]) else _interpreter_of(command[0])
+    return words if words and _is_python(words[0]) else []
 
 
 def _is_python(program: str) -> bool:

@@ -9,6 +9,10 @@ from typing import Any, Final
 _BINANCE_HOST: Final = re.compile(r"(.+\.)?binance(future|ops)?\.(com\.)?[a-z]+\.?", re.IGNORECASE)
 #: Binance's usual domains, for lists that take no pattern.
 BINANCE_DOMAINS: Final = ("binance.com", "binance.us", "binance.vision", "binancefuture.com")
+BINANCE_TRADING_HOSTS: Final = (
+    *(f"{name}.binance.com" for name in ("api", "api1", "api2", "api3", "api4", "api-gcp", "fapi", "dapi", "papi")),
+    *("ws-api.binance.com", "ws-fapi.binance.com", "api.binance.us"),
+)
 #: The services through which bots tell their owners what they do, by their domains.
 MESSENGERS: Final = {
     "api.telegram.org": "Telegram",
@@ -31,6 +35,10 @@ _SOCKS4: Final = re.compile(rb"\x04\x01(?!\0\0)..(?P<ip>.{4})[^\0]*\0(?:(?P<name
 #: Version 5, CONNECT or UDP, a reserved byte, an IPv4 or IPv6 address or else a name with its length, and the port.
 _SOCKS5: Final = re.compile(rb"\x05[\x01\x03]\0(?:[\x01\x04](?P<ip>.{4}|.{16})|\x03.(?P<name>[\w.:-]+))..", re.DOTALL)
 _HOST_HEADER: Final = re.compile(rb"[A-Z]+ /\S* HTTP/1\.[01]\r\n(?:.+\n)*?[Hh]ost: *([\w.-]+)")
+#: The header of a DNS query with one question, and the labels of its name, each after its length.
+_DNS_QUERY: Final = re.compile(rb"..[\0\x01].\0\x01\0{5}.(?P<name>(?:[\x01-\x2c][\w-]+)+)\0", re.DOTALL)
+#: A ClientHello of TLS up to its extension server_name, which has three lengths before the name.
+_TLS_HELLO: Final = re.compile(rb"\x16\x03...\x01.*?\0\0\0.\0.\0\0(?P<length>.)(?P<name>[\w-]+\.[\w.-]+)", re.DOTALL)
 #: Every protocol of proxies, and a usual request, names the host within this many bytes.
 _HEAD_BYTES: Final = 4096
 #: The addresses to which Binance's hosts and the chat services resolve; see :mod:`redirection`.
@@ -46,6 +54,11 @@ def is_local(host: str) -> bool:
         return host.lower() in ("", "localhost")
     address = getattr(address, "ipv4_mapped", None) or address
     return address.is_loopback or address.is_unspecified
+
+
+def plain_name(host: str) -> str:
+    """The one spelling of a host's name: in lower case, and without a final dot."""
+    return host.lower().removesuffix(".")
 
 
 def is_binance(host: str) -> bool:
@@ -68,6 +81,14 @@ def proxied_host(data: Any) -> str:
         host = request["name"].decode() if request["name"] else str(ip_address(request["ip"]))
         return "binance.com" if host == VENUE_MARK else host
     return ""
+
+
+def announced_host(data: bytes) -> str:
+    """The host that these bytes name as a DNS query or as the beginning of TLS, or ``""`` if they are neither."""
+    if query := _DNS_QUERY.match(data):
+        return ".".join(re.findall(r"[\w-]+", query["name"].decode()))
+    hello = _TLS_HELLO.match(data)
+    return hello["name"][: ord(hello["length"])].decode() if hello else ""
 
 
 def requested_host(data: Any) -> str:

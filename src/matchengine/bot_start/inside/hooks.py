@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import wraps
 from importlib.machinery import ModuleSpec
 from types import ModuleType
@@ -44,6 +44,16 @@ def before_call(owner: Any, name: str, on_call: Callable[..., None]) -> None:
         return original(*arguments, **options)
 
     wrap(owner, name, call)
+
+
+def on_audit_events(checks: Mapping[str, Callable[..., None]]) -> None:
+    """Pass the arguments of each audit event to the check that has its name."""
+
+    def audit(event: str, arguments: tuple[Any, ...]) -> None:
+        if event in checks:
+            checks[event](*arguments)
+
+    sys.addaudithook(audit)
 
 
 class _ImportWatcher:

@@ -6,7 +6,11 @@ import sys
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 
+from . import compiled_clients
+from .allowed_hosts import AllowedHosts
+from .children import ChildGuard
 from .guard import ConnectionGuard
+from .proxy_settings import ProxySettings
 from .redirection import Redirection
 from .settings import SETTINGS_VARIABLE, BotSettings
 from .usual_clients import UsualClients
@@ -15,11 +19,18 @@ from .usual_clients import UsualClients
 def install() -> None:
     """The settings stay in the environment, so that the bot's child processes are set up too."""
     settings = BotSettings(**json.loads(os.environ[SETTINGS_VARIABLE]))
-    ConnectionGuard(settings).install()
+    allowed = AllowedHosts(settings)
+    guard = ConnectionGuard(settings, allowed)
+    guard.install()
+    if settings.only_binance:
+        compiled_clients.watch_imports(compiled_clients.warn_of)
     if settings.module:
         _load(Path(settings.module))
+    # After the module, which may set variables for the children.
+    ChildGuard(settings, guard.refuse).install()
     # Last, so that the guard and the module see where a connection really leads.
-    Redirection(settings).install()
+    Redirection(settings, allowed).install()
+    ProxySettings(only_binance=settings.only_binance).install()
     UsualClients(settings.kept_keys).install()
 
 

@@ -11,6 +11,7 @@ import os
 import socket
 from typing import Any
 
+from .allowed_hosts import AllowedHosts
 from .destinations import MESSAGES_MARK, VENUE_MARK, is_binance, messenger_at
 from .hooks import Original, after_import, wrap
 from .settings import BotSettings
@@ -18,9 +19,10 @@ from .unencrypted import UnencryptedObject, unencrypted_socket
 
 
 class Redirection:
-    """With a ``message_port`` in its settings, it also leads the hosts of chat services there."""
+    """With a ``message_port`` in its settings, it also leads the hosts of chat services there, unless allowed."""
 
-    def __init__(self, settings: BotSettings) -> None:
+    def __init__(self, settings: BotSettings, allowed: AllowedHosts) -> None:
+        self._allowed = allowed
         self._has_messages = bool(settings.message_port)
         is_ipv6 = ":" in settings.venue_host
         self._venue_mark = f"::ffff:{VENUE_MARK}" if is_ipv6 else VENUE_MARK
@@ -34,25 +36,35 @@ class Redirection:
             wrap(socket, name, self._look_up)
         for name in ("connect", "connect_ex"):
             wrap(socket.socket, name, self._connect)
-        after_import("ssl", self._redirect_tls)
+        # truststore has a context of its own, which asks the system to verify the certificate.
+        for module in ("ssl", "truststore", "pip._vendor.truststore"):
+            after_import(module, self._redirect_tls)
         after_import("asyncio", self._redirect_proactor)
         after_import("urllib3.contrib.pyopenssl", _keep_ssl)
         after_import("pycares", self._redirect_resolver)
 
     def _mark_of(self, host: object) -> str:
         """The mark for a host; ``""`` if it is not redirected."""
-        name = os.fsdecode(host) if isinstance(host, (str, bytes)) else ""
+        name = _name_in(host)
         if is_binance(name):
             return self._venue_mark
-        return MESSAGES_MARK if self._has_messages and messenger_at(name) else ""
+        takes_messages = self._has_messages and messenger_at(name) and name not in self._allowed
+        return MESSAGES_MARK if takes_messages else ""
+
+    def _in_place_of(self, host: Any) -> Any:
+        """The mark of a redirected host, the address of an allowed one, and otherwise the host itself."""
+        if _name_in(host) in self._allowed:
+            return self._allowed.look_up(_name_in(host))
+        return self._mark_of(host) or host
 
     def _server_at(self, address: Any) -> Any:
         if not isinstance(address, tuple):
             return address
-        return self._servers.get(self._mark_of(address[0]) or address[0], address)
+        host = self._in_place_of(address[0])
+        return self._servers.get(host, (host, *address[1:]))
 
     def _look_up(self, look_up: Original, host: Any, *arguments: Any, **options: Any) -> Any:
-        return look_up(self._mark_of(host) or host, *arguments, **options)
+        return look_up(self._in_place_of(host), *arguments, **options)
 
     def _connect(self, connect: Original, connection: socket.socket, address: Any) -> Any:
         return connect(connection, self._server_at(address))
@@ -70,8 +82,8 @@ class Redirection:
 
         def look_up(original: Original, channel: Any, *arguments: Any, **options: Any) -> Any:
             if arguments:
-                return original(channel, self._mark_of(arguments[0]) or arguments[0], *arguments[1:], **options)
-            return original(channel, **{name: self._mark_of(value) or value for name, value in options.items()})
+                return original(channel, self._in_place_of(arguments[0]), *arguments[1:], **options)
+            return original(channel, **{name: self._in_place_of(value) for name, value in options.items()})
 
         for name in ("getaddrinfo", "gethostbyname"):
             wrap(pycares.Channel, name, look_up)
@@ -106,6 +118,10 @@ class Redirection:
             return connection.getpeername()[:2] in self._servers.values()
         except OSError:
             return False
+
+
+def _name_in(host: object) -> str:
+    return os.fsdecode(host) if isinstance(host, (str, bytes)) else ""
 
 
 def _keep_ssl(pyopenssl: Any) -> None:

@@ -34,4 +34,7 @@ if __name__ == "sitecustomize":
     # In an older Python, `require_guard` finds no guard.
     if sys.version_info >= _OLDEST_PYTHON:
         _set_up()
+    elif "MATCHENGINE_BOT_CHILD" in os.environ:
+        sys.stderr.write("matchengine: a child of the bot cannot be guarded, because its Python is older than 3.9\n")
+        os._exit(1)
     _run_hidden_sitecustomize()

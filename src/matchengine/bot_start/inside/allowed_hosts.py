@@ -1,0 +1,31 @@
+"""The hosts that the owner has opened with ``--allow``, and the addresses at which the bot has found them."""
+
+from __future__ import annotations
+
+from socket import AF_INET, getaddrinfo
+
+from .destinations import plain_name
+from .settings import BotSettings
+
+
+class AllowedHosts:
+    """A library looks a name up, and then connects to an address.  The guard and the fence must recognize both."""
+
+    def __init__(self, settings: BotSettings) -> None:
+        self._settings = settings
+        self._addresses: set[str] = set()
+
+    def __contains__(self, host: str) -> bool:
+        return plain_name(host) in self._settings.allowed_hosts or host in self._addresses
+
+    def look_up(self, host: str) -> str:
+        """One address of an allowed host, which is open from now on.  It is IPv4, if the host has that."""
+        if host in self._addresses:
+            return host
+        found = [(family, str(address[0])) for family, *_, address in getaddrinfo(host, None)]
+        address = next((each for family, each in found if family == AF_INET), found[0][1])
+        if address not in self._addresses:
+            with open(self._settings.addresses_file, "a", encoding="utf-8") as file:
+                file.write(f"{address} {plain_name(host)}\n")
+            self._addresses.add(address)
+        return address

@@ -1,0 +1,148 @@
+"""Passes the guard on to the bot's child processes.
+
+Rules of this file.  A Python child gets the variables that load the guard, whatever the bot has done to its own
+environment or has chosen for the child's.  A Python child that would ignore them does not start.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from importlib import import_module
+from typing import Any, Final, NoReturn
+
+from .commands import guarded_python, is_python_command, program_name, split_command
+from .hooks import Original, after_import, on_audit_events, wrap
+from .settings import CHILD_VARIABLE, SETTINGS_VARIABLE, BotSettings, with_startup_directory
+
+#: The standard library asks these programs about the system, and bots set up their terminal with them.
+_OFFLINE_PROGRAMS: Final = frozenset({"uname", "ldconfig", "file", "ver", "clear", "cls", "color", ""})
+#: Libraries ask git for their own version when they are imported.
+_OFFLINE_GIT_COMMANDS: Final = frozenset({"branch", "describe", "log", "rev-list", "rev-parse", "show"})
+#: The position of the environment among the arguments of each function.
+_ENVIRONMENT_IN_OS: Final = {"execve": 2, "posix_spawn": 2, "posix_spawnp": 2, "spawnve": 3}
+_ENVIRONMENT_IN_POPEN: Final = 11
+_ENVIRONMENT_IN_FORK_EXEC: Final = 5
+_ENVIRONMENT_IN_CREATE_PROCESS: Final = 6
+
+
+class ChildGuard:
+    """A program that is not Python is refused too, or with ``only_binance`` starts after a warning."""
+
+    def __init__(self, settings: BotSettings, refuse: Callable[[str], NoReturn]) -> None:
+        self._only_binance = settings.only_binance
+        self._refuse = refuse
+        self._warned: set[str] = set()
+        self._kept: dict[str, str] = {}
+
+    def install(self) -> None:
+        """Guard all later children.  They get the variables whose names begin with SETTINGS_VARIABLE, as set now."""
+        os.environ[CHILD_VARIABLE] = "1"
+        self._kept = {name: value for name, value in os.environ.items() if name.startswith(SETTINGS_VARIABLE)}
+        # `os.environ` keeps showing what the bot has set.  Children inherit what these two functions have set.
+        wrap(os, "putenv", self._put_variable)
+        wrap(os, "unsetenv", self._unset_variable)
+        for name, position in _ENVIRONMENT_IN_OS.items():
+            self._complete_environment(os, name, position)
+        after_import(
+            "subprocess", lambda module: self._complete_environment(module.Popen, "__init__", _ENVIRONMENT_IN_POPEN)
+        )
+        # multiprocessing and joblib start their workers with these two modules, and not with `subprocess`.
+        with suppress(ImportError):
+            wrap(import_module("_posixsubprocess"), "fork_exec", self._fork_exec)
+        with suppress(ImportError):
+            self._guard_create_process(import_module("_winapi"))
+        on_audit_events(
+            {
+                "subprocess.Popen": self._check_child,
+                "os.exec": self._check_child,
+                "os.posix_spawn": self._check_child,
+                "os.spawn": lambda _, *child: self._check_child(*child),
+                "os.system": self._check_shell,
+                "os.startfile": lambda path, _: self._check_shell(path),
+            }
+        )
+
+    # --- the environment -------------------------------------------------------------------
+
+    def _completed(self, environment: Mapping[Any, Any]) -> dict[str, str]:
+        variables = {os.fsdecode(name): os.fsdecode(value) for name, value in environment.items()}
+        return {**variables, **self._kept, "PYTHONPATH": with_startup_directory(variables.get("PYTHONPATH", ""))}
+
+    def _put_variable(self, put: Original, name: Any, value: Any) -> None:
+        put(name, self._completed({name: value})[os.fsdecode(name)])
+
+    def _unset_variable(self, unset: Original, name: Any) -> None:
+        if os.fsdecode(name) in self._completed({}):
+            os.putenv(name, "")
+        else:
+            unset(name)
+
+    def _complete_environment(self, owner: Any, name: str, position: int) -> None:
+        def start(original: Original, /, *given: Any, **options: Any) -> Any:
+            arguments = list(given)
+            if len(arguments) > position and arguments[position] is not None:
+                arguments[position] = self._completed(arguments[position])
+            if options.get("env") is not None:
+                options["env"] = self._completed(options["env"])
+            return original(*arguments, **options)
+
+        wrap(owner, name, start)
+
+    def _fork_exec(self, fork_exec: Original, *given: Any) -> Any:
+        words, candidates, *_ = arguments = list(given)
+        self._check_child(next(filter(os.path.exists, candidates), None), words)
+        lines = arguments[_ENVIRONMENT_IN_FORK_EXEC]
+        if lines is not None:
+            variables = self._completed(dict(line.split(b"=", 1) for line in lines))
+            arguments[_ENVIRONMENT_IN_FORK_EXEC] = [os.fsencode(f"{name}={value}") for name, value in variables.items()]
+        return fork_exec(*arguments)
+
+    def _guard_create_process(self, winapi: Any) -> None:
+        def create(original: Original, program: Any, line: Any, *arguments: Any) -> Any:
+            self._check_child(program, line or "")
+            return original(program, line, *arguments)
+
+        wrap(winapi, "CreateProcess", create)
+        self._complete_environment(winapi, "CreateProcess", _ENVIRONMENT_IN_CREATE_PROCESS)
+
+    # --- the command -----------------------------------------------------------------------
+
+    def _check_child(self, program: Any, arguments: Any, *_: object) -> None:
+        # Windows has a command line instead of a list.
+        words = split_command(arguments) if isinstance(arguments, str) else [os.fsdecode(each) for each in arguments]
+        command = [os.fsdecode(program or words[0]), *words[1:]]
+        name = program_name(command[0])
+        first = command[1] if command[1:] else ""
+        is_offline = name in _OFFLINE_PROGRAMS or (name in ("git", "git.cmd") and first in _OFFLINE_GIT_COMMANDS)
+        if is_offline:
+            return
+        if (name, first) in (("sh", "-c"), ("cmd", "/c")):
+            self._check_shell(" ".join(command[2:]))
+        elif not is_python_command(command):
+            self._judge_other_program(f"the unguarded program {name}")
+        elif not _loads_guard(command):
+            self._refuse(f"the unguarded program {name}")
+
+    def _check_shell(self, line: str | bytes) -> None:
+        command = os.fsdecode(line).strip()
+        if command not in _OFFLINE_PROGRAMS:
+            # The rest of the line may hold a secret.
+            self._judge_other_program(f"the shell command {command.split()[0].partition('=')[0]}")
+
+    def _judge_other_program(self, description: str) -> None:
+        if not self._only_binance:
+            self._refuse(description)
+        if description not in self._warned:
+            self._warned.add(description)
+            sys.stderr.write(f"matchengine: warning: the bot starts {description}, which can reach the real Binance\n")
+
+
+def _loads_guard(command: list[str]) -> bool:
+    try:
+        guarded_python(command)
+    except ValueError:
+        return False
+    return True
