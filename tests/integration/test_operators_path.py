@@ -45,6 +45,7 @@ NGINX = ROOT / "build/nginx/usr"
     START,
     ADD_MEMBERS,
     WEB,
+    SECOND_WEB,
     KEY,
     CERTIFY_FIX,
     FIX,
@@ -125,7 +126,13 @@ class Site:
         self.gateway.copy_from(self.operator, "certs/web", "certs/https")
         install_nginx(self.gateway)
         assert "ACME" in self.gateway.run(WEB.text)
-        self.trader = Trader(self.operator, self.gateway.host, self.key(KEY))
+        self.gateway.run(SECOND_WEB.text)
+        key = self.key(KEY)
+        wait_for_port(self.gateway, 8082)
+        request = rest_request("GET", "/api/v3/openOrders", key, recvWindow=60_000)
+        with self.gateway.thread() as thread:
+            assert thread.submit(request.send, "127.0.0.1:8082").result().body == []
+        self.trader = Trader(self.operator, self.gateway.host, key)
 
     def key(self, block):
         return Key(**dict(re.findall(r"(key|secret) +(\w+)", self.gateway.run(block.text))))
