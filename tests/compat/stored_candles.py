@@ -18,9 +18,21 @@ web = "127.0.0.1:0"
 test = true
 clock_start = 2024-03-01T07:58:00Z
 clock_speed = 0
+max_client_connections = 500
 
-[contracts.BTCUSDT]
-flow = { candles = "candles.csv", marks = "marks.csv", funding = "funding.csv", past = "2m", seed = 7 }
+[contracts.BTCUSDT.flow]
+candles = "candles.csv"
+marks = "marks.csv"
+funding = "funding.csv"
+past = "2m"
+seed = 7
+fills = "through"
+spread = 1
+
+[accounts.alice]
+hedge_mode = true
+leverage = 7
+margin_type = "isolated"
 """
 
 
@@ -48,6 +60,7 @@ def directory_of_up(exchange):
         yield route, [candle[:6] for candle in candles]
     _, fundings = exchange.request(f"GET /fapi/v1/fundingRate {query}")
     yield "funding rates", [funding["fundingRate"] for funding in fundings]
+    yield "wallet", must(exchange.call("futures wallet --json")).last
 
 
 KINDS = {"directory with candles": directory_of_up}

@@ -1,7 +1,8 @@
-"""What a release stores for the library's users: the key-value store with leases, and a machine with its classes.
+"""What a release stores for the library's users: the key-value store with leases, a machine's classes, request ids.
 
 Rules of this file.  The stored directories describe the classes of the machines, so those classes never change.  A
-lease lasts a year at most, so the store is written and opened at fixed times, whatever the day is.
+lease lasts a year at most, and a request id is promised for a minute, so both are written and opened at fixed times,
+whatever the day is.
 """
 
 import asyncio
@@ -22,11 +23,14 @@ from exchange_under_test import TIMEOUT_S
 
 from matchengine import Machine, MachineError, Node, NodeConfig, RejectedError, migration, query, store
 from matchengine.cluster.processes import free_addresses
+from matchengine.service import InvalidArgumentError
 
 HOUR_MS = 3_600_000
 YEAR_MS = 365 * 24 * HOUR_MS
 STORE_WRITTEN = datetime(2200, 1, 1, tzinfo=UTC)
 STORE_OPENED = datetime(2200, 1, 2, tzinfo=UTC)
+IDS_WRITTEN = datetime(2200, 1, 1, tzinfo=UTC)
+IDS_OPENED = datetime(2200, 1, 1, second=10, tzinfo=UTC)
 
 
 @asynccontextmanager
@@ -273,6 +277,70 @@ async def ask_readings(folder):
         return {"numbers": await client.apply(3)}
 
 
+# --- a user's machine, with request ids ----------------------------------------------------------
+
+
+class Payment(msgspec.Struct):
+    """Its fields are not in alphabetical order, which matters to the checksum that is stored with its id."""
+
+    payer: str
+    cents: dict[str, int]
+
+
+class Till(Machine[Payment, int]):
+    """Answers with its balance, and names it in a rejection, so a second execution gives another answer."""
+
+    balance: int = 0
+
+    def execute(self, payment):
+        balance = self.balance + sum(payment.cents.values())
+        if balance < 0:
+            raise RejectedError(f"the till has only {self.balance} cents")
+        self.balance = balance
+        return balance
+
+
+SALE = Payment("zoë", {"tea": 3, "cake": 4})
+REORDERED_SALE = Payment("zoë", {"cake": 4, "tea": 3})
+REFUND = Payment("zoë", {"dinner": -10})
+
+
+async def pay(node, payment, request_id):
+    try:
+        return await node.apply(payment, request_id=request_id)
+    except RejectedError as error:
+        return str(error)
+    except InvalidArgumentError:
+        return "refused"
+
+
+async def write_till(folder):
+    with clock_from(IDS_WRITTEN):
+        async with running(folder / "till", Till()) as (node, client):
+            # Unlike the node, its client waits for the election.
+            await client.apply(Payment("nobody", {}))
+            assert await pay(node, REFUND, "snapshot/refund") == "the till has only 0 cents"
+            assert await pay(node, SALE, "snapshot/café") == 7
+            await node.snapshot()
+            assert await pay(node, REFUND, "log/refund") == "the till has only 7 cents"
+            assert await pay(node, SALE, "log/café") == 14
+
+
+async def ask_till(folder):
+    """Ten seconds later, a retry gets the first result or rejection, and another command with its id is refused."""
+    found = {}
+    with clock_from(IDS_OPENED):
+        async with running(folder / "till", Till()) as (node, client):
+            found["balance"] = await client.apply(Payment("nobody", {}))
+            for part in ("snapshot", "log"):
+                found[f"result in the {part}"] = await pay(node, SALE, f"{part}/café")
+                found[f"reordered command in the {part}"] = await pay(node, REORDERED_SALE, f"{part}/café")
+                found[f"rejection in the {part}"] = await pay(node, REFUND, f"{part}/refund")
+                found[f"other command in the {part}"] = await pay(node, REFUND, f"{part}/café")
+            found["new id"] = await pay(node, SALE, "new")
+    return found
+
+
 # --- all ---------------------------------------------------------------------------------------
 
 
@@ -282,6 +350,7 @@ def write(folder, engine):
     if engine == "matchengine":
         asyncio.run(write_store(folder))
         asyncio.run(write_readings(folder))
+        asyncio.run(write_till(folder))
 
 
 def ask(questions, exchange, **more):
@@ -293,4 +362,5 @@ KINDS = {
     "machine with classes": partial(ask, ask_ledger, engine="matchengine"),
     "machine with classes on hashicorp": partial(ask, ask_ledger, engine="hashicorp"),
     "machine with integers among floats": partial(ask, ask_readings),
+    "machine with request ids": partial(ask, ask_till),
 }

@@ -22,7 +22,13 @@ from tiers import nightly_but_last
 pytestmark = pytest.mark.ci
 
 #: The newest feature level of each release; 5.8 is the last one without deadlines.
-LEVELS = {"0.4.0": Levels(5, 8), "0.5.0": Levels(6, 9), "0.6.0": Levels(7, 10), "0.7.0": Levels(7, 11)}
+LEVELS = {
+    "0.4.0": Levels(5, 8),
+    "0.5.0": Levels(6, 9),
+    "0.6.0": Levels(7, 10),
+    "0.7.0": Levels(7, 11),
+    "0.8.0": Levels(7, 11),
+}
 NEWEST_LEVEL = SessionMachine(RecordedExchange()).newest_levels
 
 

@@ -60,6 +60,7 @@ LEVELS = {
     "0.5.0": Levels(6, 9),
     "0.6.0": Levels(7, 10),
     "0.7.0": Levels(7, 11),
+    "0.8.0": Levels(7, 11),
 }
 BATCH = 5
 #: Between two batches: orders come in all the while, and leave the machine to the nodes that start.
@@ -616,10 +617,10 @@ def test_the_window_of_versions_begins_at_a_level_that_no_earlier_release_has():
 @pytest.mark.parametrize(
     ("release", "order"),
     [
-        ("0.7.0", "leader last"),
+        ("0.8.0", "leader last"),
         # The last release from which the upgrade raises the level.
         ("0.6.0", "leader first"),
-        *nightly([("0.7.0", "leader first")]),
+        *nightly([("0.8.0", "leader first"), ("0.7.0", "leader last")]),
         *nightly(zip(["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0"], cycle(["leader last", "leader first"]))),
     ],
 )
