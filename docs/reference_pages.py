@@ -167,11 +167,10 @@ def reason_meanings() -> dict[str, str]:
 METRICS = """# Metrics
 
 [Monitoring](docs/guides/monitoring.md) shows how to collect these metrics. Apart from the usual `process_` metrics,
-all names begin with `matchengine_`, which the tables omit. Below each name are its type and its labels. Gateways serve
-health probes, but no metrics.
+all names begin with `matchengine_`, which the tables omit. Below each name are its type and its labels.
 """
 #: The calls that declare a metric.  Their arguments are its name, its help text, its value and its labels.
-DECLARING_CALLS = ("_family", "_counters", "_durations", "add_metric")
+DECLARING_CALLS = ("family", "counters", "durations", "add_metric")
 
 
 class Metric(NamedTuple):
@@ -203,6 +202,7 @@ def metrics_by_part() -> dict[str, list[Metric]]:
     return {
         "Every node": metrics_in(PACKAGE / "replication/server"),
         "Nodes of an exchange": metrics_in(PACKAGE / "venue/server"),
+        "Gateways": metrics_in(PACKAGE / "gateways"),
         "Exporters and the archive": [Metric(name, "gauge", (), text) for name, text in monitor.METRICS.items()],
     }
 
@@ -238,7 +238,7 @@ def declared_metrics(module: ast.Module) -> Iterator[Metric]:
 
 def kind_of(called: str, name: str) -> str:
     """The type of a metric, in the words of Prometheus."""
-    if called == "_durations":
+    if called == "durations":
         return "histogram"
     return "counter" if name.endswith("_total") else "gauge"
 

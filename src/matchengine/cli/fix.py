@@ -13,7 +13,7 @@ from cyclopts import Parameter
 from matchengine.cli.exits import Exit
 from matchengine.cli.logs import log_to_stderr
 from matchengine.cli.loop import run, stop_at_eof
-from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, Probes, Tls
+from matchengine.cli.options import DEFAULT_ADDRESSES, Addresses, ProbesAndMetrics, Tls
 from matchengine.gateways.fix.gateway import FixGateway, GatewayConfig
 from matchengine.gateways.fix.settings import DEFAULT_COMP_ID, MAX_ACCOUNT, SessionSettings
 from matchengine.gateways.fix.settings_file import check_client, read_sessions
@@ -35,7 +35,7 @@ def fix(
     tls: Tls = "",
     client_tls: str = "",
     insecure: Annotated[bool, Parameter(negative="")] = False,
-    probes: Probes = "",
+    probes: ProbesAndMetrics = "",
     until_eof: Annotated[bool, Parameter(negative="")] = False,
     log_level: Literal["debug", "info", "warning", "error"] = "info",
 ) -> int:

@@ -26,3 +26,8 @@ class Histogram:
         """Count one duration."""
         self.counts[bisect_left(_BOUNDS_NS, duration_ns)] += 1
         self.total_ns += duration_ns
+
+    def add_many(self, duration_ns: int, count: int) -> None:
+        """Count the same duration several times."""
+        self.counts[bisect_left(_BOUNDS_NS, duration_ns)] += count
+        self.total_ns += duration_ns * count

@@ -95,7 +95,7 @@ class MonitoringPort:
         if method != b"GET":
             return _response("405 Method Not Allowed", b"this port answers GET only\n")
         try:
-            if path == b"/readyz" and (why := await self._check()):
+            if path == b"/readyz" and (why := await self.check()):
                 return _response("503 Service Unavailable", f"{why}\n".encode())
             if path in (b"/livez", b"/readyz"):
                 return _response("200 OK", b"ok\n")
@@ -104,9 +104,10 @@ class MonitoringPort:
         except Exception:
             logger.exception("%(path)s could not be answered", {"path": path.decode()})
             return _response("500 Internal Server Error", b"the log has the reason\n")
-        return _response("404 Not Found", b"this port has /livez, /readyz and, on a running node or export, /metrics\n")
+        return _response("404 Not Found", b"this port has /livez, /readyz and, once the process runs, /metrics\n")
 
-    async def _check(self) -> str:
+    async def check(self) -> str:
+        """Return why the process is not ready, or ``""``."""
         clock = asyncio.get_running_loop().time
         async with self._checking:
             if clock() - self._checked_at >= _FRESH_S:

@@ -16,6 +16,7 @@ from matchengine.gateways.web.market.ticker_feed import TickerFeed
 from matchengine.gateways.web.server.server import Server, Settings
 from matchengine.gateways.web.server.shared_feed import ANOTHER_CLUSTER, SharedFeed
 from matchengine.gateways.web.spot.spot import Spot
+from matchengine.replication.auth.directory import CredentialsError
 from matchengine.v1 import exchange_pb2 as pb
 
 logger = logging.getLogger(__name__)
@@ -38,8 +39,11 @@ class WebGateway:
         self._stepped_s: int | None = None
 
     async def why_not_ready(self) -> str:
-        """Return ``""`` if an order can pass, and otherwise raise the error that the order would get."""
-        await self.server.orders.probe()
+        """Return ``""`` if an order can pass, and otherwise return or raise the error that the order would get."""
+        try:
+            await self.server.orders.probe()
+        except CredentialsError as error:
+            return str(error)
         return ""
 
     async def close(self) -> None:

@@ -41,6 +41,10 @@ _NO_CHECK_TIME: Final = 0x200000
 _logger = logging.getLogger(__name__)
 
 
+class CredentialsError(ValueError):
+    """The files of a directory cannot be used, for example because the certificate has expired."""
+
+
 class Credentials(msgspec.Struct, frozen=True):
     """What one end of a connection shows, and whom it trusts; all in PEM."""
 
@@ -172,19 +176,19 @@ def read_credentials(directory: Path, now: float | None = None) -> Credentials:
     names = details.get("subjectAltName", ())
     uris = [value for kind, value in names if kind == "URI"]
     if len(uris) != 1:
-        raise ValueError(
+        raise CredentialsError(
             f"tls: {directory / CERTIFICATE} has {len(uris)} URIs; one names the node or the client, as the subject "
             "alternative name spiffe://matchengine/ROLE/NAME"
         )
     try:
         identity = parse_identity(uris[0])
     except ValueError as error:
-        raise ValueError(f"tls: {directory / CERTIFICATE}: {error}") from None
+        raise CredentialsError(f"tls: {directory / CERTIFICATE}: {error}") from None
     begins_at, ends_at = ssl.cert_time_to_seconds(details["notBefore"]), end_in(details)
     now = time.time() if now is None else now
     if not begins_at <= now < ends_at:
         what = f"ended on {day(ends_at)}" if now >= ends_at else f"begins only on {day(begins_at)}"
-        raise ValueError(
+        raise CredentialsError(
             f"tls: the certificate of {identity} in {directory} {what}; make a new one ({remedy(identity)})"
         )
     hosts = tuple(value for kind, value in names if kind != "URI")
@@ -216,7 +220,7 @@ def _read(directory: Path, name: str) -> bytes:
     try:
         return (directory / name).read_bytes()
     except OSError as error:
-        raise ValueError(
+        raise CredentialsError(
             f"tls: {directory / name} cannot be read: {error.strerror}; `matchengine cert` makes such directories"
         ) from None
 
@@ -244,14 +248,14 @@ def _verified(directory: Path, stamp: tuple[object, ...]) -> _Verified:
         return _examine(server, client)
     except ssl.SSLCertVerificationError as error:
         if error.verify_code == WRONG_PURPOSE:
-            raise ValueError(faults_text(directory, [NOT_FOR_CLIENTS])) from None
-        raise ValueError(
+            raise CredentialsError(faults_text(directory, [NOT_FOR_CLIENTS])) from None
+        raise CredentialsError(
             f"tls: no authority in {directory / AUTHORITIES} has signed {directory / CERTIFICATE}: "
             f"{error.verify_message}"
         ) from None
     except (OSError, ValueError) as error:  # also ssl.SSLError
         reason = getattr(error, "reason", None) or error
-        raise ValueError(f"tls: the files in {directory} do not fit together: {reason}") from None
+        raise CredentialsError(f"tls: the files in {directory} do not fit together: {reason}") from None
 
 
 def _examine(server: ssl.SSLContext, client: ssl.SSLContext) -> _Verified:

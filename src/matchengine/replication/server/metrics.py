@@ -13,22 +13,19 @@ import asyncio
 import os
 import shutil
 import time
-from collections.abc import Iterable, Iterator, Mapping
-from itertools import accumulate
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from prometheus_client import generate_latest
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
+from prometheus_client.core import Metric
 from prometheus_client.process_collector import ProcessCollector
-from prometheus_client.registry import Collector
 
 from matchengine.errors import MatchEngineError
 from matchengine.replication.auth.directory import current
 from matchengine.replication.raft.progress import Mode
 from matchengine.replication.raft.types import Role
 from matchengine.util import system
-from matchengine.util.histogram import BOUNDS_S, Histogram
+from matchengine.util.metric_families import counters, durations, family, page_of
 
 if TYPE_CHECKING:
     from matchengine.replication.contracts.backend import EngineStatus, LogFigures
@@ -36,8 +33,6 @@ if TYPE_CHECKING:
     from matchengine.replication.host.raft_node import RaftNode
     from matchengine.replication.raft.settings import Timing
 
-_PREFIX: Final = "matchengine_"
-_TOTAL: Final = "_total"
 _FRESH_S: Final = 1.0
 #: How long a page waits for a disk that hangs, or for a state machine that is being restored, before it leaves out what
 #: they know.
@@ -77,8 +72,8 @@ class MetricsPage:
             families += _of_elections(self._node.measurements)
             families += _of_calls(self._node.measurements.calls)
         if is_readable:
-            families += (_family(m.name, m.text, m.read(), m.label) for m in self._node.metrics)
-        return generate_latest(_Families(families))
+            families += (family(m.name, m.text, m.read(), m.label) for m in self._node.metrics)
+        return page_of(families)
 
     async def _is_readable(self) -> bool:
         """Wait for the end of a command that is half executed; False if that takes long."""
@@ -88,17 +83,6 @@ class MetricsPage:
         except (TimeoutError, MatchEngineError):
             return False
         return True
-
-
-class _Families(Collector):
-    """A collector of finished metrics, as the Prometheus library takes it."""
-
-    def __init__(self, families: Iterable[Metric]) -> None:
-        self._families = families
-
-    def collect(self) -> Iterable[Metric]:
-        """All metrics."""
-        return self._families
 
 
 class _Directory:
@@ -120,8 +104,8 @@ class _Directory:
             return []
         used, free = probe.result()
         return [
-            _family("data_bytes", "Disk space that the node's directory takes.", used),
-            _family("disk_free_bytes", "Disk space that is left for the node's directory.", free),
+            family("data_bytes", "Disk space that the node's directory takes.", used),
+            family("disk_free_bytes", "Disk space that is left for the node's directory.", free),
         ]
 
 
@@ -136,57 +120,34 @@ def _sizes(path: Path) -> tuple[int, int]:
     return used, shutil.disk_usage(path).free
 
 
-def _family(name: str, text: str, value: float | Mapping[str, float], label: str = "") -> Metric:
-    kind = CounterMetricFamily if name.endswith(_TOTAL) else GaugeMetricFamily
-    family = kind(_PREFIX + name.removesuffix(_TOTAL), text, labels=[label] if label else [])
-    for key, each in value.items() if isinstance(value, Mapping) else [("", value)]:
-        family.add_metric([key] if label else [], each)
-    return family
-
-
-def _counters(name: str, text: str, counts: Mapping[tuple[str, str], int], *labels: str) -> Metric:
-    family = CounterMetricFamily(_PREFIX + name, text, labels=labels)
-    for key, count in counts.items():
-        family.add_metric(key, count)
-    return family
-
-
-def _durations(name: str, text: str, value: Histogram | Mapping[str, Histogram], label: str = "") -> Metric:
-    family = HistogramMetricFamily(_PREFIX + name, text, labels=[label] if label else [])
-    for key, histogram in value.items() if isinstance(value, Mapping) else [("", value)]:
-        buckets = list(zip((*map(str, BOUNDS_S), "+Inf"), accumulate(tuple(histogram.counts)), strict=True))
-        family.add_metric([key] if label else [], buckets, histogram.total_ns / 1e9)
-    return family
-
-
 def _of_status(status: EngineStatus, timing: Timing) -> Iterator[Metric]:
     voters = status.configuration.voters()
-    yield _family("has_leader", "Whether this node leads or knows a leader.", bool(status.leader_id))
-    yield _family("is_leader", "Whether this node leads.", status.role is Role.LEADER)
+    yield family("has_leader", "Whether this node leads or knows a leader.", bool(status.leader_id))
+    yield family("is_leader", "Whether this node leads.", status.role is Role.LEADER)
     roles = {role.name.lower(): role is status.role for role in Role}
-    yield _family("role", "1 for the role that this node has.", roles, "role")
-    yield _family("term", "The current term.", status.term)
-    yield _family("terms_total", "Terms since the start of this node; each began with an election.", status.terms_seen)
-    yield _family("voters", "Voters of the cluster, as far as this node knows.", len(voters))
-    yield _family("members", "Members of the cluster, including non-voters.", len(status.configuration.servers))
-    yield _family("is_voter", "Whether this node has a vote.", status.id in voters)
-    yield _family("first_index", "The oldest entry of this node's log.", status.first_index)
-    yield _family("last_index", "The newest entry of this node's log.", status.last_index)
-    yield _family("commit_index", "The newest entry that this node knows to be committed.", status.commit_index)
-    yield _family("applied_index", "The newest entry that the state machine has executed.", status.applied_index)
-    yield _family("snapshot_index", "The last entry of the newest snapshot.", status.snapshot_index)
+    yield family("role", "1 for the role that this node has.", roles, "role")
+    yield family("term", "The current term.", status.term)
+    yield family("terms_total", "Terms since the start of this node; each began with an election.", status.terms_seen)
+    yield family("voters", "Voters of the cluster, as far as this node knows.", len(voters))
+    yield family("members", "Members of the cluster, including non-voters.", len(status.configuration.servers))
+    yield family("is_voter", "Whether this node has a vote.", status.id in voters)
+    yield family("first_index", "The oldest entry of this node's log.", status.first_index)
+    yield family("last_index", "The newest entry of this node's log.", status.last_index)
+    yield family("commit_index", "The newest entry that this node knows to be committed.", status.commit_index)
+    yield family("applied_index", "The newest entry that the state machine has executed.", status.applied_index)
+    yield family("snapshot_index", "The last entry of the newest snapshot.", status.snapshot_index)
     text = "1 while no snapshot can hold the state of this node's machine, so that its log grows."
-    yield _family("state_is_unstorable", text, bool(status.snapshot_fault))
+    yield family("state_is_unstorable", text, bool(status.snapshot_fault))
     if status.last_contact_ms is not None:
         text = "Time since the last message from a leader; 0 on the leader."
-        yield _family("leader_contact_seconds", text, status.last_contact_ms / 1000)
+        yield family("leader_contact_seconds", text, status.last_contact_ms / 1000)
     if status.syncs is not None:
-        yield _durations("sync_seconds", "How long a sync of the log took.", status.syncs)
+        yield durations("sync_seconds", "How long a sync of the log took.", status.syncs)
     if status.log is not None:
         yield from _of_log(status.log)
         if status.role is Role.LEADER:
             text = "On the leader: how many more voters may fail."
-            yield _family("failure_tolerance", text, _failure_tolerance(status))
+            yield family("failure_tolerance", text, _failure_tolerance(status))
     yield from _of_peers(status, timing.tick_ms / 1000)
     yield from _of_traffic(status)
 
@@ -194,11 +155,11 @@ def _of_status(status: EngineStatus, timing: Timing) -> Iterator[Metric]:
 def _of_time(node: RaftNode) -> Iterator[Metric]:
     offset_ns = node.group.clock.offset_ns
     text = "How far this node's clock is ahead of the cluster's time; negative if it is behind."
-    yield _family("clock_offset_seconds", text, {} if offset_ns is None else offset_ns / 1e9)
+    yield family("clock_offset_seconds", text, {} if offset_ns is None else offset_ns / 1e9)
     own = current(node.tls)
     ends = {} if own is None else {"node": own.ends_at, "authority": own.authority_ends_at}
     text = "When a certificate expires; the label is node or authority."
-    yield _family("certificate_expiry_timestamp_seconds", text, ends, "certificate")
+    yield family("certificate_expiry_timestamp_seconds", text, ends, "certificate")
 
 
 def _failure_tolerance(status: EngineStatus) -> int:
@@ -215,51 +176,51 @@ def _of_log(log: LogFigures) -> Iterator[Metric]:
         "Age of the oldest entry of this node's log. A follower that is down for longer needs a snapshot, and never "
         "catches up if the restore also takes longer."
     )
-    yield _family("oldest_entry_seconds", text, age_ns / 1e9)
-    yield _family("segment_rotations_total", "Log segments that were started after a full one.", log.rotations)
-    yield _family("segment_removals_total", "Log segments that compaction has removed.", log.removals)
-    yield _family("segment_fill_seconds", "Time taken to fill the last full log segment.", log.filled_in_ns / 1e9)
+    yield family("oldest_entry_seconds", text, age_ns / 1e9)
+    yield family("segment_rotations_total", "Log segments that were started after a full one.", log.rotations)
+    yield family("segment_removals_total", "Log segments that compaction has removed.", log.removals)
+    yield family("segment_fill_seconds", "Time taken to fill the last full log segment.", log.filled_in_ns / 1e9)
     text = "On the leader: size of the entries that a follower is missing, if they are still in the log."
-    yield _family("peer_lag_bytes", text, log.lag_bytes, "peer")
+    yield family("peer_lag_bytes", text, log.lag_bytes, "peer")
 
 
 def _of_traffic(status: EngineStatus) -> Iterator[Metric]:
     """What this node has measured while it led."""
     peers = status.traffic.items()
     text = "Round trip of a heartbeat to a follower, without disk access."
-    yield _durations("peer_round_trip_seconds", text, {peer: each.heartbeats for peer, each in peers}, "peer")
+    yield durations("peer_round_trip_seconds", text, {peer: each.heartbeats for peer, each in peers}, "peer")
     text = "Round trip of an append to a follower, including the follower's sync."
-    yield _durations("peer_append_seconds", text, {peer: each.appends for peer, each in peers}, "peer")
+    yield durations("peer_append_seconds", text, {peer: each.appends for peer, each in peers}, "peer")
     text = "Snapshots that this node has begun to send to a follower."
-    yield _family("snapshots_sent_total", text, {peer: each.snapshots for peer, each in peers}, "peer")
+    yield family("snapshots_sent_total", text, {peer: each.snapshots for peer, each in peers}, "peer")
 
 
 def _of_peers(status: EngineStatus, tick_s: float) -> Iterator[Metric]:
     """The leader's view of its followers; without values on the others."""
     lags = {peer.id: status.last_index - peer.match for peer in status.peers}
     text = "On the leader: entries that a follower is missing; all entries until it responds."
-    yield _family("peer_lag_entries", text, lags, "peer")
+    yield family("peer_lag_entries", text, lags, "peer")
     ages = {peer.id: peer.last_contact * tick_s for peer in status.peers}
-    yield _family("peer_contact_seconds", "On the leader: time since a follower's last response.", ages, "peer")
+    yield family("peer_contact_seconds", "On the leader: time since a follower's last response.", ages, "peer")
     waits = {peer.id: peer.unanswered_for * tick_s for peer in status.peers}
     text = "On the leader: how long entries have been in flight to a follower without a response."
-    yield _family("peer_wait_seconds", text, waits, "peer")
+    yield family("peer_wait_seconds", text, waits, "peer")
     sizes = {peer.id: peer.inflight_bytes for peer in status.peers}
-    yield _family("peer_inflight_bytes", "On the leader: size of the entries in flight to a follower.", sizes, "peer")
+    yield family("peer_inflight_bytes", "On the leader: size of the entries in flight to a follower.", sizes, "peer")
     installing = {peer.id: peer.mode is Mode.SNAPSHOT for peer in status.peers}
     text = "On the leader: 1 while a follower receives a snapshot, because the log has dropped what it is missing."
-    yield _family("peer_gets_snapshot", text, installing, "peer")
+    yield family("peer_gets_snapshot", text, installing, "peer")
 
 
 def _of_elections(measured: Measurements) -> Iterator[Metric]:
     text = "Leaders that this node has seen, including the first."
-    yield _family("leader_changes_total", text, measured.leader_changes)
+    yield family("leader_changes_total", text, measured.leader_changes)
     changes = {(old.name.lower(), new.name.lower()): count for (old, new), count in measured.role_changes.items()}
     text = (
         "Changes of this node's role. A change from follower means a missed heartbeat or a transfer; a change from "
         "leader means a lost majority or a step-down."
     )
-    yield _counters("role_changes_total", text, changes, "from", "to")
+    yield counters("role_changes_total", text, changes, "from", "to")
 
 
 def _of_calls(calls: CountedCalls) -> Iterator[Metric]:
@@ -267,22 +228,22 @@ def _of_calls(calls: CountedCalls) -> Iterator[Metric]:
         "Finished gRPC calls of clients, by status. PERMISSION_DENIED means a wrong role, and RESOURCE_EXHAUSTED an "
         "exceeded quota. CANCELLED includes streams that the client closed."
     )
-    yield _counters("calls_total", text, calls.ended, "method", "code")
-    yield _durations("call_seconds", "Duration of unary gRPC calls.", calls.durations)
+    yield counters("calls_total", text, calls.ended, "method", "code")
+    yield durations("call_seconds", "Duration of unary gRPC calls.", calls.durations)
 
 
 def _of_measurements(measured: Measurements) -> Iterator[Metric]:
     text = "From the proposal of an entry at this node until it was committed and executed."
-    yield _durations("commit_seconds", text, measured.commit)
-    yield _durations("apply_seconds", "How long the state machine took to execute an entry.", measured.apply)
-    yield _family("proposals_pending", "Entries that were proposed at this node and have no outcome.", measured.pending)
+    yield durations("commit_seconds", text, measured.commit)
+    yield durations("apply_seconds", "How long the state machine took to execute an entry.", measured.apply)
+    yield family("proposals_pending", "Entries that were proposed at this node and have no outcome.", measured.pending)
     text = "Age of the oldest entry that was proposed at this node and is not applied yet, or 0."
-    yield _family("oldest_pending_seconds", text, measured.oldest_pending_ns() / 1e9)
+    yield family("oldest_pending_seconds", text, measured.oldest_pending_ns() / 1e9)
     text = "Entries that were proposed at this node and failed, by error."
-    yield _family("proposals_failed_total", text, measured.failed, "error")
-    yield _family("restore_seconds", "How long the last restore from a snapshot took.", measured.restore_ns / 1e9)
-    yield _family("is_restoring", "1 while this node restores a snapshot.", measured.is_restoring)
+    yield family("proposals_failed_total", text, measured.failed, "error")
+    yield family("restore_seconds", "How long the last restore from a snapshot took.", measured.restore_ns / 1e9)
+    yield family("is_restoring", "1 while this node restores a snapshot.", measured.is_restoring)
     text = "The last full minute of log time, counted from the epoch."
-    yield _family("answers_minute", text, measured.answers.minute)
+    yield family("answers_minute", text, measured.answers.minute)
     text = "Checksum of all responses in answers_minute; equal on all nodes that report the same minute."
-    yield _family("answers_checksum", text, measured.answers.checksum)
+    yield family("answers_checksum", text, measured.answers.checksum)

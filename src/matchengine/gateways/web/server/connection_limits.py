@@ -45,14 +45,21 @@ async def serving_http(
     stop_timeout_s: float,
     most_of_client: int = MAX_CONNECTIONS,
     certificate: ssl.SSLContext | None = None,
+    on_full: Callable[[], None] = lambda: None,
 ) -> AsyncIterator[None]:
-    """Serve during the block, with TLS if there is a certificate.  Then requests have ``stop_timeout_s`` to finish."""
+    """Serve during the block, with TLS if there is a certificate.  Then requests have ``stop_timeout_s`` to finish.
+
+    ``on_full()`` is called for each request that is refused because there are too many connections.
+    """
     loop = asyncio.get_running_loop()
     connections = _OpenConnections(most_of_client)
     requests = set[asyncio.Task[object]]()
 
     async def answer(request: web.BaseRequest) -> web.StreamResponse:
-        if request.transport is None or request.transport.is_closing() or connections.count >= MAX_CONNECTIONS:
+        is_full = connections.count >= MAX_CONNECTIONS
+        if is_full:
+            on_full()
+        if request.transport is None or request.transport.is_closing() or is_full:
             return json_response(BUSY.body(), BUSY.status, must_close=True)
         connection = cast("HttpConnection", request.transport.get_protocol())
         requests.add(task := cast("asyncio.Task[object]", asyncio.current_task()))

@@ -114,6 +114,11 @@ class RequestLimiter:
         self._unsigned_in_flight = 0
         self._large_reads = WeakValueDictionary[str, asyncio.Semaphore]()
 
+    @property
+    def in_flight(self) -> int:
+        """The admitted requests of all clients that have no response yet."""
+        return self._all_in_flight
+
     def large_reads(self, client: str) -> asyncio.Semaphore:
         """The places for a client's large reads.  They are forgotten when no request holds or awaits one."""
         return self._large_reads.setdefault(client, asyncio.Semaphore(_LARGE_AT_ONCE))

@@ -20,6 +20,7 @@ from matchengine.errors import (
     UnknownOutcomeError,
     WrongClusterError,
 )
+from matchengine.gateways.measurements import DENIED, FAILED, LATE, LIMITED, OVERLOADED, REJECTED
 from matchengine.gateways.web.server.api_errors import NOT_PERMITTED, TIMEOUT, ApiError
 from matchengine.gateways.web.server.limits import too_many
 from matchengine.gateways.web.server.numbers import milliseconds_up
@@ -31,6 +32,8 @@ BUSY: Final = ApiError(
     -1008, "Server is currently overloaded with other requests. Please try again in a few minutes.", 503
 )
 STOPPED: Final = ApiError(*TIMEOUT, detail="the gateway has stopped before the cluster has answered")
+#: By Binance's code, where the status does not tell the outcome.
+_OUTCOMES: Final = {TIMEOUT[0]: FAILED, BUSY.code: OVERLOADED, -1021: LATE, -1022: DENIED}
 
 
 def json_response(body: Any, status: int = 200, *, must_close: bool = False) -> web.Response:
@@ -65,6 +68,17 @@ def api_error_of(error: ApiError | MatchEngineError) -> ApiError:
     logger.log(logging.ERROR if needs_operator else logging.WARNING, "a request has failed: %(why)s", {"why": error})
     detail = str(error) if needs_operator else "the cluster does not answer"
     return ApiError(-1001, "Internal error; unable to process your request. Please try again.", 503, detail=detail)
+
+
+def outcome_of(status: int, code: int) -> str:
+    """How the metrics count a request that has ended with an error."""
+    if code in _OUTCOMES:
+        return _OUTCOMES[code]
+    if status in (HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.IM_A_TEAPOT):
+        return LIMITED
+    if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
+        return DENIED
+    return FAILED if status >= HTTPStatus.INTERNAL_SERVER_ERROR else REJECTED
 
 
 def failure_of(error: Exception) -> tuple[int, Any]:
