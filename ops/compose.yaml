@@ -52,7 +52,7 @@ services:
 
   web:
     <<: *node
-    command: ["web", "--listen", "0.0.0.0:8080", "--insecure", "--addresses", "node1:50051,node2:50051,node3:50051", "--tls", "/certs/web", "--keys", "/data/web-keys.json"]
+    command: ["web", "--listen", "0.0.0.0:8080", "--insecure", "--addresses", "node1:50051,node2:50051,node3:50051", "--tls", "/certs/web", "--keys", "/data/web-keys.json", "--probes", "0.0.0.0:9101"]
     ports: ["127.0.0.1:8080:8080"]
     volumes: ["web-tls:/certs/web:ro", "web:/data"]
 
@@ -73,10 +73,13 @@ services:
 configs:
   prometheus:
     content: |
+      global: {scrape_interval: 15s, evaluation_interval: 15s}
       rule_files: [alerts.yml]
       scrape_configs:
         - job_name: matchengine
           static_configs: [{targets: ["node1:9101", "node2:9101", "node3:9101"]}]
+        - job_name: matchengine-gateway
+          static_configs: [{targets: ["web:9101"]}]
   datasources:
     content: |
       apiVersion: 1

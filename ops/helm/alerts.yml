@@ -1,24 +1,45 @@
 # Alerts for Prometheus.  One job is one cluster, and its name begins with "matchengine"; docs/guides/monitoring.md has an example.
-# Exporters and archives are in jobs of their own, whose names begin with "matchengine-export".
+# Other jobs have names that begin with "matchengine-gateway", "matchengine-proxy" or, for exporters and archives, "matchengine-export".
 groups:
   - name: matchengine
     rules:
       - alert: MatchengineNodeDown
-        expr: up{job=~"matchengine.*", job!~"matchengine-export.*"} == 0
+        expr: up{job=~"matchengine.*", job!~"matchengine-(export|gateway|proxy).*"} == 0
         for: 30s
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           action: Start the process again. If its disk is lost, replace the node (docs/guides/recovery.md).
 
+      - alert: MatchengineRestarts
+        # A process that is started again at once is never down for long enough.
+        expr: changes(process_start_time_seconds{job=~"matchengine.*"}[10m]) >= 3
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} keeps crashing: it has started {{ $value }} times in 10 minutes"
+          action: Its log says why it stops, such as a full disk or a lack of memory.
+
       - alert: MatchengineNoLeader
-        # A node that does not answer has only the metric up.
-        expr: max by (job) (matchengine_is_leader or up{job=~"matchengine.*", job!~"matchengine-export.*"} * 0) == 0
+        # A node that does not answer has only the metric up.  A voter that keeps crashing restores the majority for
+        # moments, so the times without a leader are also added up.
+        expr: >-
+          max by (job) (matchengine_is_leader or up{job=~"matchengine.*", job!~"matchengine-(export|gateway|proxy).*"} * 0) == 0
+          or sum_over_time((max by (job) (matchengine_has_leader) == bool 0)[2m:15s]) >= 3
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }} has no leader, and executes no orders"
+          summary: "{{ $labels.job }} has no leader to execute orders, or keeps losing it"
           action: Start the voters that are down; a majority of them has to run. If all run, the logs say why no election succeeds.
+
+      - alert: MatchengineNoCommits
+        expr: >-
+          max by (job) (matchengine_last_index offset 1m) > max by (job) (matchengine_commit_index)
+          and max by (job) (matchengine_commit_index) == max by (job) (matchengine_commit_index offset 1m)
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has entries waiting, and commits none"
+          action: A majority of the voters has to write its log. Look for voters that are down, keep crashing, or have a full or hanging disk.
 
       - alert: MatchengineNoReserve
         expr: sum by (job) (matchengine_is_voter) <= floor(max by (job) (matchengine_voters) / 2) + 1 and max by (job) (matchengine_voters) > 2
@@ -147,6 +168,77 @@ groups:
           summary: "The journal of {{ $labels.instance }} lacks {{ $value | humanize }} entries, and gets them from no other node"
           action: Start the nodes that are down, and upgrade older ones. If `matchengine cluster status` calls entries lost, put their files back or run `matchengine cluster accept-loss` (docs/guides/journal.md).
 
+      - alert: MatchengineGatewayDown
+        # Service discovery drops the targets of pods that do not run, so a component without targets counts too.
+        expr: >-
+          up{job=~"matchengine-gateway.*"} == 0
+          or max by (job, component) (count_over_time(up{job=~"matchengine-gateway.*"}[1h])) unless on (job, component) up
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The gateway {{ or $labels.instance $labels.component $labels.job }} does not answer"
+          action: Its last output says why it stopped. If it runs, it hangs, so restart it.
+
+      - alert: MatchengineGatewayNotReady
+        expr: avg_over_time(matchengine_gateway_is_ready[1m]) <= 0.5
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The gateway {{ $labels.instance }} cannot pass orders to the cluster"
+          action: Unless an alert names the cluster or a certificate, check the network to the nodes. Its log and /readyz give the reason.
+
+      - alert: MatchengineGatewayFailures
+        expr: rate(matchengine_gateway_requests_total{outcome=~"failed|overloaded"}[1m]) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Requests at the gateway {{ $labels.instance }} keep ending as {{ $labels.outcome }}"
+          action: Its log explains failed requests. Overloaded means too many connections, or a full queue at the leader.
+
+      - alert: MatchengineGatewayLateRequests
+        # Not a share of all requests, in which busy clients would hide one that cannot trade.
+        expr: rate(matchengine_gateway_requests_total{outcome="late"}[1m]) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanize }} requests a second miss their window at the gateway {{ $labels.instance }}"
+          action: With a backlog, clients send more than it executes, so add a gateway. Otherwise check the clocks of gateway and clients.
+
+      - alert: MatchengineGatewayRefusals
+        expr: >-
+          rate(matchengine_gateway_requests_total{outcome=~"denied|limited"}[1m])
+          / ignoring (outcome) group_left sum without (outcome) (rate(matchengine_gateway_requests_total[1m])) > 0.5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests at the gateway {{ $labels.instance }} are {{ $labels.outcome }}"
+          action: If denied, check its key file and the grants of its certificate. If limited, check --max-requests and --max-client-weight.
+
+      - alert: MatchengineGatewayBacklog
+        expr: >-
+          matchengine_gateway_oldest_pending_seconds > 2
+          or on (job, instance) histogram_quantile(0.5, rate(matchengine_gateway_request_seconds_bucket[1m])) > 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Requests wait {{ $value | humanizeDuration }} at the gateway {{ $labels.instance }}"
+          action: Unless the cluster is slow, the gateway lacks CPU time, or a client sends more than it executes. Add a gateway.
+
+      - alert: MatchengineProxyDown
+        expr: probe_success{job=~"matchengine-proxy.*"} == 0 or up{job=~"matchengine-proxy.*"} == 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "The probe of the public address {{ $labels.instance }} fails"
+          action: Unless an alert names the gateways, check nginx, its certificate, the firewall, and the blackbox exporter itself.
+
+      - alert: MatchengineProxyCertificateExpires
+        expr: probe_ssl_earliest_cert_expiry{job=~"matchengine-proxy.*"} - time() < 28 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The HTTPS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          action: Renew it, and reload nginx.
+
       - alert: MatchengineExportDown
         # Service discovery drops the target of a pod that does not run, so the last hour counts too.
         expr: >-
@@ -211,11 +303,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          action: Renew it (docs/guides/security.md). The node takes the new files without a restart.
+          action: Renew it (docs/guides/security.md). Only the https certificate needs a restart.
 
       - alert: MatchengineCertificateExpiresSoon
         expr: matchengine_certificate_expiry_timestamp_seconds - time() < 3 * 86400
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired, or will within three days"
-          action: Renew it at once (docs/guides/security.md). With an expired certificate, the node serves neither clients nor peers.
+          action: Renew it at once (docs/guides/security.md). With an expired certificate, a node or a gateway serves nobody.

@@ -46,7 +46,7 @@ def run(tmp_path):
     program.write_text(f'#!/bin/sh\nexec {" ".join(COMMAND)} "$@"\n')
     program.chmod(0o755)
     here = dict(zip(PLACES, free_addresses(len(PLACES)), strict=True))
-    metrics = iter(free_addresses(3))
+    metrics = iter(free_addresses(4))
 
     def local(word):
         for place, address in {**here, "/certs": str(tmp_path / "certs"), "/data": str(tmp_path / "data")}.items():

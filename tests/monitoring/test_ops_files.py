@@ -13,6 +13,8 @@ from prometheus_tools import ROOT, prometheus_tool
 
 from matchengine import ExchangeReader
 from matchengine.export.monitor import ExportMonitor
+from matchengine.gateways.measurements import GatewayFigures, RequestCounts
+from matchengine.gateways.metrics import gateway_page
 from matchengine.replication.server.metrics import MetricsPage
 
 ALERTS = ROOT / "ops" / "alerts.yml"
@@ -49,11 +51,19 @@ async def test_alerts_dashboard_and_reference_have_the_metrics_that_are_served(e
         page = (await MetricsPage(node).make()).decode()
         of_exports = await metrics_of_an_export(node)
     of_node = [*text_string_to_metric_families(page)]
-    served = {name_of(family): family for family in (*of_node, *of_exports)}
+    figures = GatewayFigures(RequestCounts(), 0, 0, {"tls": 1}, 0)
+    of_gateway = [*text_string_to_metric_families(gateway_page(figures, is_ready=True).decode())]
     used = families(NAME.findall(ALERTS.read_text() + " ".join(expressions())))
-    assert used - set(served) == set()
-    assert {name for name in map(name_of, of_node) if name.startswith("matchengine_")} - used == set()
-    listed = {f"matchengine_{each.name}": each for part in metrics_by_part().values() for each in part}
+    assert used - set(map(name_of, (*of_node, *of_gateway, *of_exports))) == set()
+    assert {name for name in map(name_of, of_node + of_gateway) if name.startswith("matchengine_")} - used == set()
+    parts = metrics_by_part()
+    check_reference(parts.pop("Gateways"), of_gateway)
+    check_reference([each for part in parts.values() for each in part], of_node + of_exports)
+
+
+def check_reference(declared, found):
+    listed = {f"matchengine_{each.name}": each for each in declared}
+    served = {name_of(family): family for family in found}
     assert set(listed) == {name for name in served if name.startswith("matchengine_")}
     for name, metric in listed.items():
         assert (metric.kind, metric.meaning) == (served[name].type, served[name].documentation), name
@@ -96,11 +106,37 @@ def export(**metrics):
     return {f'matchengine_export_{name}{{instance="a"}}': values for name, values in metrics.items()}
 
 
+def gateway(**metrics):
+    return {f"matchengine_gateway_{name}{{{GATEWAY}}}": values for name, values in metrics.items()}
+
+
+def requests(**outcomes):
+    name = "matchengine_gateway_requests_total"
+    return {f'{name}{{{GATEWAY},outcome="{outcome}"}}': values for outcome, values in outcomes.items()}
+
+
+def gateway_pods(**pods):
+    """The last character of a pod's name tells it from the others of its component."""
+    return {f'up{{job="matchengine-gateway",component="{pod[:-1]}",instance="{pod}"}}': up for pod, up in pods.items()}
+
+
+def proxy(**metrics):
+    return {f'{name}{{job="matchengine-proxy",instance="a"}}': values for name, values in metrics.items()}
+
+
+GATEWAY = 'job="matchengine-gateway",instance="a"'
+STARTED = 'process_start_time_seconds{instance="a"}'
 EXPORTER_UP = 'up{job="matchengine-export",instance="a"}'
 #: By alert: what a cluster looks like when it fires, and when it does not.
 CASES = {
     "NodeDown": ({'up{instance="a"}': "0x40"}, {'up{instance="a"}': "1x40"}),
+    # A crash every 45 s, and an upgrade that is taken back.
+    "Restarts": ({STARTED: "1x30 stale 2 2 stale 3 3 stale 4 4 stale"}, {STARTED: "1x20 2x10 3x10"}),
     "NoLeader": (three("is_leader", "0x40", "0x40"), three("is_leader", "0x40", "1x40")),
+    "NoCommits": (
+        three("last_index", "7x33 8+1x6") | three("commit_index", "7x40"),
+        three("last_index", "9+5x40") | three("commit_index", "7+5x40"),
+    ),
     "NoReserve": (
         three("is_voter", "1x40", "1x40") | three("voters", "3x40", "3x40"),
         three("is_voter", "1x40", "1x40", "1x40") | three("voters", "3x40", "3x40", "3x40"),
@@ -139,6 +175,19 @@ CASES = {
     ),
     # The second is being repaired.
     "JournalIncomplete": (three("journal_missing_entries", "900x80"), three("journal_missing_entries", "900-10x80")),
+    # The second has replaced a pod.
+    "GatewayDown": (gateway_pods(web1="0x40", web2="1x40"), gateway_pods(web1="1x10 stale", web2="_x10 1x30")),
+    # The second of each has been through a failover.
+    "GatewayNotReady": (gateway(is_ready="1x32 0 0 0 1 0 0 0 1"), gateway(is_ready="1x37 0 1 1")),
+    "GatewayFailures": (requests(failed="0+1x40"), requests(failed="0x36 500x4", rejected="0+99x40")),
+    "GatewayLateRequests": (requests(late="0+300x40", ok="0+90000x40"), requests(late="0x36 500x4")),
+    "GatewayRefusals": (requests(denied="0+90x40", ok="0+10x40"), requests(denied="0+10x40", ok="0+90x40")),
+    "GatewayBacklog": (gateway(oldest_pending_seconds="0x34 4+7x5"), gateway(oldest_pending_seconds="0x39 4")),
+    "ProxyDown": (proxy(probe_success="0x40", up="1x40"), proxy(probe_success="1x40", up="1x40")),
+    "ProxyCertificateExpires": (
+        proxy(probe_ssl_earliest_cert_expiry=f"{27 * 86400}x40"),
+        proxy(probe_ssl_earliest_cert_expiry=f"{29 * 86400}x40"),
+    ),
     "ExportDown": ({EXPORTER_UP: "0x40"}, {EXPORTER_UP: "0x20 1x20"}),
     "ExportStalled": (export(stalled_seconds="0+15x40"), export(stalled_seconds="0x36 0+15x4")),
     "ExportNearRetention": (
@@ -192,6 +241,20 @@ def test_every_alert_fires_when_it_should_and_only_then(tmp_path):
     ]
     # If all nodes are down, there are no metrics of theirs.
     tests.append(rule_test("NoLeader", {f'up{{instance="{node}"}}': "0x40" for node in "abc"}, fires=True))
+    # A voter that keeps crashing lets a leader appear for moments; one failover is no such case.
+    for leads, fires in (("1x32 0 1 0 1 0 1 0 1", True), ("1x37 0 1 1", False)):
+        tests.append(rule_test("NoLeader", three("is_leader", leads) | three("has_leader", leads), fires=fires))
+    tests.append(rule_test("NoCommits", three("last_index", "7x40") | three("commit_index", "7x40"), fires=False))
+    others_down = gateway_pods(web1="0x40") | proxy(up="0x40")
+    tests += [rule_test(alert, others_down, fires=False) for alert in ("NodeDown", "NoLeader")]
+    tests.append(rule_test("GatewayDown", gateway_pods(fix1="1x10 stale", web1="1x40"), fires=True))
+    expired = {f'matchengine_certificate_expiry_timestamp_seconds{{{GATEWAY},certificate="tls"}}': "0x40"}
+    tests.append(rule_test("CertificateExpiresSoon", expired, fires=True))
+    # A web gateway shows its backlog by the durations.
+    for quick, fires in (("0x40", True), ("0+9x40", False)):
+        buckets = {"1.0": quick, "5.0": "0+10x40", "+Inf": "0+10x40"}
+        series = {f'matchengine_gateway_request_seconds_bucket{{le="{le}"}}': values for le, values in buckets.items()}
+        tests.append(rule_test("GatewayBacklog", series, fires=fires))
     # An exporter is not a node, and its pod may vanish from the targets.
     tests += [rule_test(alert, {EXPORTER_UP: "0x40"}, fires=False) for alert in ("NodeDown", "NoLeader")]
     tests.append(rule_test("ExportDown", {EXPORTER_UP: "1x10 stale"}, fires=True))

@@ -96,7 +96,7 @@ def test_a_node_with_its_defaults_fits_its_volume_and_memory():
         assert memory_mib >= defaults["memory"] + 1024
 
 
-def test_nodes_and_exporters_are_scraped_as_different_jobs():
+def test_nodes_gateways_and_exporters_are_scraped_as_different_jobs():
     def selects(selector, labels):
         is_listed = all(labels[each["key"]] in each["values"] for each in selector.get("matchExpressions", ()))
         return is_listed and selector["matchLabels"].items() <= labels.items()
@@ -111,6 +111,7 @@ def test_nodes_and_exporters_are_scraped_as_different_jobs():
     }
     assert jobs == {
         **dict.fromkeys(("venue-voter", "venue-nonvoter"), "matchengine/default/venue"),
+        **dict.fromkeys(("venue-web", "venue-fix"), "matchengine-gateway/default/venue"),
         **dict.fromkeys(("venue-export-postgres", "venue-export-kafka"), "matchengine-export/default/venue"),
     }
 
