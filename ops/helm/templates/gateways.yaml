@@ -20,6 +20,10 @@ spec:
   # Gateways limit clients by their addresses, which this keeps.
   externalTrafficPolicy: Local
   {{- end }}
+  {{- if eq .name "web" }}
+  # Any gateway can serve any request, but each counts limits separately.
+  sessionAffinity: ClientIP
+  {{- end }}
   selector: {{- include "matchengine.labels" . | nindent 4 }}
   ports: [{name: {{ .name }}, port: {{ .values.service.port }}, targetPort: {{ .name }}}]
 ---

@@ -6,11 +6,12 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
-from matchengine.gateways.web.futures.listen_keys import ListenKeys
+from matchengine.gateways.web.futures.listen_keys import ListenKeys, page_listen_key
 from matchengine.gateways.web.futures.user_events import events_of, finished_conditional_id
 from matchengine.gateways.web.market.market_data import MarketData
 from matchengine.gateways.web.server.binance_ids import shown_report
 from matchengine.gateways.web.server.report_feeds import AllReports, ReportFeed
+from matchengine.gateways.web.server.signatures import ApiKey
 from matchengine.venue.client.complete_reports import state_of
 from matchengine.venue.client.reader import ExchangeReader
 from matchengine.venue.typed_records import ReportRow, ReportType
@@ -47,9 +48,22 @@ class UserFeed(ReportFeed):
         for stream in self.streams:
             listen_key = stream.partition("@")[0]
             if self._listen_keys.find(listen_key) is None:
-                now_ms = self._market_data.server.clock.now_ms()
-                self.publish_all(stream, [{"e": "listenKeyExpired", "E": now_ms, "listenKey": listen_key}])
+                self._tell_expiry(stream, listen_key)
                 del self._subscribers[stream]
+
+    def end_streams_of(self, key: ApiKey) -> None:
+        """End the streams of a bot that has closed its listen key."""
+        self.end_expired_streams()
+        for stream in self.streams:
+            listen_key = stream.partition("@")[0]
+            if self._listen_keys.find(listen_key) == key and listen_key != page_listen_key(key):
+                self._tell_expiry(stream, listen_key)
+                # The bot will get the same permanent key again, and would keep a connection that has become silent.
+                self.interrupt("the listen key was closed", stream)
+
+    def _tell_expiry(self, stream: str, listen_key: str) -> None:
+        now_ms = self._market_data.server.clock.now_ms()
+        self.publish_all(stream, [{"e": "listenKeyExpired", "E": now_ms, "listenKey": listen_key}])
 
     async def tell(self, reports: Sequence[ReportRow]) -> None:
         """See :class:`ReportFeed`."""

@@ -100,6 +100,7 @@ class KeyFile:
     def __init__(self, path: Path) -> None:
         self.path = path
         self._keys: dict[str, ApiKey] = {}
+        self._by_account: dict[int, list[ApiKey]] = {}
         #: How many accounts have each secret or public key.
         self._accounts: Counter[str] = Counter()
         self._version: tuple[int, ...] | None = None
@@ -111,6 +112,10 @@ class KeyFile:
 
     def by_name(self) -> Mapping[str, ApiKey]:
         """All keys, as for :meth:`find`."""
+        self._refresh()
+        return self._keys
+
+    def _refresh(self) -> None:
         try:
             self._read_if_changed()
         except (OSError, RefusedError) as error:
@@ -119,7 +124,11 @@ class KeyFile:
             self._failure = str(error)
         else:
             self._failure = ""
-        return self._keys
+
+    def of_account(self, account: int) -> list[ApiKey]:
+        """The keys that trade for an account, as for :meth:`find`."""
+        self._refresh()
+        return self._by_account.get(account, [])
 
     def is_shared(self, key: ApiKey) -> bool:
         """Whether another account has the same secret or public key, and so the same signatures."""
@@ -130,11 +139,16 @@ class KeyFile:
             found = os.stat(self.path)
         except FileNotFoundError:
             self._keys = {}
+            self._by_account = {}
             self._version = None
             return
         version = (found.st_ctime_ns, found.st_size, found.st_ino, found.st_mode)
         if version != self._version:
             self._keys = {each.key: each for each in read_keys(self.path)}
+            self._by_account = {}
+            for each in self._keys.values():
+                if not each.operator:
+                    self._by_account.setdefault(each.account, []).append(each)
             signers = {(each.secret or each.public_key, each.account) for each in self._keys.values()}
             self._accounts = Counter(signer for signer, _ in signers)
             # Only now: after a failure that passes, a revoked key would stay valid until the next change.
